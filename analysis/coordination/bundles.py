@@ -37,13 +37,17 @@ from bloomish.notation.program import Program
 VOICE, WHOLE_MODULE = "bloomish.programs.log.voice", "bloomish.programs.log.whole"
 GATE, SIEVE = "bloomish.programs.log.gate", "bloomish.programs.log.sieve"
 ONE_VOICE, WHOLE = "coordination: one voice", "coordination: whole messages"
-TO_A_NODE = f"{SIEVE}:StampingForEach", f"{SIEVE}:SievingEar"
+BACKLOG = "bloomish.programs.log.backlog"
+TO_A_COORDINATOR = f"{SIEVE}:StampingForEach", f"{SIEVE}:SievingEar"
+"""The modules that carry transactions.  They have no limit, because no transaction may be lost."""
 MODULES = {
     (True, True): (f"{GATE}:Numbering", f"{GATE}:Gate"),
     (False, True): (f"{SIEVE}:StampingForAll", f"{SIEVE}:SievingGate"),
-    (False, False): TO_A_NODE,
+    (False, False): (f"{BACKLOG}:Limited", f"{BACKLOG}:NotingEar"),
 }
 """The modules at both ends of a speech, by its `is_in_unison` and `is_to_a_log`."""
+STAMPING = {MODULES[False, True][0], MODULES[False, False][0], TO_A_COORDINATOR[0]}
+"""The modules that stamp rows with the slot of their command."""
 
 
 def insert_voice(
@@ -83,7 +87,7 @@ def insert_speech(before: CompiledCluster, system: System, speech: Speech) -> In
     what = f"what the {size} replicas send to {to} counts once, and keeps its order"
     if not speech.is_in_unison:
         what = f"what some of the {size} replicas send to {to} counts once"
-    price = prices.voice(size, listener) if speech.is_to_a_log else prices.sieve(size)
+    price = prices.voice(size, listener) if speech.is_to_a_log else prices.sieve(size, True)
     return replace(one_voice(before, deployed, speaker, channels, what, price), carried=carried)
 
 
@@ -92,7 +96,7 @@ def with_slots(deployed: CompiledCluster, role: str, log: str) -> CompiledCluste
     program = role_of(deployed, role).program
     for module in program.modules:
         is_told = any(rule.head == f"{module.path}.delivered" for rule in program.rules)
-        if module.source.startswith(f"{SIEVE}:Stamping") and not is_told:
+        if module.source in STAMPING and not is_told:
             slots = filled(templates.Slots, module.path, {"deliver": f"{log}.deliver"})
             deployed = insert(deployed, role, (), slots.rules, ONE_VOICE)
     return deployed

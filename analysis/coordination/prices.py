@@ -51,10 +51,10 @@ def voice(replicas: int, into_log_of: str = "") -> Price:
     return Price(replicas, formula, 0.5, stops)
 
 
-def sieve(replicas: int) -> Price:
+def sieve(replicas: int, is_limited: bool) -> Price:
     formula = "one from each replica that has the command, and its acknowledgement"
     stops = "nothing; rows for a node that is down wait at the replicas"
-    return Price(2 * replicas, formula, 0.5, stops)
+    return Price(2 * replicas, formula, 0.5, stops + ", up to a limit" * is_limited)
 
 
 def commit(nodes: int) -> Price:

@@ -15,7 +15,7 @@ other rows.  But all replicas know the slot of each command.
 from typing import NamedTuple
 
 from bloomish import (
-    Address, Any, Key, Max, Program, _, as_record, channel, collect, each, field, here, min_, notin,
+    Address, Any, Key, Max, Program, _, as_record, channel, collect, each, here, min_, notin,
     protocol, roster, scratch, table, variables,
 )
 
@@ -25,6 +25,8 @@ group, least, node, row, rows, slot, stamped, times = variables(
 
 BEAT = 64
 """After how many slots a replica sends a message, even if it has no row."""
+NO_ROW = ("",)
+"""The content of such a message."""
 
 
 class Counted(NamedTuple):
@@ -75,13 +77,16 @@ class Stamping(Stamps):
 
 
 class StampingForEach(Stamping):
-    """Sends each row of `say` to its node."""
+    """Sends each row of `say` to its node, unless that node is in `full`."""
 
     say = scratch(to=Address, row=Any)
+    full = scratch(to=Address)
 
-    say(node, ("",)) <= Stamping.beat(_) & Stamping.listeners(node)
+    say(node, NO_ROW) <= Stamping.beat(_) & Stamping.listeners(node)
     Stamping.unstamped((node,), row) <= say(node, row)
-    Stamps.copy(field(group, 0, Address), here, slot, rows) <~ Stamping.message(slot, group, rows)
+    Stamps.copy(node, here, slot, rows) <~ (
+        Stamping.message(slot, group, rows) & say(node, _) & (group == (node,)) & notin(full(node))
+    )
 
 
 class StampingForAll(Stamping):
@@ -90,7 +95,7 @@ class StampingForAll(Stamping):
     say = scratch(row=Any)
     say_whole = scratch(row=Any)
 
-    say(("",)) <= Stamping.beat(_)
+    say(NO_ROW) <= Stamping.beat(_)
     Stamping.unstamped(row, row) <= say(row)
     Stamping.unstamped((), row) <= say_whole(row)
     Stamps.copy(node, here, slot, rows) <~ (
@@ -111,7 +116,7 @@ class Sieve(Stamps):
 
     passed(node, 0) <= speakers(node)
 
-    floor(min_(slot)) <= passed(_, slot)
+    floor(min_(slot)) <= passed(node, slot) & speakers(node)
     fresh(slot, stamped) <= (
         Stamps.copy(_, _, slot, rows) & each(stamped, rows) & floor(least) & (slot >= least)
         & notin(seen(slot, stamped))

@@ -11,8 +11,13 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from bloomish.analysis.coordination import prices
-from bloomish.analysis.coordination.bundles import ONE_VOICE, TO_A_NODE, one_voice, with_slots
-from bloomish.analysis.coordination.commit.commit import TRANSACTIONS
+from bloomish.analysis.coordination.bundles import (
+    ONE_VOICE,
+    TO_A_COORDINATOR,
+    one_voice,
+    with_slots,
+)
+from bloomish.analysis.coordination.commit.commit import ORIGIN, TRANSACTIONS
 from bloomish.analysis.coordination.ladder import Ladder, logs_of
 from bloomish.analysis.coordination.log.behind import goes_on
 from bloomish.analysis.coordination.plan import Inserted, Insertion
@@ -52,11 +57,12 @@ def _spoken(
     if len(logs) != 1:
         return Inserted(before)
     path = free_path(before, f"voice_{speaker}_to_{commit}")
-    sending, taking = TO_A_NODE
+    sending, taking = TO_A_COORDINATOR
     deployed = embed(before, speaker, path, sending, {"listener": keeper}, ONE_VOICE)
     deployed = with_slots(deployed, speaker, logs[0])
     deployed = embed(deployed, keeper, path, taking, {"speaker": speaker}, ONE_VOICE)
-    deployed = embed(deployed, keeper, commit, SUBMITTER, {"keeper": keeper}, ONE_VOICE)
+    if all(one.source != SUBMITTER for one in role_of(deployed, keeper).program.modules):
+        deployed = embed(deployed, keeper, commit, SUBMITTER, {"keeper": keeper}, ORIGIN)
     names = {name: f"{commit}.{name}" for name in ("submit", "coordinator")}
     for role, template in ((speaker, templates.Proposed), (keeper, templates.Resubmitted)):
         part = filled(template, path, names)
@@ -69,4 +75,4 @@ def _spoken(
     }
     deployed, size = replace_rules(deployed, speaker, moved), system.sizes[speaker]
     what = f"a transaction that the {size} replicas start counts once"
-    return one_voice(before, deployed, speaker, reasons, what, prices.sieve(size))
+    return one_voice(before, deployed, speaker, reasons, what, prices.sieve(size, False))

@@ -3,7 +3,12 @@
 In these templates, `row` stands for the columns of the user's channel, and "entry" for its name.
 """
 
-from bloomish import Address, Any, Program, _, channel, field, here, index, scratch, variables
+from typing import NamedTuple
+
+from bloomish import (
+    Address, Any, Program, _, as_record, channel, field, here, index, scratch, variables,
+)
+from bloomish.programs.log.sieve import NO_ROW
 
 item, node, parts, rank, row, slot, tag = variables("item node parts rank row slot tag")
 
@@ -40,6 +45,13 @@ class Slots(Program):
     delivered(slot) <= deliver(slot, _)
 
 
+class Proposal(NamedTuple):
+    """A transaction on its way from a replica to the coordinator."""
+
+    rank: int
+    parts: Any
+
+
 class Commit(Bundle):
     """What the module for transactions offers."""
 
@@ -57,14 +69,14 @@ class Proposed(Commit):
     ranked = scratch(parts=Any, rank=int)
 
     ranked(parts, index(tag, per=parts)) <= transaction(tag, parts)
-    Bundle.say(node, ("begin", rank, parts)) <= ranked(parts, rank) & Commit.coordinator(node)
+    Bundle.say(node, Proposal(rank, parts)) <= ranked(parts, rank) & Commit.coordinator(node)
 
 
 class Resubmitted(Commit):
     """The coordinator submits the transactions of the replicas."""
 
-    Commit.submit(field(item, 1, Any), field(item, 2, Any)) <= (
-        Bundle.take(_, item) & (field(item, 0, str) == "begin")
+    Commit.submit(as_record(item, Proposal).rank, as_record(item, Proposal).parts) <= (
+        Bundle.take(_, item) & (item != NO_ROW)
     )
 
 

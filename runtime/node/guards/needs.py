@@ -24,6 +24,7 @@ REMEMBERING = {
     "bloomish.programs.log.turns:Turns",
     "bloomish.programs.log.voice:Ear",
     "bloomish.programs.log.sieve:SievingEar",
+    "bloomish.programs.log.backlog:NotingEar",
     *(f"{STREAMS}:{name}" for name in ("Rising", "Closing", "Spans", "Frontier")),
     *(f"{STREAMS}:{name}" for name in ("Rounds", "Resting", "InTimeOrder")),
     *(

@@ -124,7 +124,7 @@ class LogState:
     kept_commands: int = 0
     """How many commands the log keeps because of `kept_for`."""
     own_tables: tuple[str, ...] = ()
-    """The tables that depend on the log, but that no other replica's snapshot can restore."""
+    """The user's tables that depend on the log, but that no snapshot can restore."""
     copied_tables: tuple[str, ...] = ()
     """The tables of `own_tables` that an earlier release may have replaced by another replica's."""
 
@@ -136,6 +136,7 @@ class Logs:
         self._evaluator = evaluator
         self._names = {collection.name for collection in evaluator.program.collections}
         self._behind = behind_logs(program)
+        self._inserted = {one.name for one in program.collections if one.inserted_by}
         self.prefixes = log_prefixes(program)
         self._senders = senders(program)
         last = (x.removesuffix(DECLARED[-1]) for x in self._names if x.endswith(DECLARED[-1]))
@@ -212,7 +213,7 @@ class Logs:
                 min(self._column(log, REPAIR, 1), default=""),
                 behind.needs_every_command,
                 sum(self._column(log, KEPT)),
-                behind.own,
+                tuple(one for one in behind.own if one not in self._inserted),
                 behind.copied,
             )
 

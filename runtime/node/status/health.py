@@ -561,7 +561,7 @@ def _warnings_of(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]
     for receiver, (kept, limit) in status.get("voice", {}).get("outboxes", {}).items():
         if 2 * kept >= limit:
             yield (
-                f"keeps {counted(kept, 'message')} for {receiver}, and drops the oldest "
+                f"keeps {counted(kept, 'message')} for {receiver}, and drops messages "
                 f"beyond {limit:,}",
                 f"start {receiver} if it is down",
             )

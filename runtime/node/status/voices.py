@@ -1,6 +1,6 @@
 """Reports how full the outboxes of one voice are, and what a receiver has missed.
 
-See `programs/log/voice.py`.
+See `programs/log/voice.py` and `programs/log/backlog.py`.
 """
 
 from __future__ import annotations
@@ -10,8 +10,8 @@ from typing import Any
 from bloomish import ir
 from bloomish.runtime.evaluate.evaluator import Evaluator
 
-SAID = "Speech.said"
-"""Ends the name that the channel of one voice has on the wire."""
+SPEECH, MARKS = "Speech.said", "Marks.mark"
+"""The ends of the names that a channel of each of these modules has on the wire."""
 ACCEPT = "accept_gaps"
 
 
@@ -20,16 +20,21 @@ def voice_status(program: ir.Program, evaluator: Evaluator) -> dict[str, Any]:
 
     "outboxes" has, for each receiver, how many messages wait for it, and the limit.
     """
-    voices, ears = _paths(program, "outbox"), _paths(program, "missed")
+    voices, ears = _paths(program, "limit"), _paths(program, "missed")
+    shared = _paths(program, "outbox")
     outboxes: dict[str, list[int]] = {}
 
     def rows(path: str, collection: str) -> list[Any]:
         return evaluator.contents(f"{path}.{collection}")
 
     for path in voices:
-        oldest = dict(rows(path, "oldest"))
+        if path in shared:
+            ends, starts = dict(rows(path, "next")), dict(rows(path, "oldest"))
+        else:
+            ends, starts = ({to: n for _, to, n in rows(path, one)} for one in ("sent", "taken"))
         for (limit,) in rows(path, "limit"):
-            outboxes |= {to: [end - oldest.get(to, 0), limit] for to, end in rows(path, "next")}
+            for to, end in ends.items():
+                outboxes[to] = max(outboxes.get(to, []), [end - starts.get(to, 0), limit])
     gaps = [row for path in ears for row in rows(path, "missed")]
     missed = sum(below - first for first, below in gaps)
     return {"voice": {"outboxes": outboxes, "missed": missed}} if voices or ears else {}
@@ -51,5 +56,5 @@ def accepting_inputs(program: ir.Program) -> list[str]:
 def _paths(program: ir.Program, collection: str) -> list[str]:
     """Return the paths of the modules of one voice that have a collection of this name."""
     names = {one.name for one in program.collections}
-    said = (one.name for one in program.collections if one.wire.endswith(SAID))
+    said = (one.name for one in program.collections if one.wire.endswith((SPEECH, MARKS)))
     return [path for name in said if f"{(path := name.rpartition('.')[0])}.{collection}" in names]

@@ -5,13 +5,16 @@ from dataclasses import replace
 import pytest
 
 from bloomish import coordinate, ir, simulate
+from bloomish.analysis.coordination.attempt import analysed
 from bloomish.analysis.coordination.splice import role_of, with_role
+from bloomish.cli.show import printed
 from bloomish.programs.log.sieve import BEAT
 from bloomish.runtime.node.status.health import health
 from bloomish.runtime.node.status.voices import accept_gaps, voice_status
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, LinkFault, NodeFault
 from bloomish.runtime.simulation.world.world import World
+from bloomish.targets.load import load
 from tests.analysis.coordination.case_files import Case
 from tests.analysis.coordination.sample import simulated
 from tests.runtime.node.status.test_health import status as status_of
@@ -330,16 +333,26 @@ def test_a_replica_that_caught_up_by_snapshot_speaks_for_the_others(brokers):
     assert world.rows("worker-0", "value") == [(0, 149)]
 
 
-@pytest.mark.slow
-def test_a_full_outbox_drops_its_oldest_messages_and_the_receiver_sees_the_gap(brokers):
-    program = role_of(brokers, "server").program
+def with_a_limit_of_four(deployed):
+    """Return a world in which the first worker is down for four seconds."""
+    program = role_of(deployed, "server").program
     facts = (
         ir.Facts(one.collection, ((4,),)) if one.collection.endswith(".limit") else one
         for one in program.facts
     )
     small = replace(program, facts=tuple(facts))
-    deployed = with_role(brokers, "server", small, brokers.externals["server"])
-    world = World(simulated(deployed), 1, planned=[NodeFault("restart", "worker-0", 1, 4 * SECOND)])
+    deployed = with_role(deployed, "server", small, deployed.externals["server"])
+    return World(simulated(deployed), 1, planned=[NodeFault("restart", "worker-0", 1, 4 * SECOND)])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("text", "last"),
+    [(BROKERS, 9), (TWO_OF_THREE.format(TO_ALL, 1, "varies", "k"), 3)],
+    ids=["all replicas keep the newest", "two of three keep the oldest"],
+)
+def test_a_full_outbox_drops_messages_and_the_receiver_sees_the_gap(text, last):
+    world = with_a_limit_of_four(coordinate(cluster(text)).deployed)
 
     def status(node):
         return voice_status(world.nodes[node].member.program, world.nodes[node].evaluator)["voice"]
@@ -349,10 +362,13 @@ def test_a_full_outbox_drops_its_oldest_messages_and_the_receiver_sees_the_gap(b
     assert status("server-1")["outboxes"] == {"worker-0": [4, 4]}
     world.run(9 * SECOND)
     assert world.rows("worker-0", "other") == [(0, 4)] and status("worker-0")["missed"] == 6
+    assert world.rows("worker-0", "value") == [(0, last)]
     assert status("server-1")["outboxes"] == {"worker-0": [0, 4]}
     worker = world.nodes["worker-0"]
     assert accept_gaps(worker.member.program, worker.evaluator)
+    put(world, [10])
     world.run(11 * SECOND)
+    assert world.rows("worker-0", "other") == [(0, 5)]
     assert status("worker-0")["missed"] == 0 and not world.violations
 
 
@@ -414,15 +430,37 @@ TRANSFERS = """  server * 2:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("condition", "warns"),
-    [("", True), (" & value(k, n) & (n < v)", True), (" & value(k, n) & (n >= v)", False)],
-    ids=["attempts", "refusals", "debits"],
+    ("condition", "counted"),
+    [("", 28), (" & value(k, n) & (n < v)", 20)],
+    ids=["attempts", "refusals"],
 )
-def test_a_plan_warns_if_a_counter_hides_a_refusal(condition, warns):
-    counter = f"other(0, v + m) <+- a(_, k, v) & other(0, m){condition}"
+def test_a_plan_asks_which_table_decides_a_vote_and_its_line_keeps_the_money(condition, counted):
+    rules = "value <= [(0, 10)]; other <= [(0, 0)]; "
+    rules += f"other(0, v + m) <+- a(_, k, v) & other(0, m){condition}"
+    (guess,) = coordinate(cluster(TRANSFERS.format(rules))).plan.guesses
+    assert guess.taken.line == 'assume("decides", value, other)'
+    assert guess.other.line == 'assume("decides", value)'
+    stated = cluster(TRANSFERS.format(f"{rules}; {guess.other.line}"))
+    assert not coordinate(stated).plan.guesses
+
+    @simulate(stated, coordinate=True, seeds=3, faults=FAULTS)
+    def transfers(run):
+        for amount in (3, 20, 5):
+            run.insert("client-0", "put", (0, amount))
+        run.quiet()
+        assert run.rows("server-0", "value") == [(0, 2)]
+        assert (1, 8) in run.rows("server-1", "value")
+        assert run.rows("server-0", "other") == [(0, counted)]
+
+    transfers()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("more", [" & value(k, n) & (n >= v)", '; assume("decides", value, other)'])
+def test_a_plan_asks_nothing_if_the_effects_share_a_guard_or_are_stated(more):
+    counter = f"other(0, v + m) <+- a(_, k, v) & other(0, m){more}"
     plan = coordinate(cluster(TRANSFERS.format(counter))).plan
-    assert [one.mechanism for one in plan.insertions] == ["atomic commit"]
-    assert any("even if value_1 does not" in one for one in plan.warnings) == warns
+    assert [one.mechanism for one in plan.insertions] == ["atomic commit"] and not plan.guesses
 
 
 @pytest.mark.slow
@@ -454,10 +492,7 @@ def test_one_voice_is_no_reason_for_a_refusal(text):
     assert not made.status and "one voice" in {one.mechanism for one in made.plan.insertions}
 
 
-@pytest.mark.slow
-def test_a_transaction_that_three_replicas_start_takes_effect_once():
-    """Equal commands all count, and the transfers go on while a replica is down."""
-    text = """  server * 3:
+STARTED_BY_REPLICAS = """  server * 3:
     assume("copies", other); assume("together", b, c)
     rank = scratch(n=Key(int), x=Address); rank(index(x), x) <= workers(x)
     other(k, v) <+- a(_, k, v)
@@ -471,7 +506,12 @@ def test_a_transaction_that_three_replicas_start_takes_effect_once():
   client:
     a(x, k, v) <~ put(k, v) & servers(x)
 """
-    made = coordinate(cluster(text))
+
+
+@pytest.mark.slow
+def test_a_transaction_that_three_replicas_start_takes_effect_once():
+    """Equal commands all count, and the transfers go on while a replica is down."""
+    made = coordinate(cluster(STARTED_BY_REPLICAS))
     assert not (made.status or made.plan.warnings)
     outages = [NodeFault("restart", "server-0", 1, 12 * SECOND)]
     world = World(simulated(made.deployed), 1, parse_rates(FAULTS), outages)
@@ -536,3 +576,13 @@ def test_a_plan_warns_if_a_late_copy_may_bring_a_deleted_row_back():
     )
     made = coordinate(cluster(text), shards=2)
     assert made.status == 1 and "takes each row up to 3 times" in made.plan.warnings[0]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "text", [STARTED_BY_REPLICAS, TWO_OF_THREE.format(TO_ALL, 1, "varies", "k")], ids=["2pc", "2/3"]
+)
+def test_the_file_of_a_plan_with_stamps_needs_no_more_coordination(text, tmp_path):
+    path = tmp_path / f"stamped_{len(text)}.py"
+    path.write_text(printed(coordinate(cluster(text)).deployed.deployment))
+    assert not analysed(load(str(path)).cluster).report.status

@@ -36,11 +36,11 @@ class Broker(Wire):
 class Worker(Wire):
     counted = table(one=Key(int), n=int, durable=True)
     counted <= [(0, 0)]
-    counted(0, m + 1) <+- Wire.job(_, _) & counted(0, m)
+    counted(0, m + 1) <+- Wire.job(_, _) & counted(0, m){guard}
 
 class Auditor(Wire):
     counted = table(one=Key(int), n=int, durable=True)
-    assume("copies", counted)
+    assume("{auditors}", counted)
     counted <= [(0, 0)]
     counted(0, m + 1) <+- Wire.entry(_, _) & counted(0, m)
 
@@ -52,11 +52,16 @@ NEW_TABLE = "seen = table(n=int, durable=True); seen(n) <+ Wire.order(_, n)"
 HINT = "Wire.hint(node, n) <~ put(n) & place((n + {}) % 2, node)"
 SENDERS = {"all": "", "one": HINT.format(0), "some": f"{HINT.format(0)}; {HINT.format(1)}"}
 """The rules that choose which replicas pass a row on."""
+TOGETHER = 'assume("together", Wire.job, Wire.entry)'
 
 
 def version(path, senders, more=""):
-    cause = "hint" if SENDERS[senders] else "order"
-    path.write_text(SOURCE.format(hints=SENDERS[senders], cause=cause, more=more))
+    parts = {"guard": "", "auditors": "copies", "cause": "order", "hints": ""}
+    if senders == "in a commit":
+        parts |= {"guard": " & (m < 1_000_000)", "auditors": "varies", "hints": TOGETHER}
+    elif SENDERS[senders]:
+        parts |= {"cause": "hint", "hints": SENDERS[senders]}
+    path.write_text(SOURCE.format(**parts, more=more))
     return str(path)
 
 
@@ -74,7 +79,7 @@ def put(site, numbers):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("senders", SENDERS)
+@pytest.mark.parametrize("senders", [*SENDERS, "in a commit"])
 def test_rows_under_way_count_once_after_a_restore_and_an_upgrade(tmp_path, senders):
     target = version(tmp_path / "first.py", senders)
     with site_of(tmp_path, target, *NODES, settings=SETTINGS) as site:
