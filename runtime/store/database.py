@@ -29,6 +29,7 @@ from bloomish.runtime.store import erasing
 from bloomish.runtime.store.commit_marker import CHECKSUM_BYTES, CommitId
 from bloomish.runtime.store.copies import StoreCopy
 from bloomish.runtime.store.errors import StoreError, store_error
+from bloomish.runtime.store.invariants import require
 from bloomish.runtime.store.net import NetChanges
 from bloomish.runtime.store.pages import PageReader, committed_pages, pragma_number
 from bloomish.runtime.store.tables import (
@@ -149,6 +150,8 @@ class Database:
         self.path = path
         self._describe(address, program, values, own)
         self._digests = dict.fromkeys(self.tables, 0)
+        self._number = 0
+        """The number of the last commit that the file holds."""
         self._found: dict[str, tuple[int, _engine.Pages]] = {}
         """For each table that the engine has checked: its digest, and the engine's reader for it.
         """
@@ -338,7 +341,8 @@ class Database:
     def take(self, content: Content | None, last: CommitId) -> None:
         """Lock the file for this process, and create the tables that it lacks.
 
-        `content` is the result of `read`.  If it is None, `last` is used as the last commit.
+        `content` is the result of `read`, and `last` is its last commit.  Without `content`, the
+        new file begins at that commit.
         """
         run = self._db.execute
         # Only one process may use the file.  A second node on it must fail.
@@ -360,6 +364,7 @@ class Database:
         run(SET_META, self._program)
         run(SET_META, (RELEASE, __version__))
         run("COMMIT")
+        self._number = last.number
         # The last process may have been killed before it synced its last commit.  Sync that commit
         # now, because this node has read it: other nodes may hear of it, and the marker will name
         # it.
@@ -374,6 +379,7 @@ class Database:
 
         If this fails, the file stays as it was, and nothing more can be written to it.
         """
+        require(last.number >= self._number, "a file never goes back to an older commit", self.path)
         try:
             self._db.execute("PRAGMA temp_store = MEMORY")  # each REPLACE saves its pages first
             self._db.execute("BEGIN IMMEDIATE")
@@ -383,6 +389,7 @@ class Database:
                 yield
             self._db.execute(SET_META, ("state", self._state(last, omitted)))
             yield from self._commit()
+            self._number = last.number
             self._db.execute("PRAGMA temp_store = DEFAULT")
         except (sqlite3.Error, OSError, StoreError) as fault:
             self._undo()

@@ -12,6 +12,7 @@ from bloomish import ir
 from bloomish.runtime.evaluate.evaluator import Evaluator, Held, Row, parts_of
 from bloomish.runtime.evaluate.garbage import collector_paused
 from bloomish.runtime.evaluate.selection import Comparison, Selection
+from bloomish.runtime.store.invariants import require
 
 
 @dataclass(frozen=True, eq=False)
@@ -125,11 +126,36 @@ def from_memory(
     held = {name: stored[name].also_in(evaluator, one) for name, one in shapes.items()}
     with collector_paused():
         tables = convert({**stored, **held})
-    found = (one for rows in tables.values() for _, one in parts_of(rows))
-    sources = [one for one in found if one and one.evaluator is evaluator]
+    sources = []
+    for name, rows in tables.items():
+        for part, source in parts_of(rows):
+            if source is not None and source.evaluator is evaluator:
+                _check_hand_over(name, part, source, shapes)
+                sources.append(source)
     hidden = {one.revealing.collection for one in sources if one.revealing}
     evaluator.keep_only(hidden | {one.collection for one in sources if one.collection})
     return tables
+
+
+def _check_hand_over(
+    name: str, rows: Iterable[Row], held: Held, shapes: Mapping[str, ir.Collection]
+) -> None:
+    """Raise BrokenInvariant unless both the new engine and the store can get the rows of a table.
+
+    The engine follows `held` into the memory of the old engine, whose tables have these `shapes`.
+    """
+    revealing = held.revealing
+    read = [held.collection, revealing.collection if revealing else ""]
+    are_durable = any(read) and all(table in shapes for table in read if table)
+    require(are_durable, "an engine hands over only its durable tables", name)
+    if held.collection:
+        width = len(shapes[held.collection].columns) + (len(revealing.defaults) if revealing else 0)
+        are_known = all(place is None or 0 <= place < width for place in held.places)
+        require(are_known, "an engine hands over only columns that it has", name)
+    source = rows.rows if isinstance(rows, Rearranged) else rows
+    if isinstance(source, LazyRows) and not (revealing or held.hiding):
+        # The old engine is empty by the time that the store reads these rows.
+        require(source.stored_as, "the store reads no rows from the old engine", name)
 
 
 def rearranged(rows: Iterable[Row], places: Sequence[int | None], constants: Row) -> Rearranged:

@@ -22,6 +22,7 @@ from itertools import count
 from bloomish.runtime.evaluate.changes import TUPLE, turned_removals
 from bloomish.runtime.store.commit_marker import CommitId
 from bloomish.runtime.store.database import Database, Omitted
+from bloomish.runtime.store.invariants import require
 from bloomish.runtime.store.journal import Journal
 from bloomish.runtime.store.net import PART, NetChanges
 
@@ -56,6 +57,8 @@ class Moving:
         """Whether SQLite has all changes, and the journal is not empty yet."""
         self._omitted: Omitted | None = None
         self._journal, self._database, self._last = journal, database, last
+        self._size = journal.size
+        """The size at the start of the move.  A later commit would be cleared, but not moved."""
         self._later = later if journal.long else None
         has_only_tuples = all(place.form == TUPLE for place, _ in journal.long.values())
         self._until = time.monotonic() + (BRIEF_PATIENCE if has_only_tuples else PATIENCE)
@@ -106,6 +109,8 @@ class Moving:
         if share is not None:
             share.result()
         if self._is_written:
+            is_whole = self._journal.size == self._size
+            require(is_whole, "a journal gets no commit while it is moved", self._journal.path)
             self._is_written = False
             self._journal.clear()
             if self._later is not None and self._omitted is not None:

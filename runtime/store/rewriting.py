@@ -18,7 +18,7 @@ from itertools import islice
 
 from bloomish import ir
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row, parts_of
 from bloomish.runtime.store.commit_marker import CommitId
 from bloomish.runtime.store.database import (
     MANY,
@@ -31,9 +31,11 @@ from bloomish.runtime.store.database import (
     outcome_of,
 )
 from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.invariants import require
 from bloomish.runtime.store.journal import next_commit
 from bloomish.runtime.store.lazy_rows import LazyRows, Rearranged
 from bloomish.runtime.store.pages import copied_pages, pragma_number
+from bloomish.runtime.store.shapes import durable_tables
 from bloomish.runtime.store.tables import DIGESTS, ENGINE, StoredTable, quoted
 
 
@@ -98,6 +100,25 @@ class RewritableDatabase(Database):
 
         return LazyRows(steps)
 
+    def check_rows(
+        self, program: ir.Program, own: Sequence[ir.Collection], rows: Mapping[str, Iterable[Row]]
+    ) -> None:
+        """Raise BrokenInvariant if `rewrite` would lack a table, or get rows of another width."""
+        for table in (*durable_tables(program).values(), *own):
+            require(table.name in rows, "a rewrite is given each table", table.name)
+            widths = {
+                width for part, _ in parts_of(rows[table.name]) for width in self._widths(part)
+            }
+            require(widths <= {len(table.columns)}, "a row has a cell for each column", table.name)
+
+    def _widths(self, rows: Iterable[Row]) -> set[int]:
+        """Return the lengths of some rows, as far as they are known without reading a file."""
+        if isinstance(rows, Rearranged):
+            return {len(rows.places), len(rows.constants)}
+        if stored := self.tables.get(_stored_as(rows)):
+            return {len(stored.columns)}
+        return set(map(len, rows)) if isinstance(rows, list) else set()
+
     def rewrite(
         self,
         program: ir.Program,
@@ -114,6 +135,7 @@ class RewritableDatabase(Database):
         `address`, the file belongs to that node from now on, and loses its old notes.  After a
         failure, only `close` may follow.
         """
+        require(last.number > self._number, "a rewrite is a new commit", self.path)
         old, digests, run = self.tables, self._digests, self._db.execute
         self._describe(address or self._meta["node"], program, values, own)
         try:
@@ -124,6 +146,7 @@ class RewritableDatabase(Database):
             meta = [*self._meta.items(), self._program, (NEXT, ""), ("state", self._state(last))]
             self._db.executemany(SET_META, [*meta, *notes.items()])
             self._commit_and_cut_log()
+            self._number = last.number
         except (sqlite3.Error, OSError, StoreError) as fault:
             self._undo()
             raise fault if isinstance(fault, StoreError) else self._error(fault) from fault

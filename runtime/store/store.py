@@ -48,11 +48,13 @@ from bloomish.runtime.store.copies import CopyWriter, StoreCopy
 from bloomish.runtime.store.database import NEXT, PAGE_SIZE, Content
 from bloomish.runtime.store.disk import make_private
 from bloomish.runtime.store.errors import StoreError, store_error
+from bloomish.runtime.store.invariants import require
 from bloomish.runtime.store.journal import Journal, Recovered, next_commit
 from bloomish.runtime.store.lazy_rows import LazyRows
 from bloomish.runtime.store.moving import Moving
 from bloomish.runtime.store.net import NetChanges
 from bloomish.runtime.store.rewriting import Postponed, RewritableDatabase, commit_of
+from bloomish.runtime.store.shapes import durable_tables
 from bloomish.runtime.store.syncer import Syncer, timed_sync
 
 log = logging.getLogger("bloomish.store")
@@ -270,7 +272,7 @@ class Store:
 
         Return a file descriptor that becomes readable once `finish_commit` would not block.
         """
-        assert self._syncing is None, "one commit at a time"
+        require(self._syncing is None, "a commit begins after the last one has ended", self.path)
         written = self._write()
         try:
             if self._syncer is None:
@@ -402,10 +404,8 @@ class Store:
         return self._database.erasure_problem
 
     def _erase_journals(self) -> None:
-        """Take one step of erasing old bytes from the journals.
-
-        The other journal must be empty.
-        """
+        """Take one step of erasing old bytes from the journals."""
+        require(not self._other.contents, "a journal is erased after it is moved", self.path)
         if self._other.must_erase:
             self._other.clear()
         elif self._syncing is not None:
@@ -508,6 +508,9 @@ class Store:
         if self._pending or self._has_unsynced:
             raise StoreError(f"{self.path}: it lacks the last changes of the old version")
         rows, commit = convert(self.lazy_rows()), commit_of(stored_text(program), self._last)
+        self._database.check_rows(program, own, rows)
+        for name in rows.keys() - durable_tables(program).keys() - {table.name for table in own}:
+            require(not any(rows[name]), "a rewrite drops no rows that it is given", name)
         write = partial(self._database.rewrite, program, values, own, rows, commit, notes)
         if later:
             self._database.set_note(NEXT, stored_text(program))
@@ -531,6 +534,8 @@ class Store:
         A table is not rewritten if `rows` has this store's own `lazy_rows` for it.  `after` is the
         last commit number of the store that this one will replace; new commits get higher numbers.
         """
+        require(not self._pending, "a store is handed over with all changes committed", self.path)
+        self._database.check_rows(program, own, rows)
         self.empty_journals()
         commit = commit_of(address, self._last._replace(number=max(self._last.number, after)))
         self._database.rewrite(program, values, own, rows, commit, notes, address)

@@ -40,6 +40,7 @@ from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from bloomish.runtime.evaluate.selection import Selection
 from bloomish.runtime.node.replica.log_rules import ADDRESS, ANY, INT, WILD, LogRules
 from bloomish.runtime.node.replica.membership import log_prefixes, present_in_logs
+from bloomish.runtime.store.invariants import require
 
 COPIED, SERVED, NUMBERS = "-copied", "-served", "-numbers"
 """Three inputs.  COPIED: the tables are copied.  SERVED: a block goes to a taker.  NUMBERS: the
@@ -161,6 +162,8 @@ class _Copy:
     """
 
     name: str
+    size: int
+    """How many rows the takers are told to expect.  They install the snapshot after that many."""
     unread: Iterator[tuple[str, Row]]
     blocks: list[bytes] = field(default_factory=list)
     """The blocks read so far, kept in case a taker asks again.  They are stored as bytes, so the
@@ -168,7 +171,12 @@ class _Copy:
     """
 
     def block(self, number: int) -> list[tuple[str, Row]]:
-        while len(self.blocks) <= number and (rows := list(islice(self.unread, BLOCK))):
+        """Return the rows of a block, or [] if the copy has no such block."""
+        while len(self.blocks) <= number and (left := self.size - BLOCK * len(self.blocks)) > 0:
+            # The last block asks for a row too many, to show that no row is left behind.
+            rows = list(islice(self.unread, BLOCK if left > BLOCK else left + 1))
+            invariant = "a snapshot has as many rows as it announces"
+            require(len(rows) == min(left, BLOCK), invariant, f"the snapshot {self.name}")
             self.blocks.append(pickle.dumps(rows))
         return pickle.loads(self.blocks[number]) if 0 <= number < len(self.blocks) else []
 
@@ -283,9 +291,10 @@ class Snapshots:
             for row in chain.from_iterable(found)
         )
         self._made += 1
-        self._copies[log] = _Copy(f"{self._name} {self._made}", rows)
+        size = sum(map(evaluator.count, tables))
+        self._copies[log] = _Copy(f"{self._name} {self._made}", size, rows)
         ((reached,),) = evaluator.contents(log + REACHES)
-        evaluator.insert(log + COPIED, [(reached, sum(map(evaluator.count, tables)))])
+        evaluator.insert(log + COPIED, [(reached, size)])
 
     def _send(self, log: str, taker: object, block: Any) -> None:
         copy, insert = self._copies[log], self._evaluator.insert

@@ -15,7 +15,13 @@ from typing import TYPE_CHECKING, Any
 
 from bloomish.ir.errors import in_bytes
 from bloomish.lattices.values import Values
-from bloomish.programs.log.interface import APPLIED, BEAT_SECONDS, Configuration, Reached
+from bloomish.programs.log.interface import (
+    APPLIED,
+    BEAT_SECONDS,
+    OWN_TO_A_DISK,
+    Configuration,
+    Reached,
+)
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.network.context import ClientConnection
 from bloomish.runtime.node.clients.reading import RequestError
@@ -29,6 +35,7 @@ from bloomish.runtime.node.status import loading
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.copies import put_in_place, require_whole, sync_file
 from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.invariants import require
 from bloomish.runtime.store.store import Store
 
 if TYPE_CHECKING:
@@ -277,6 +284,7 @@ class Transfers:
         writes = node.core.last_tick(node.loop.now(), partial(files.insert, theirs))
         if not files.is_installed:
             return False  # nothing of that tick has left the node
+        self._check_snapshot(arrived, own)
         rows = {
             name: theirs[name] if name in files.replaced else iter(mine)
             for name, mine in own.lazy_rows().items()
@@ -287,3 +295,12 @@ class Transfers:
             arrived.apply({name: packed[name] for name in packed.keys() - files.replaced})
         arrived.commit()
         return True
+
+    def _check_snapshot(self, arrived: Store, own: Store) -> None:
+        """Raise BrokenInvariant if this replica would forget something that it has told others."""
+        log = self._files.log
+        personal = {*(log + name for name in OWN_TO_A_DISK), *(table.name for table in TABLES)}
+        invariant = "a replica keeps its own disk, promises and messages"
+        require(personal.isdisjoint(self._files.replaced), invariant, own.path)
+        mine, theirs = ([*store.lazy_rows()[log + APPLIED]] for store in (own, arrived))
+        require(mine <= theirs, "a snapshot undoes no command that a replica has applied", own.path)

@@ -167,6 +167,27 @@ def test_a_fault_on_the_way_leaves_the_old_state_or_the_new_one(site, blocks, mo
     assert bool(blocks) == (fault == "damaged row")
 
 
+@pytest.mark.parametrize("invariant", ["keeps its own disk", "undoes no command"])
+def test_a_file_that_breaks_an_invariant_is_not_installed(site, caplog, monkeypatch, invariant):
+    leave_behind(site)
+    check, put, events = transfers.Transfers._check_snapshot, transfers.put_in_place, []
+
+    def with_a_bug(one, arrived, own):
+        events.append("checked")
+        if events == ["checked"] and invariant == "keeps its own disk":
+            one._files.replaced |= {f"{one._files.log}promised"}
+        elif events == ["checked"]:
+            arrived, own = own, arrived
+        check(one, arrived, own)
+
+    monkeypatch.setattr(transfers.Transfers, "_check_snapshot", with_a_bug)
+    monkeypatch.setattr(transfers, "put_in_place", lambda *a: (events.append("put"), put(*a)))
+    site.start("replica-2")
+    until(lambda: is_equal(site))
+    assert events[:2] == ["checked", "checked"], "only a later attempt may replace the store"
+    assert any(invariant in line for line in caplog.messages)
+
+
 def test_rows_travel_if_the_giver_is_of_an_earlier_release(site, blocks, monkeypatch):
     request = fetching.request
     monkeypatch.setattr(fetching, "request", lambda node, verb, *rest: request(node, f"no {verb}"))

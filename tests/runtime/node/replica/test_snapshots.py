@@ -14,6 +14,7 @@ from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.framing import rows_in_frame
 from bloomish.runtime.node.step.added_rules import rules_of_node
 from bloomish.runtime.node.step.core import Core
+from bloomish.runtime.store.invariants import BrokenInvariant
 from tests.programs.scripted import Scripted
 
 A, B, C = REPLICAS = ("replica-0", "replica-1", "replica-2")
@@ -74,6 +75,17 @@ def test_a_snapshot_is_the_state_when_it_was_offered_although_the_log_goes_on(wh
         ("store", "", "v"), *(("store", *row) for row in STORE),
     }  # fmt: skip
     assert giver.node.contents("kept") == []
+
+
+@pytest.mark.parametrize("error", [-1, 1])
+def test_a_copy_with_another_size_than_its_offer_sends_no_last_block(error: int) -> None:
+    giver = Giver(STORE)
+    ((_, reached, _rows),) = giver.hears("fetch", (B, 1))["offer"]
+    (copy,) = giver.core.snapshots._copies.values()
+    copy.size += error
+    assert len(giver.hears("more", (B, reached, 0))["piece"]) == BLOCK
+    with pytest.raises(BrokenInvariant, match="as many rows as it announces"):
+        giver.hears("more", (B, reached, 2))
 
 
 @pytest.mark.slow
