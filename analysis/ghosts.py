@@ -67,14 +67,14 @@ def _without(program: ir.Program, wires: set[str]) -> ir.Program:
     for rule in rules:
         if read := sorted(_read_by(rule) & hidden):
             raise BloomishError(
-                f"{rule.span.file}:{rule.span.line}: `{rule.head}` reads the ghost `{read[0]}`\n"
-                f"  help: name `{rule.head}` in `ghost(...)`, too, or take `{read[0]}` out of it"
+                f"{rule.span.file}:{rule.span.line}: `{rule.head}` reads the ghost `{read[0]}`",
+                cure=f"name `{rule.head}` in `ghost(...)`, too, or take `{read[0]}` out of it",
             )
     for one in program.collections:
         if one.name in hidden and one.kind == "output":
             raise BloomishError(
-                f"{program.name}: clients read the output `{one.name}`, so it cannot be a ghost\n"
-                f"  help: take `{one.name}` out of `ghost(...)`, or declare it as a `scratch`"
+                f"{program.name}: clients read the output `{one.name}`, so it cannot be a ghost",
+                cure=f"take `{one.name}` out of `ghost(...)`, or declare it as a `scratch`",
             )
     return replace(
         program,

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from bloomish.analysis.remembered import file_for, remembered, remembered_data
 from bloomish.analysis.replicated import replicated, target_of
 from bloomish.analysis.shipped_plan import SPEC, shipped_plan
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, Message
 from bloomish.ir.json import to_json
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.targets.load import Target, load
@@ -138,10 +138,10 @@ def missing_coordination(target: Target) -> str:
         return ""
     # `check` judges SQL as SQL, which knows no nodes and no races.
     verb = "coordinate --plan" if target.spec.text.endswith(".sql") else "check"
-    return (
-        f"WARNING: running without the coordination that these need: {', '.join(names)}\n"
-        "  help: add `--coordinate`, or `coordinate=True` in Python; "
-        f"`bloomish {verb} {target.spec.text}` says why"
+    return Message(
+        f"WARNING: running without the coordination that these need: {', '.join(names)}",
+        "add `--coordinate`, or `coordinate=True` in Python; "
+        f"`bloomish {verb} {target.spec.text}` says why",
     )
 
 

@@ -27,8 +27,8 @@ def replicated(target: Target) -> Target:
         return target
     if target.spec.coordinate and not all(one.program.service for one in target.programs):
         raise BloomishError(
-            f"{target.spec.text}: `--coordinate` cannot change a cluster that has a service\n"
-            "  help: run the service in a cluster of its own; it needs no `--coordinate`"
+            f"{target.spec.text}: `--coordinate` cannot change a cluster that has a service",
+            cure="run the service in a cluster of its own; it needs no `--coordinate`",
         )
     if target.cluster is not None:
         deployment, externals = target.cluster.deployment, target.cluster.externals
@@ -44,8 +44,8 @@ def replicated(target: Target) -> Target:
         for name, one in _runnable(Compiled(role.program, externals[role.name]), role.name).items():
             if name in python:
                 raise BloomishError(
-                    f"{target.spec.text}: `{name}` names both a role and a group of a service\n"
-                    "  help: rename a role; the groups of `bank` are `bank0`, `bank1`, and so on"
+                    f"{target.spec.text}: `{name}` names both a role and a group of a service",
+                    cure="rename a role; the groups of `bank` are `bank0`, `bank1`, and so on",
                 )
             roles.append(replace(role, name=name, program=one.program))
             python[name] = one.externals

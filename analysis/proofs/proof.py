@@ -10,13 +10,20 @@ from bloomish.analysis.proofs.kernel import Theorem
 from bloomish.analysis.proofs.normal import Place
 from bloomish.analysis.proofs.promises import Promise
 
+NO_PROOF = "no proof"
+
 
 class Gap(NamedTuple):
     """A fact that could not be proved, the collection that it is about, and the reason."""
 
     fact: str
     place: Place
-    why: str = "no proof"
+    why: str = NO_PROOF
+
+    @property
+    def has_reason(self) -> bool:
+        """Whether more is known than that no proof was found."""
+        return self.why != NO_PROOF
 
     @property
     def is_about_a_key(self) -> bool:
@@ -50,7 +57,7 @@ def by(method: str, *promises: Promise | None) -> Proof:
     return Proof(frozenset([method]), frozenset(filter(None, promises)))
 
 
-def missing(fact: str, place: Place, why: str = "no proof") -> Proof:
+def missing(fact: str, place: Place, why: str = NO_PROOF) -> Proof:
     return Proof(gap=Gap(fact, place, why))
 
 
@@ -83,4 +90,4 @@ def first(attempts: Iterable[Proof], fact: str, place: Place) -> Proof:
             return proof
         gaps.append(proof.gap)
     same = (gap for gap in gaps if gap.fact == fact)
-    return Proof(gap=max(same, key=lambda gap: (gap.place is not place, gap.why != "no proof")))
+    return Proof(gap=max(same, key=lambda gap: (gap.place is not place, gap.has_reason)))

@@ -26,7 +26,7 @@ from bloomish.analysis.proofs.facts import Sources
 from bloomish.analysis.proofs.forms import WithForms
 from bloomish.analysis.proofs.kernel import Claim, Fact, Goal, Premises, Theorem, derive, refute
 from bloomish.analysis.proofs.normal import Place, Role, slice_of
-from bloomish.analysis.proofs.proof import Proof, every, first, missing
+from bloomish.analysis.proofs.proof import NO_PROOF, Proof, every, first, missing
 from bloomish.analysis.proofs.refutations import LATE_CONFLICT, is_refuted, stops_a_log
 from bloomish.analysis.proofs.sequences import follows_a_log, is_ordered
 from bloomish.analysis.proofs.ticks import bases
@@ -34,7 +34,7 @@ from bloomish.analysis.proofs.ticks import bases
 NESTING = 50
 """The maximum depth to which the proofs of premises may be nested."""
 REASONS = {
-    "sat": "no proof",
+    "sat": NO_PROOF,
     "unknown": "limit reached",
     "stuck": "the solver got stuck",
     "no solver": "no solver",
@@ -201,7 +201,7 @@ class Prover:
             return Proof(gap=unproved.args[0].gap)
         except Unsupported as reason:
             opaque = "" if claim.fact is Fact.IN_TIME else "opaque: "
-            return _missing(claim, f"{opaque}{reason}" if str(reason) else "no proof")
+            return _missing(claim, f"{opaque}{reason}" if str(reason) else NO_PROOF)
         except RecursionError:
             return _missing(claim, "limit reached")
         return Proof(theorem.methods, theorem.promises, None, (theorem,))
@@ -271,7 +271,7 @@ class Prover:
     def _paced(self, claim: Claim) -> Iterator[Proof]:
         yield self._by(claim, logs.waiting)
         yield (idle := self._by(claim, logs.idle))
-        if idle.gap and idle.gap.why == "no proof":
+        if idle.gap and not idle.gap.has_reason:
             yield self._by_ticks(claim, obligations.pace, False)
             if any(map(logs.busy_of, slice_of(claim.place))):
                 yield self._by_ticks(claim, obligations.pace, True)
@@ -444,7 +444,7 @@ class Prover:
         return self._by(claim, replicas.below, inner, self._reads, following)
 
 
-def _missing(claim: Claim, why: str = "no proof") -> Proof:
+def _missing(claim: Claim, why: str = NO_PROOF) -> Proof:
     return missing(REPORTED.get(claim.fact, "ENDS"), claim.place, why)
 
 

@@ -170,6 +170,6 @@ _COMPARE: dict[type[ast.cmpop], str] = {
 
 def _refuse(query: str, why: str) -> NoReturn:
     raise BloomishError(
-        f"the question {query!r} {why}\n"
-        "  help: join literals by commas, as in: channel(X), reaches_negated(X, Y), output(Y)"
+        f"the question {query!r} {why}",
+        cure="join literals by commas, as in: channel(X), reaches_negated(X, Y), output(Y)",
     )

@@ -54,8 +54,8 @@ def render_why(report: Report, name: str, commands: Commands | None = None) -> s
         names = (*(one.id for one in others.unguarded), *(v.collection for v in report.verdicts))
         names += (costs.COST,)
         raise BloomishError(
-            f"the report has nothing about {name!r}\n"
-            f"  help: name the line of a cause, or one of these: {', '.join((*names, EVERYTHING))}"
+            f"the report has nothing about {name!r}",
+            cure=f"name the line of a cause, or one of these: {', '.join((*names, EVERYTHING))}",
         )
     return _text((*lines[1:], commands.next(report)))
 

@@ -174,5 +174,5 @@ def _decisions(entry: Mapping[str, Any]) -> dict[str, Decision]:
 def _refused(file: Path, what: str) -> BloomishError:
     source = file.with_name(file.name.removesuffix(".plan.json") + ".py")
     return BloomishError(
-        f"{file} {what}\n  help: write it anew with `bloomish coordinate {source} --save-plan`"
+        f"{file} {what}", cure=f"write it anew with `bloomish coordinate {source} --save-plan`"
     )

@@ -152,8 +152,8 @@ class Splice(ABC):
         """Raise BloomishError if the user's program has a module under an inserted path."""
         if path and any(path_in(one.name) == path for one in self.flow.programs[role].collections):
             raise BloomishError(
-                f"the role {role} has a module `{path}`, and its stream needs that name\n"
-                "  help: rename the module"
+                f"the role {role} has a module `{path}`, and its stream needs that name",
+                cure="rename the module",
             )
 
     def embed(self, role: str, path: str, module: str) -> None:

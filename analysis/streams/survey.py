@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from contextlib import suppress
+from copy import copy
 from dataclasses import dataclass, field, replace
 from functools import cache, cached_property, partial
 from operator import attrgetter
@@ -28,8 +29,7 @@ from bloomish.checks.watermarks import is_time
 from bloomish.ir.text import expr_text
 from bloomish.ir.walk import atoms_of, mentions
 
-NO_TIME, MIXES = "there is no time in ", "it mixes windows: "
-"""The beginnings of the two least informative reasons why a rule cannot wait."""
+NO_TIME = "there is no time in "
 KEEP_TIME = (
     "Keep the time, or a window such as `time // 60`, in a column of each collection on the way "
     "from the input, and of"
@@ -45,6 +45,25 @@ WHOLE = ir.Const(0)
 
 class Untimed(Exception):
     """Why a rule cannot wait for its windows."""
+
+    dullness = 0
+    """Of several reasons, the least dull one is shown."""
+
+
+class MixesWindows(Untimed):
+    """A value is not computed from the time alone."""
+
+    dullness = 1
+
+
+class NoTime(Untimed):
+    """A collection or a rule has no time.  Each column that is not a window gives this reason."""
+
+    dullness = 2
+
+
+class NoTimeWithAdvice(NoTime):
+    """A `NoTime` that already says how to keep the time."""
 
 
 class Column(NamedTuple):
@@ -167,7 +186,7 @@ class Survey:
             for place, column in enumerate(flow.declared[name].columns)
             if is_time(column.type) and (allowed is None or Column(name, place) in allowed)
         }
-        self._why_not: dict[Name, str] = {}
+        self._why_not: dict[Name, Untimed] = {}
         """For each base: the most informative reason why one of its columns is not timed."""
         # A rule chooses its window among the timed columns.  So first remove all columns that are
         # untimed whatever the windows are.
@@ -206,11 +225,11 @@ class Survey:
                     reasons.append(why)
         if found:
             return found[0] if self._is_narrow or len(found) == 1 else min(found, key=self._cost)
-        best = _most_telling(reasons) or Untimed(f"{NO_TIME}the head of {rule.name}")
-        if str(best).startswith((NO_TIME, MIXES)) and (advice := self._dropped_time(one, set())):
-            raise Untimed(advice)
-        if str(best).startswith(NO_TIME) and KEEP_TIME not in str(best):
-            raise Untimed(f"{best}. {KEEP_TIME} {rule.head}. {AT_THE_END}")
+        best = _most_telling(reasons) or NoTime(f"{NO_TIME}the head of {rule.name}")
+        if best.dullness and (advice := self._dropped_time(one, set())):
+            raise NoTime(advice)
+        if isinstance(best, NoTime) and not isinstance(best, NoTimeWithAdvice):
+            raise NoTimeWithAdvice(f"{best}. {KEEP_TIME} {rule.head}. {AT_THE_END}")
         raise best
 
     def _dropped_time(self, reader: Unit, seen: set[Name]) -> str:
@@ -252,7 +271,7 @@ class Survey:
 
     def why_not(self, name: Name) -> str:
         """Return why no column of a table or a channel is timed."""
-        return self._why_not.get(name, f"{NO_TIME}its columns")
+        return str(self._why_not.get(name, f"{NO_TIME}its columns"))
 
     def _scale(self, path: Path, above: tuple[Column, ...]) -> Scale:
         """Return how a value follows the time of the inputs."""
@@ -326,8 +345,8 @@ class Survey:
             try:
                 self.feeders(column, by_window)
             except Untimed as why:
-                known = [Untimed(self._why_not[column.of])] if column.of in self._why_not else []
-                self._why_not[column.of] = str(_most_telling([*known, why]))
+                known = self._why_not.get(column.of, why)
+                self._why_not[column.of] = _most_telling([known, why]) or why
                 lost.append(column)
         return lost
 
@@ -339,7 +358,7 @@ class Survey:
         value, declared = one.rule.args[column.place], self.flow.declared[column.of]
         own = declared.columns[column.place]
         if isinstance(value, ir.Aggregate) or self.flow.type_of(one, value) != own.type:
-            raise Untimed(f"{NO_TIME}{own.name} of {declared.name}")
+            raise NoTime(f"{NO_TIME}{own.name} of {declared.name}")
         return value
 
     def _trace(self, one: Unit, value: ir.Expr, above: tuple[Column, ...]) -> Trace:
@@ -369,9 +388,9 @@ class Survey:
                 paths.append(Path(base, outer.after(inner)))
         is_ordered = one in self._ordered
         if is_ordered and not (reads or faults):
-            raise Untimed(f"{NO_TIME}{one.rule.name}, which no row triggers")
+            raise NoTime(f"{NO_TIME}{one.rule.name}, which no row triggers")
         for atom, fault in () if is_ordered and reads else faults:
-            if reads and str(fault).startswith((NO_TIME, MIXES)):
+            if reads and fault.dullness:
                 raise Untimed(
                     f"in {one.rule.name}, it mixes windows: rows of {atom.collection} of any later "
                     f"time may change the result for `{expr_text(value)}`. Give {atom.collection} "
@@ -416,9 +435,9 @@ class Survey:
         if column in self.timed or column in above:
             return (), [Path(column, Rise())]
         if kind in ("table", "channel", "input"):
-            raise Untimed(
-                self._why_not.get(column.of, f"{NO_TIME}the columns of {name} that it reads")
-            )
+            if (known := self._why_not.get(column.of)) is not None:
+                raise copy(known)  # without its old traceback
+            raise NoTime(f"{NO_TIME}the columns of {name} that it reads")
         if kind != "scratch":
             raise Untimed(f"a rule reads the {kind} {name}; derive both from one scratch")
         makers = []
@@ -454,9 +473,9 @@ class Survey:
         return found
 
     def _mixing(self, one: Unit, value: ir.Expr, time: str) -> Untimed:
-        return Untimed(
-            f"{MIXES}in {one.rule.name}, `{expr_text(value)}` is not computed from {time} by +, -, "
-            "* and // with constants"
+        return MixesWindows(
+            f"it mixes windows: in {one.rule.name}, `{expr_text(value)}` is not computed from "
+            f"{time} by +, -, * and // with constants"
             + (". Write that arithmetic in place of the call" if mentions(value, ir.Call) else "")
         )
 
@@ -511,13 +530,5 @@ class Survey:
 
 
 def _most_telling(reasons: list[Untimed]) -> Untimed | None:
-    """Return the most informative reason.
-
-    Most reasons are trivial, because each column that is not a window gives one.
-    """
-    dullness = {NO_TIME: 2, MIXES: 1}
-    return min(
-        reasons,
-        key=lambda why: next((n for text, n in dullness.items() if str(why).startswith(text)), 0),
-        default=None,
-    )
+    """Return the first of the least dull reasons."""
+    return min(reasons, key=attrgetter("dullness"), default=None)

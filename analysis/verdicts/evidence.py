@@ -326,5 +326,5 @@ def gap_text(gap: Gap) -> str:
     what = f"what is sent on {name}" if gap.place.name.endswith("~") else name
     if gap.why in KNOWN_RACES or gap.fact == "IN TIME":
         return f"not proved {MEANING[gap.fact].format(what)}: {gap.why}"
-    why = "" if gap.why == "no proof" else f" ({gap.why})"
+    why = f" ({gap.why})" if gap.has_reason else ""
     return f"not proved{why} {MEANING[gap.fact].format(what)}"

@@ -13,7 +13,7 @@ from bloomish import ir
 from bloomish.checks.drops import blind_body
 from bloomish.checks.origins import Access, Origin, Origins, Route, accesses, exact
 from bloomish.ir.binding import assignments
-from bloomish.ir.errors import ProgramError
+from bloomish.ir.errors import Message, ProgramError
 from bloomish.ir.meaning import former_names
 from bloomish.ir.service import DUE, Written, is_scheduled, part, services_of
 from bloomish.ir.signatures import Parameters
@@ -287,11 +287,11 @@ def moved_answers(old: ir.Program, new: ir.Program) -> Iterator[str]:
         names = [*(one.name for one in earlier.columns), ""]
         later = [*former_names(earlier.columns, present.columns), present.caller_among(earlier)]
         if _deciding_keys(was[name], names) != _deciding_keys(now[name], later):
-            yield (
+            yield Message(
                 f"{name} reads or writes other partition keys, so a repeated call would go to "
-                "another group, and take effect again\n"
-                f"  help: keep {name} as it was, and declare the new one under another name. "
-                "Remove the old one when no caller repeats it"
+                "another group, and take effect again",
+                f"keep {name} as it was, and declare the new one under another name. "
+                "Remove the old one when no caller repeats it",
             )
 
 

@@ -105,7 +105,7 @@ class Attached:
     async def _call(self, call: ast.Call) -> None:
         node, name = self._source.remote, ast.unparse(call.func)
         if node is None:
-            raise BloomishError("a stopped store takes no calls\n  help: start the node")
+            raise BloomishError("a stopped store takes no calls", cure="start the node")
         named = [(one.arg or "**", one.value) for one in call.keywords]
         values = {}
         for column, given in matched(node, name, call.args, named):

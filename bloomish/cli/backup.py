@@ -137,7 +137,7 @@ def backup(
         raise click.UsageError("--every and --keep need --follow.")
     if is_stream(target):
         raise BloomishError(
-            f"{target} is a pipe or a device, so it is not replaced\n  help: name a file"
+            f"{target} is a pipe or a device, so it is not replaced", cure="name a file"
         )
     require_replaceable(target, "backup", is_backup)
     require_unlisted(target)
@@ -159,11 +159,12 @@ def backup(
 
 def _of_all_nodes(file: ClusterFile, declared: Roles, target: Path, chosen: Sequence[str]) -> int:
     if chosen:
-        raise BloomishError("this backup copies all nodes\n  help: leave out `--node`")
+        raise BloomishError("this backup copies all nodes", cure="leave out `--node`")
     if any(role.program.service for role in declared.roles):
         raise BloomishError(
-            "a service is backed up from its log, and so needs a cluster with no other log or group"
-            "\n  help: leave out `--all-nodes`, and run each service in a cluster of its own"
+            "a service is backed up from its log, and so needs a cluster with no other log or "
+"group",
+            cure="leave out `--all-nodes`, and run each service in a cluster of its own",
         )
     taken = _write(target, partial(take_whole_backup, file, declared, target))
     if taken.absent:

@@ -114,7 +114,8 @@ def parameters(node: RemoteNode, name: str) -> tuple[ir.Column, ...]:
     if name not in known:
         raise BloomishError(
             f"{node.program} has nothing to call of the name {name!r}; it has: "
-            f"{', '.join(known) or 'nothing'}\n  help: `bloomish query` shows tables and views"
+            f"{', '.join(known) or 'nothing'}",
+            cure="`bloomish query` shows tables and views",
         )
     columns = node.collections[name].columns
     return columns[OWN_COLUMNS if REPLY in node.collections else columns[0].name == REQUEST :]
@@ -140,8 +141,8 @@ def _split(
             named.append((name, value))
         elif sign and name.isidentifier():
             raise BloomishError(
-                f"{word}: there is no parameter {name!r}; there are: {_signature(columns)}\n"
-                f"  help: if all of this is the value, write PARAMETER={word}"
+                f"{word}: there is no parameter {name!r}; there are: {_signature(columns)}",
+                cure=f"if all of this is the value, write PARAMETER={word}",
             )
         else:
             positional.append(word)

@@ -38,7 +38,7 @@ def certificates(folder: Path, names: Sequence[str], cluster: str | None, renew:
     """
     nodes = [*names, *(_nodes_of(cluster) if cluster else ())]
     if not nodes:
-        raise BloomishError("for which nodes?\n  help: name them, or add `--cluster cluster.toml`")
+        raise BloomishError("for which nodes?", cure="name them, or add `--cluster cluster.toml`")
     if AUTHORITY in nodes:
         raise BloomishError(f"a node with TLS cannot be called {AUTHORITY}: the authority is")
     if renew:
@@ -71,6 +71,6 @@ def _check_expiry(folder: Path, names: Sequence[str]) -> None:
     known = (Credentials.of(folder, name).days_left() for name in names)
     days = min((one for one in known if one is not None), default=inf)
     if days <= 0:
-        raise BloomishError(f"{folder}: {expiry_warning(days)}\n  help: {RENEW}")
+        raise BloomishError(f"{folder}: {expiry_warning(days)}", cure=RENEW)
     if warning := expiry_warning(days):
         click.echo(f"warning: {warning}\n  help: {RENEW}")

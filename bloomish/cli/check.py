@@ -179,8 +179,8 @@ def check(
     program = load(target.text)
     if not any(one.program.collections for one in program.programs):
         raise BloomishError(
-            f"{target.text}: the program is empty, so nothing was checked\n"
-            "  help: declare its tables and rules in the body of its class"
+            f"{target.text}: the program is empty, so nothing was checked",
+            cure="declare its tables and rules in the body of its class",
         )
     if _has_a_service(program) and page is not None:
         raise BloomishError("--page draws schedules, and a service has none; use --format html")

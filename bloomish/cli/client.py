@@ -42,16 +42,16 @@ def client(target: str, role: str | None, blocking: bool, language: str) -> int:
     if len(names) != 1 or names[0] not in found:
         known = ", ".join(with_inputs or found)
         raise BloomishError(
-            f"{target} has several roles, and clients connect to one\n"
-            f"  help: add `--role NAME`, where NAME is one of: {known}"
+            f"{target} has several roles, and clients connect to one",
+            cure=f"add `--role NAME`, where NAME is one of: {known}",
         )
     program = found[names[0]]
     if language == "python":
         click.echo(methods(program, target, blocking), nl=False)
     elif program.service is None:
         raise BloomishError(
-            f"{program.name} is no service, so it has no HTTP API for a TypeScript client\n"
-            "  help: derive the class from `Service`, and declare operations and queries"
+            f"{program.name} is no service, so it has no HTTP API for a TypeScript client",
+            cure="derive the class from `Service`, and declare operations and queries",
         )
     else:
         click.echo(typescript(program, f"bloomish client {target} --language typescript"), nl=False)

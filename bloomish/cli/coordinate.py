@@ -18,7 +18,7 @@ from bloomish.cli.options import FORMAT, MECHANISM, SHARDS, TARGET, Number
 from bloomish.cli.printing import print_json, write_file
 from bloomish.cli.progress import showing_progress
 from bloomish.cli.show import printed
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, Message
 from bloomish.ir.json import to_json
 from bloomish.runtime.simulation.explain.targets import Parts, parts_of
 from bloomish.runtime.simulation.explore.checking import with_races
@@ -81,14 +81,14 @@ def coordinate(
     if (parts := parts_of(loaded)) is not None:
         if mechanism or shards != 1:
             raise BloomishError(
-                "--with and --shards are for a Program; a service always has one log\n"
-                "  help: to order one operation, declare it with `ordered=True`"
+                "--with and --shards are for a Program; a service always has one log",
+                cure="to order one operation, declare it with `ordered=True`",
             )
         return _services(parts, loaded, plan, save_plan, output, form)
     if save_plan:
         raise BloomishError(
-            f"{target} has no service, and only a service has a plan to save\n"
-            "  help: to keep the coordination of a program, write it to a file with -o"
+            f"{target} has no service, and only a service has a plan to save",
+            cure="to keep the coordination of a program, write it to a file with -o",
         )
     with showing_progress():
         coordinated = insert(loaded, mechanism or "", nodes=replicas, shards=shards)
@@ -136,7 +136,7 @@ def _services(
         else:
             _write(output, data)
     if parts.others is not None and (missing := missing_coordination(parts.others)):
-        click.echo(missing.partition("\n")[0] + f"\n  help: {ALONE}", err=True)
+        click.echo(Message(Message.of(missing).headline, ALONE), err=True)
         return 1
     return 0
 
@@ -146,7 +146,7 @@ def _write(output: Path, data: ir.Program | ir.Deployment) -> None:
     loaded = (getattr(module, "__file__", None) for module in [*sys.modules.values()])
     if output.resolve() in (Path(file).resolve() for file in loaded if file):
         raise BloomishError(
-            f"{output} is a source of the program, so it is not replaced\n  help: name another file"
+            f"{output} is a source of the program, so it is not replaced", cure="name another file"
         )
     beginnings = b'"""', b"from ", b"import ", b'{\n  "'
     write_file(output, text, "program that bloomish has written", *beginnings)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import sys
 from collections.abc import Callable, Mapping
-from typing import Any
 
 from rich.console import Console
 from rich.live import Live
@@ -14,6 +13,7 @@ from rich.table import Table
 from bloomish.cli.output import Output
 from bloomish.cli.terminal import unfiltered
 from bloomish.ir.visible import visible
+from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
 
 INTERVAL = 0.25
@@ -49,9 +49,7 @@ def _console() -> Console:
     return Console(file=unfiltered(sys.stderr), markup=False, emoji=False)
 
 
-def _table(
-    cluster: RunningCluster, output: Output, statuses: Mapping[str, Mapping[str, Any]]
-) -> Table:
+def _table(cluster: RunningCluster, output: Output, statuses: Mapping[str, Status]) -> Table:
     table = Table(box=None, padding=(0, 2, 0, 0))
     for column in ("node", "state", *(OWN_ROWS if output.has_protocol else TRAFFIC), *PROBLEMS):
         table.add_column(column, justify="left" if column in ("node", "state") else "right")

@@ -64,9 +64,9 @@ def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) 
     try:
         if is_of_a_member(store):
             raise BloomishError(
-                f"{store} is the store of a member of a group, which keeps its rows packed\n"
-                "  help: take a `bloomish backup`, and restore it into a new folder. That has the "
-                "store NODE.sqlite of each node, for `export` and `import`"
+                f"{store} is the store of a member of a group, which keeps its rows packed",
+                cure="take a `bloomish backup`, and restore it into a new folder. That has the "
+                "store NODE.sqlite of each node, for `export` and `import`",
             )
         if action == "export":
             running = None
@@ -76,12 +76,12 @@ def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) 
             _write_lines(map(visible, signed(export_rows(store, TABLES, running), store)))
             return 0
         if cluster_file is None:
-            raise BloomishError("`import` needs the program\n  help: add `--cluster cluster.toml`")
+            raise BloomishError("`import` needs the program", cure="add `--cluster cluster.toml`")
         if store.suffix != ".sqlite":
             raise BloomishError(
-                f"{store} is no store of a node, so it is not replaced\n"
-                f"  help: name the node's file, such as {store.with_suffix('.sqlite')}, and give "
-                "the rows on standard input"
+                f"{store} is no store of a node, so it is not replaced",
+                cure=f"name the node's file, such as {store.with_suffix('.sqlite')}, and give "
+                "the rows on standard input",
             )
         require_replaceable(store, "store of a node", _is_store)
         file = ClusterFile.read(cluster_file)
@@ -90,7 +90,7 @@ def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) 
             require_own_rows(lines, store, version.program, allow_empty)
             count = import_rows(store, version.program, TABLES, lines, adopt(version), allow_empty)
     except StoreInUse as fault:
-        raise BloomishError(f"{store}: its node is running\n  help: stop the node first") from fault
+        raise BloomishError(f"{store}: its node is running", cure="stop the node first") from fault
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
     click.echo(f"{store}: {counted(count, 'row')}", err=True)

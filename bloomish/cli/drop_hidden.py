@@ -13,6 +13,7 @@ from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.service import SERVING
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.node.status.health import service_of
 from bloomish.runtime.operate.cluster.statuses import as_operator, ready_replicas
 
 REQUEST = f"{SERVING}.drop_request"
@@ -49,7 +50,7 @@ def drop_hidden(
 
 async def _run(file: ClusterFile, wanted: Sequence[str]) -> None:
     ready = await ready_replicas(file)
-    hidden = {name: status["service"].get("hidden", []) for name, status in ready.items()}
+    hidden = {name: service_of(status).get("hidden", []) for name, status in ready.items()}
     known = sorted({one["table"] for parts in hidden.values() for one in parts})
     if unknown := [name for name in wanted if name not in known]:
         raise BloomishError(
@@ -69,6 +70,6 @@ async def _run(file: ClusterFile, wanted: Sequence[str]) -> None:
 async def _drop(file: ClusterFile, name: str, table: str) -> None:
     """Ask a replica's log to drop the hidden rows of `table`, block by block, until done."""
     async with as_operator(name, cluster=file.path) as node:
-        while any(one["table"] == table for one in (await node.status())["service"]["hidden"]):
+        while any(one["table"] == table for one in service_of(await node.status())["hidden"]):
             await node.insert(REQUEST, [(table,)])
             await asyncio.sleep(POLL)

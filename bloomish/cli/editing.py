@@ -24,6 +24,6 @@ def why_not_done(fault: RequestFailed) -> str:
     text = str(fault).replace(f"{EDIT}: ", "")
     if isinstance(fault, OutcomeUnknown):
         text = f"the last change may or may not take effect: {text}"
-    if "help:" in text or isinstance(fault, Failed):
+    if fault.cure or isinstance(fault, Failed):
         return text
     return f"{text}\n  help: see `bloomish status`; start or remove a member that is away"

@@ -114,7 +114,7 @@ async def _drafted(editor: Editor, texts: Sequence[str]) -> Draft:
         for text in texts:
             await run_statements(draft, text)
     elif any(in_sql):
-        raise BloomishError("some statements are SQL, and others are not\n  help: use one of them")
+        raise BloomishError("some statements are SQL, and others are not", cure="use one of them")
     else:
         from bloomish.runtime.operate.edits.rules import run_rules
 

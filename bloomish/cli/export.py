@@ -100,18 +100,18 @@ def export(
     file = ClusterFile.read(cluster, needs_nodes=False)
     if not file.tls and not insecure:
         raise BloomishError(
-            f"{cluster} names no certificates, without which nodes accept no other machines\n"
-            f"  help: run `bloomish certificates certificates --cluster {cluster}`, and write\n"
-            '  `folder = "certificates"` below `[tls]` in the cluster file. Or add `--insecure`'
+            f"{cluster} names no certificates, without which nodes accept no other machines",
+            cure=f"run `bloomish certificates certificates --cluster {cluster}`, and write\n"
+            '  `folder = "certificates"` below `[tls]` in the cluster file. Or add `--insecure`',
         )
     if engine == "kubernetes" and machines is not None:
-        raise BloomishError("Kubernetes chooses the machines\n  help: leave out `--machines`")
+        raise BloomishError("Kubernetes chooses the machines", cure="leave out `--machines`")
     api = ApiOptions(api_authorize, api_caller, origins)
     if engine == "systemd" and api != ApiOptions():
-        raise BloomishError("the units serve no API\n  help: run `bloomish serve` beside them")
+        raise BloomishError("the units serve no API", cure="run `bloomish serve` beside them")
     if engine == "systemd" and memory is not None:
         raise BloomishError(
-            "`--memory` is for Kubernetes\n  help: set `MemoryMax=` with `systemctl edit`"
+            "`--memory` is for Kubernetes", cure="set `MemoryMax=` with `systemctl edit`"
         )
     before = _exported_nodes(folder) if engine == "kubernetes" else set()
     written = (
@@ -121,8 +121,8 @@ def export(
     )
     if any((folder / name).exists() and (folder / name).samefile(cluster) for name in written):
         raise BloomishError(
-            f"the export would replace {cluster}, which it reads\n"
-            "  help: name another folder, such as `manifests`"
+            f"the export would replace {cluster}, which it reads",
+            cure="name another folder, such as `manifests`",
         )
     contents = {
         name: one.encode() if isinstance(one, str) else one for name, one in written.items()
@@ -181,12 +181,12 @@ def _units(cluster: Path, file: ClusterFile, machines: str | None) -> dict[str, 
     """Return the units for systemd.  With `machines`, first write the nodes into the file."""
     if machines is None and not file.nodes:
         raise BloomishError(
-            f"{cluster} lists no nodes\n  help: add `--machines db1,db2,db3`, which writes them"
+            f"{cluster} lists no nodes", cure="add `--machines db1,db2,db3`, which writes them"
         )
     if machines is not None and file.nodes:
         raise BloomishError(
-            f"{cluster} lists nodes already, and a node that moved would lose its data\n"
-            "  help: leave out `--machines`; for a new cluster, delete the lines below `[nodes]`"
+            f"{cluster} lists nodes already, and a node that moved would lose its data",
+            cure="leave out `--machines`; for a new cluster, delete the lines below `[nodes]`",
         )
     declared = on_processes(roles(load_target(file.spec), tuple(file.nodes)))
     if machines is not None:

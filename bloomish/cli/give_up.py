@@ -56,7 +56,7 @@ async def _run(file: ClusterFile, position: int, patience: float) -> None:
                 return
             if not stalled and len(up) == len(file.nodes):
                 raise BloomishError(
-                    f"no replica stalls at position {position}\n  help: see `bloomish status`"
+                    f"no replica stalls at position {position}", cure="see `bloomish status`"
                 )
             for name, log in stalled:  # ask again: a node that crashes forgets the request
                 with suppress(RequestFailed):

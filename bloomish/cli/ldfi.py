@@ -138,7 +138,7 @@ def ldfi(
         program, notes = reading.program, list(map(str, reading.warnings))
         if not nodes:
             names = ",".join(mentioned_nodes(program)) or "a,b,c"
-            raise BloomishError(f"a .ded program needs nodes\n  help: write --nodes {names}")
+            raise BloomishError("a .ded program needs nodes", cure=f"write --nodes {names}")
         check_nodes(program, nodes)
     else:
         if more and not dedalus:
@@ -196,8 +196,8 @@ def _followed(cluster: SimulatedCluster, inserts: Sequence[Insert], eot: int) ->
     """
     if not judged_by(cluster):
         raise BloomishError(
-            f"{cluster.target}: the program does not say what must hold at the end of a run\n"
-            "  help: declare an `invariant`, an `eventually`, or `pre` and `post`"
+            f"{cluster.target}: the program does not say what must hold at the end of a run",
+            cure="declare an `invariant`, an `eventually`, or `pre` and `post`",
         )
     if any(cluster.collections("invariant", "eventually")):
         return None

@@ -84,7 +84,7 @@ def load(
     """
     if len(pairs) % 2:
         raise BloomishError(
-            f"{pairs[-1]} lacks its table or its file\n  help: name both: `guests guests.csv`"
+            f"{pairs[-1]} lacks its table or its file", cure="name both: `guests guests.csv`"
         )
     if header is not None and not postgresql:
         raise click.UsageError("--header and --no-header need --postgresql.")

@@ -61,17 +61,17 @@ def members(
     if (action == "list") == bool(name):
         raise BloomishError(f"`{action}` takes {'no name' if name else 'the name of a node'}")
     if empty and action != "replace":
-        raise BloomishError("`--empty` is only for `replace`\n  help: leave it out")
+        raise BloomishError("`--empty` is only for `replace`", cure="leave it out")
     file = ClusterFile.read(cluster_file)
     members = [one for one in file.nodes if role_name(one) == name and "-" in name]
     if members and not empty:
         raise BloomishError(
-            f"{name} is a group\n  help: name one of its members, such as {members[0]}"
+            f"{name} is a group", cure=f"name one of its members, such as {members[0]}"
         )
     if name and action != "remove" and name not in file.nodes and not members:
         raise BloomishError(
-            f"{cluster_file} has no node {name}\n"
-            f'  help: write `{name} = "HOST:PORT"` into it, on all machines'
+            f"{cluster_file} has no node {name}",
+            cure=f'write `{name} = "HOST:PORT"` into it, on all machines',
         )
     if empty:
         return asyncio.run(_accept_loss(file, name, patience))
@@ -105,8 +105,8 @@ async def _run(file: ClusterFile, action: str, name: str, patience: float, force
         logs = await find_logs(file, stack, name, partial(click.echo, err=True), patience)
         if not logs and [*file.nodes] == [name]:
             raise BloomishError(
-                f"{name} is the only node, so no other replica can change the members\n"
-                "  help: add a replica first.  After a lost disk, use `bloomish restore`"
+                f"{name} is the only node, so no other replica can change the members",
+                cure="add a replica first.  After a lost disk, use `bloomish restore`",
             )
         if not logs:
             empty = f". If {name} has no log and has lost its disk, add `--empty`"

@@ -7,7 +7,6 @@ import re
 import sys
 from collections import Counter
 from collections.abc import Mapping
-from typing import Any
 
 from bloomish.analysis.library import is_inner
 from bloomish.ir.errors import counted
@@ -15,6 +14,7 @@ from bloomish.ir.text import row_text
 from bloomish.ir.visible import visible
 from bloomish.runtime.client.client import Change
 from bloomish.runtime.input.row_text import row_json
+from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.operate.feeds import Selection
 from bloomish.targets.roles import Roles
@@ -121,7 +121,7 @@ class Output:
 
     def summary(
         self,
-        statuses: Mapping[str, Mapping[str, Any]],
+        statuses: Mapping[str, Status],
         seconds: float,
         late: Mapping[str, int],
     ) -> None:

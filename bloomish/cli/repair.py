@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from typing import Any
 
 import click
 
@@ -12,6 +11,7 @@ from bloomish.cli.patience import run_change
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import REPAIR_FROM, REPAIRS
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.node_status import LogStatus
 from bloomish.runtime.operate.cluster.statuses import answering, as_operator, in_log
 
 POLL = 0.1
@@ -41,31 +41,31 @@ def repair(giver: str, cluster_file: str, patience: float) -> int:
 
 async def _run(file: ClusterFile, giver: str, patience: float) -> None:
     up = await answering(file)
-    logs = [log for log in up.get(giver, {}).get("logs", ()) if giver in log["members"]]
+    logs = [log for log in up[giver]["logs"] if giver in log["members"]] if giver in up else []
     if not logs:
         raise BloomishError(
-            f"{giver} is no member of a log, or does not answer\n  help: see `bloomish status`"
+            f"{giver} is no member of a log, or does not answer", cure="see `bloomish status`"
         )
     if up[giver].get("outvoted"):
         raise BloomishError(
-            f"a majority agrees on other rows than {giver}, and it takes these by itself\n"
-            "  help: see `bloomish status`"
+            f"a majority agrees on other rows than {giver}, and it takes these by itself",
+            cure="see `bloomish status`",
         )
     takers = [(name, log) for log in logs for name in log["members"] if name != giver]
     if down := sorted({name for name, _ in takers}.difference(up)):
         raise BloomishError(
-            f"no answer from {', '.join(down)}\n  help: start it, or `bloomish members remove` it"
+            f"no answer from {', '.join(down)}", cure="start it, or `bloomish members remove` it"
         )
     async with asyncio.timeout(patience):
         await asyncio.gather(*(_repair(file, name, log, giver) for name, log in takers))
 
 
-async def _repair(file: ClusterFile, name: str, log: dict[str, Any], giver: str) -> None:
+async def _repair(file: ClusterFile, name: str, log: LogStatus, giver: str) -> None:
     async with as_operator(name, cluster=file.path) as node:
         if in_log(log, REPAIR_FROM) not in node.collections:
             raise BloomishError(
-                f"the log of {name} cannot repair a replica\n"
-                f"  help: `bloomish backup FILE --node {giver}`, then `bloomish restore`"
+                f"the log of {name} cannot repair a replica",
+                cure=f"`bloomish backup FILE --node {giver}`, then `bloomish restore`",
             )
         before = await node.contents(in_log(log, REPAIRS))
         while await node.contents(in_log(log, REPAIRS)) == before:

@@ -81,7 +81,7 @@ def repl(target: str | None, evaluator: str, seed: int, place: Place) -> int:
             for role in loaded.cluster.deployment.roles
         )
         raise BloomishError(
-            f"{target} is a cluster, but the repl runs one node\n  help: write {choices}"
+            f"{target} is a cluster, but the repl runs one node", cure=f"write {choices}"
         )
     declared = roles(loaded)
     (role,) = declared.roles

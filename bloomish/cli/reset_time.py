@@ -14,6 +14,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import SERVING
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.node_status import ClockStatus
 from bloomish.runtime.node.status.clocks import CORRECT_CLOCK, NOTICED, duration, wrong_clocks
 from bloomish.runtime.operate.cluster.statuses import answering, as_operator
 
@@ -23,7 +24,7 @@ SET_TIME_BACK, SETBACKS, GROUPS = (
 POLL = 0.1
 """Seconds between two polls of the log."""
 
-Clocks = Mapping[str, Mapping[str, Any]]
+Clocks = Mapping[str, ClockStatus]
 """What the status of each node says under `clock`."""
 
 
@@ -57,16 +58,16 @@ async def _services(file: ClusterFile) -> list[Clocks]:
     replicas = {name: one for name, one in (await answering(file)).items() if one.get("service")}
     ready = {name: one for name, one in replicas.items() if not one["why_not_ready"]}
     if not ready:
-        raise BloomishError("no replica of a service is ready\n  help: see `bloomish status`")
+        raise BloomishError("no replica of a service is ready", cure="see `bloomish status`")
     if wrong := "\n".join(f"{name}: {text}" for name, text in wrong_clocks(replicas)):
-        raise BloomishError(f"{wrong}\n  help: first {CORRECT_CLOCK}")
-    services: dict[frozenset[str], dict[str, Any]] = {}
+        raise BloomishError(wrong, cure=f"first {CORRECT_CLOCK}")
+    services: dict[frozenset[str], dict[str, ClockStatus]] = {}
     for name, status in ready.items():
         async with as_operator(name, cluster=file.path) as node:
             if SET_TIME_BACK not in node.collections:
                 raise BloomishError(
-                    f"{name} runs the rules of an older release\n"
-                    "  help: update bloomish on all machines first"
+                    f"{name} runs the rules of an older release",
+                    cure="update bloomish on all machines first",
                 )
             groups: list[Any] = await node.contents(GROUPS) if GROUPS in node.collections else []
         roles = frozenset(role for _, role in groups) or frozenset({role_name(name)})
@@ -74,7 +75,7 @@ async def _services(file: ClusterFile) -> list[Clocks]:
     wanted = {*map(role_name, replicas), *(role for roles in services for role in roles)}
     if missing := sorted(wanted.difference(map(role_name, ready))):
         raise BloomishError(
-            f"no replica of {', '.join(missing)} is ready\n  help: see `bloomish status`"
+            f"no replica of {', '.join(missing)} is ready", cure="see `bloomish status`"
         )
     return list(services.values())
 

@@ -156,8 +156,7 @@ def restore(
     if isinstance(source, Path) and is_whole(source):
         if new_salt:
             raise BloomishError(
-                f"{source} has the stores of all nodes, and no tasks\n"
-                "  help: leave out `--new-salt`"
+                f"{source} has the stores of all nodes, and no tasks", cure="leave out `--new-salt`"
             )
         return _of_all_nodes(source, file, data)
     replicas = Replicas.of(file)
@@ -246,15 +245,15 @@ def _folder(path: Path) -> Folder:
         raise _one_moment(path)
     if not (path / INDEX).exists() and not any(path.glob("[0-9]*.backup")):
         raise BloomishError(
-            f"{path} is no folder of `bloomish backup --follow`\n"
-            "  help: name such a folder, a backup, or the .sqlite file of a stopped replica"
+            f"{path} is no folder of `bloomish backup --follow`",
+            cure="name such a folder, a backup, or the .sqlite file of a stopped replica",
         )
     return Folder.read(path)
 
 
 def _one_moment(backup: Path) -> BloomishError:
     return BloomishError(
-        f"{backup} has only one moment\n  help: name a folder of `bloomish backup --follow`"
+        f"{backup} has only one moment", cure="name a folder of `bloomish backup --follow`"
     )
 
 

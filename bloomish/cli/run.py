@@ -31,6 +31,7 @@ from bloomish.programs.log.interface import SWITCH
 from bloomish.runtime.client.client import Change, NodeUnavailable, RemoteNode, RequestFailed, Watch
 from bloomish.runtime.input.end_of_input import EndOfInput, is_too_great
 from bloomish.runtime.input.times import Times
+from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.network.tls import Credentials, CredentialsMissing
 from bloomish.runtime.node.replica.membership import membership_inputs
 from bloomish.runtime.operate.cluster.cluster import (
@@ -284,9 +285,9 @@ def _ray(trace: str | None, tls: str | None, insecure: bool) -> Launcher:
         raise BadOption("--trace: all nodes write to one file, so they must run on this machine")
     if tls is None and not insecure:
         raise BadOption(
-            "the nodes can be reached from other machines, and there are no certificates\n"
-            "  help: create some with `bloomish certificates DIR NODE...`, and add `--tls DIR`. Or "
-            "add `--insecure`: then everybody who reaches a port can read and write"
+            "the nodes can be reached from other machines, and there are no certificates",
+            cure="create some with `bloomish certificates DIR NODE...`, and add `--tls DIR`. Or "
+            "add `--insecure`: then everybody who reaches a port can read and write",
         )
     from bloomish.runtime.operate.cluster.on_ray import RayMachines
 
@@ -341,7 +342,7 @@ class _Session:
     max_jump: float | None = None
     is_typed: bool = False
     """Whether the user can type rows."""
-    late_before: Mapping[str, Any] = field(default_factory=dict)
+    late_before: Mapping[str, Status] = field(default_factory=dict)
     """The statuses at the start.  They count the late rows of earlier runs with the same data."""
     ended: asyncio.Event = field(default_factory=asyncio.Event)
     signal: int = 0
@@ -353,7 +354,7 @@ class _Session:
         for number in (signal.SIGINT, signal.SIGTERM):
             loop.add_signal_handler(number, self._signalled, number)
         started = time.monotonic()
-        statuses: Mapping[str, Any] = {}
+        statuses: Mapping[str, Status] = {}
         try:
             async with AsyncExitStack() as stack:
                 self.cluster = await self._unless_signalled(stack, launching)
@@ -405,7 +406,7 @@ class _Session:
             return None
         return start.result()
 
-    async def _serve(self, cluster: RunningCluster) -> Mapping[str, Any]:
+    async def _serve(self, cluster: RunningCluster) -> Mapping[str, Status]:
         """Feed and watch the cluster until the run ends; return the last statuses of its nodes."""
         if self.keeps_data:
             self.late_before = await cluster.status(FIRST_STATUS)
@@ -593,7 +594,7 @@ class _Session:
             self.output.problem(f"{name}: {fault}")
 
 
-def _refused_as_late(before: Mapping[str, Any], after: Mapping[str, Any]) -> Counter[str]:
+def _refused_as_late(before: Mapping[str, Status], after: Mapping[str, Status]) -> Counter[str]:
     """Return how many rows of each input the nodes have refused between two sets of statuses."""
     found = Counter[str]()
     for name, status in after.items():

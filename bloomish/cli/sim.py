@@ -141,8 +141,8 @@ def sim(
     inserts = inserts_from_feeds(feeds, FAULTY_TIME // 2, cluster) if feeds else None
     if any(cluster.member(one.node).program.service for one in inserts or ()):
         raise BloomishError(
-            "--feed cannot give rows to a service, which takes calls\n"
-            "  help: leave it out for invented calls, or make your own in a test with `@simulate`"
+            "--feed cannot give rows to a service, which takes calls",
+            cure="leave it out for invented calls, or make your own in a test with `@simulate`",
         )
     settings = SimulationSettings(
         cluster, parse_rates(faults), ticks, rows, inserts, evaluator, strict=strict
@@ -191,7 +191,7 @@ def _story_files(name: str | None) -> Sequence[Path]:
     if not path.is_dir():
         return [path]
     if not (found := stories_in(path)):
-        raise BloomishError(f"{name} has no story\n  help: name a file, or a folder of .txt files")
+        raise BloomishError(f"{name} has no story", cure="name a file, or a folder of .txt files")
     return found
 
 

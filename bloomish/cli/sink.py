@@ -48,7 +48,7 @@ def sink(pair: str, cluster_file: str, table: str, since: str, until_quiet: bool
     output, _, place = pair.partition("=")
     if not (output and place) or "/" in output:
         raise BloomishError(
-            "a sink is [WHO:]OUTPUT=PLACE\n  help: write it like per_minute=results.jsonl"
+            "a sink is [WHO:]OUTPUT=PLACE", cure="write it like per_minute=results.jsonl"
         )
     file, target = ClusterFile.read(cluster_file), sink_at(place, table)
     try:

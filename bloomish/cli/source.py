@@ -146,6 +146,6 @@ def _feeding(pair: str, is_whole: bool) -> Feeding:
     who, _, input = left.rpartition(":")
     if not (input and place) or "/" in left:
         raise BloomishError(
-            "a source is [NODE:]INPUT=PLACE\n  help: write it like click=clicks.jsonl"
+            "a source is [NODE:]INPUT=PLACE", cure="write it like click=clicks.jsonl"
         )
     return Feeding(who, input, source_at(place, is_whole))

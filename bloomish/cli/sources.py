@@ -68,15 +68,15 @@ class Place:
         file = self._file
         if file is None and ":" not in self.node:
             raise BloomishError(
-                "no running node is named\n  help: add `--cluster FILE`, or `--node HOST:PORT`"
+                "no running node is named", cure="add `--cluster FILE`, or `--node HOST:PORT`"
             )
         if file is None or ":" in self.node:
             return connect(self.node, tls=file.tls if file else None, wait=False)
         names = list(declared_roles(file.nodes))
         if not self.node and len(names) > 1:
             raise BloomishError(
-                f"this cluster has several roles: {', '.join(names)}\n"
-                f"  help: name a role or a node, as in `--node {names[0]}`"
+                f"this cluster has several roles: {', '.join(names)}",
+                cure=f"name a role or a node, as in `--node {names[0]}`",
             )
         return connect(self.node, cluster=file.directory, tls=file.tls, wait=False)
 
@@ -89,22 +89,22 @@ class Place:
         if self.store is None:
             if not self.given:
                 raise BloomishError(
-                    "no node and no store is named\n"
-                    "  help: add `--cluster FILE`, `--node HOST:PORT` or `--store FILE`"
+                    "no node and no store is named",
+                    cure="add `--cluster FILE`, `--node HOST:PORT` or `--store FILE`",
                 )
             roles = declared_roles(self._file.nodes if self._file else ())
             groups = roles.get(self.node or min(roles, default=""), [])
             if len(groups) > 1 and not any_group and (self.node or len(roles) == 1):
                 raise BloomishError(
-                    f"each of these roles has other rows: {', '.join(groups)}\n"
-                    f"  help: name one, as in `--node {groups[0]}`; `bloomish call` finds the "
-                    "group of a query itself"
+                    f"each of these roles has other rows: {', '.join(groups)}",
+                    cure=f"name one, as in `--node {groups[0]}`; `bloomish call` finds the "
+                    "group of a query itself",
                 )
             async with self.connect() as node:
                 yield await Source.of_node(node, lambda: self._externals(node.program))
             return
         if self.node:
-            raise BloomishError("a store belongs to one node\n  help: leave out `--node`")
+            raise BloomishError("a store belongs to one node", cure="leave out `--node`")
         from bloomish.runtime.inspect.query.stored import stored  # a running node does not need it
 
         source: Source = stored(

@@ -20,9 +20,10 @@ from bloomish.ir.errors import counted
 from bloomish.ir.visible import visible
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.node_status import Statuses
 from bloomish.runtime.node.status.clocks import duration
 from bloomish.runtime.node.status.groups import hosted_nodes, members_of, primaries
-from bloomish.runtime.node.status.health import Statuses, health, newest_backup
+from bloomish.runtime.node.status.health import health, newest_backup
 from bloomish.runtime.node.status.pipes import sink_text, source_text
 from bloomish.runtime.operate.cluster.statuses import (
     PATIENCE,
@@ -186,8 +187,8 @@ def _scheduled(statuses: Statuses) -> Iterator[str]:
     """Yield the state of each timer and task, as each leader knows it."""
     for node, service in led_services(statuses).items():
         for name, state in service.get("scheduled", {}).items():
-            counts = (f"{state[word]:,} {word}" for word in ("due", "running", "failing"))
-            line = f"{state['kind']} {name} at {node}: {', '.join(counts)}"
+            counts = f"{state['due']:,} due, {state['running']:,} running"
+            line = f"{state['kind']} {name} at {node}: {counts}, {state['failing']:,} failing"
             if row := state["oldest_row"]:
                 line += f"; the oldest row: {row}, due for {state['oldest_seconds']:,.0f} s"
             if error := state["last_error"]:

@@ -76,7 +76,7 @@ def typed_row(line: str, declared: Roles) -> tuple[Sequence[str], str, Row]:
     known = ", ".join(dict.fromkeys(_form(one) for _, one in inputs_of(declared)))
     found = _LINE.fullmatch(line.strip())
     if found is None or all(one.name != found["name"] for _, one in inputs_of(declared)):
-        raise BloomishError(f"this is no row of an input\n  help: write one of: {known}")
+        raise BloomishError("this is no row of an input", cure=f"write one of: {known}")
     to = select(":".join(filter(None, (found["who"], found["name"]))), declared, ["input"], "input")
     role = declared.of(to.nodes[0])
     (collection,) = (one for one in role.program.collections if one.name == to.collection)
@@ -86,7 +86,7 @@ def typed_row(line: str, declared: Roles) -> tuple[Sequence[str], str, Row]:
     except (Misfit, SyntaxError, ValueError, TypeError, ArithmeticError, RecursionError) as fault:
         what = fault.msg if isinstance(fault, SyntaxError) else fault
         raise BloomishError(
-            f"{what}\n  help: write {_form(collection)} as in Python, with texts in quotes"
+            what, cure=f"write {_form(collection)} as in Python, with texts in quotes"
         ) from None
     return to.nodes if to.every_node else to.nodes[:1], to.collection, row
 

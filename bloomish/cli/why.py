@@ -91,13 +91,14 @@ def explain(
     is_node = bool(place.cluster_file or place.store) if is_run else place.given
     if is_node + (trace is not None) + (sim is not None) != 1:
         raise BloomishError(
-            "name one place to ask\n  help: give one of `--cluster FILE`, `--node HOST:PORT`, "
-            "`--store FILE`, `--trace FILE` and `--sim TARGET`"
+            "name one place to ask",
+            cure="give one of `--cluster FILE`, `--node HOST:PORT`, "
+            "`--store FILE`, `--trace FILE` and `--sim TARGET`",
         )
     if is_node and tick is not None:
-        raise BloomishError("only a recorded run has earlier ticks\n  help: leave out `--tick`")
+        raise BloomishError("only a recorded run has earlier ticks", cure="leave out `--tick`")
     if sim is None and seed is not None:
-        raise BloomishError("a seed names a simulated run\n  help: add `--sim TARGET`")
+        raise BloomishError("a seed names a simulated run", cure="add `--sim TARGET`")
     if is_node:
         with _opened(place) as state:
             found = answer(question(row, state.rules), [state], Explainer())

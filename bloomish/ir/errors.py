@@ -4,15 +4,71 @@ from __future__ import annotations
 
 import os
 import re
+from functools import cached_property
+from typing import Self
 
 from bloomish.deprecated import former_keywords, former_name
 from bloomish.ir import Span
 
+HELP = "\n  help: "
+"""Stands between what is wrong and its cure."""
 _CELL = re.compile(r"^<ipython-input-|/ipykernel_\d+/\d+\.py$")
 """The names that IPython gives to the cells of a notebook."""
 
 
-class BloomishError(Exception):
+class Message(str):
+    """A text for people that keeps its two parts: `what` is wrong, and the `cure` for it."""
+
+    what: str
+    cure: str
+
+    def __new__(cls, what: str, cure: str = "") -> Self:
+        message = super().__new__(cls, f"{what}{HELP}{cure}" if cure else what)
+        message.what, message.cure = what, cure
+        return message
+
+    @staticmethod
+    def of(reason: object) -> Message:
+        """Return the message of an exception or of a text.
+
+        This is the only place that splits a text.  Plain text comes from other processes, which
+        may run an earlier release, from the engine, and from errors that quote other errors.
+        """
+        if (
+            isinstance(reason, Exception)
+            and len(reason.args) == 1
+            and reason.args[0] == str(reason)
+        ):
+            reason = reason.args[0]
+        if isinstance(reason, Message):
+            return reason
+        what, _, cure = str(reason).partition(HELP)
+        return Message(what, cure)
+
+    @property
+    def headline(self) -> str:
+        """The first line of what is wrong, for a place that has room for one line."""
+        return self.what.partition("\n")[0]
+
+
+class CurableError(Exception):
+    """An error that says `what` is wrong, and may have a `cure`.  Its text shows both."""
+
+    def __init__(self, *args: object, cure: str = "") -> None:
+        super().__init__(*([Message(str(*args), cure)] if cure else args))
+
+    @cached_property
+    def what(self) -> str:
+        """What is wrong."""
+        return Message.of(self).what
+
+    @cached_property
+    def cure(self) -> str:
+        """How to fix it, or ""."""
+        return Message.of(self).cure
+
+
+class BloomishError(CurableError):
     """Wrong input: a program, a target, a file.  The command line exits with 2."""
 
     def _render_traceback_(self) -> list[str]:
@@ -39,7 +95,7 @@ class ProgramError(BloomishError):
         super().__init__(span, what, fix, notes)
         self.span = span
         self.what = what
-        self.fix = fix
+        self.fix = self.cure = fix
         self.notes = notes
         self.code = code
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from bloomish import ir
+from bloomish.ir.errors import Message
 from bloomish.ir.text import value_text
 
 Columns = Sequence[ir.Column]
@@ -33,19 +34,20 @@ def misread(old: ir.Type, new: ir.Type) -> Iterator[str]:
             values = dict(zip(after.members, after.choices, strict=False))
             for member, value in zip(before.members, before.choices, strict=False):
                 if values.get(member, value) != value:
-                    yield (
+                    yield Message(
                         f"{after.python}.{member} was {value_text(value)}, and is "
-                        f"{value_text(values[member])}\n  help: write `{member} = "
-                        f"{value_text(value)}`; with `auto()`, new members come last"
+                        f"{value_text(values[member])}",
+                        f"write `{member} = "
+                        f"{value_text(value)}`; with `auto()`, new members come last",
                     )
             names = dict(zip(after.choices, after.members, strict=False))
             for member, value in zip(before.members, before.choices, strict=False):
                 # A text value of an Enum explains itself.  A number does not, so the member must
                 # keep its name.
                 if member not in values and isinstance(value, int) and value in names:
-                    yield (
-                        f"{after.python}.{names[value]} has the value {value} of {member}\n"
-                        f"  help: keep `{member} = {value}`; with `auto()`, new members come last"
+                    yield Message(
+                        f"{after.python}.{names[value]} has the value {value} of {member}",
+                        f"keep `{member} = {value}`; with `auto()`, new members come last",
                     )
 
 
@@ -60,9 +62,9 @@ def moved(old: Sequence[str], new: Sequence[str], kind: str, owner: str) -> Iter
     """Yield the refusal for the first name whose position has changed."""
     names = [name for place, name in enumerate(old) if name in new and new.index(name) != place]
     if names:
-        yield (
-            f"the {kind} `{names[0]}` of {owner} has moved\n"
-            f"  help: keep the order {', '.join(old)}; a new {kind} comes last"
+        yield Message(
+            f"the {kind} `{names[0]}` of {owner} has moved",
+            f"keep the order {', '.join(old)}; a new {kind} comes last",
         )
 
 

@@ -10,6 +10,7 @@ from typing import Literal as OneOf
 
 from bloomish import ir
 from bloomish.ir.binding import is_positive
+from bloomish.ir.errors import Message
 from bloomish.ir.meaning import former_names
 from bloomish.ir.updates import set_places
 from bloomish.ir.walk import atoms_of
@@ -314,10 +315,11 @@ def moved_rows(old: ir.Program, new: ir.Program) -> Iterator[str]:
         one.service.partition.groups if one.service.partition else 0 for one in (before, after)
     ]
     if counts[0] != counts[1]:
-        yield (
+        yield Message(
             f"the data is split among {counts[0] or 'no'} groups, and this version has "
-            f"{counts[1] or 'none'}\n  help: keep `partition` as it was, or take a backup, and "
-            "`bloomish restore` it with this version"
+            f"{counts[1] or 'none'}",
+            "keep `partition` as it was, or take a backup, and "
+            "`bloomish restore` it with this version",
         )
         return
     for name in after.tables:
@@ -327,7 +329,7 @@ def moved_rows(old: ir.Program, new: ir.Program) -> Iterator[str]:
             continue
         kept = keeps_first_column(before.collections[stored], table)
         if before.is_split(stored) != after.is_split(name) or (after.is_split(name) and not kept):
-            yield (
-                f"{name} is split by another column than before\n"
-                "  help: keep its first column, and the column that `partition` names"
+            yield Message(
+                f"{name} is split by another column than before",
+                "keep its first column, and the column that `partition` names",
             )

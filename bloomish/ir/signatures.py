@@ -12,6 +12,7 @@ from decimal import Decimal
 from typing import Any, NamedTuple
 
 from bloomish import ir
+from bloomish.ir.errors import Message
 from bloomish.ir.json import from_json, to_json
 from bloomish.ir.meaning import converts, fits, former_names, without_none
 from bloomish.ir.service import SERVING, Written, services_of
@@ -207,9 +208,9 @@ def forgotten_keys(old: ir.Program, new: ir.Program) -> Iterator[str]:
     """Yield the operations whose repeated calls a new version cannot recognise."""
     for name, change in changed_signatures(old, new):
         if change.after is not None and not change.is_recalled:
-            yield (
+            yield Message(
                 f"{name} lacks a parameter or has one of another type, so a call that is repeated "
-                "with its idempotency key would take effect again\n"
-                f"  help: keep {name} as it was, and declare the new one under another name. "
-                "Remove the old one when no caller repeats it"
+                "with its idempotency key would take effect again",
+                f"keep {name} as it was, and declare the new one under another name. "
+                "Remove the old one when no caller repeats it",
             )

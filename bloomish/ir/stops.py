@@ -26,7 +26,8 @@ def stopping_place(rule: ir.Rule) -> int | None:
     if rule.stop_after.head != rule.head or len(places) != 1:
         raise BloomishError(
             f"the rule {rule.name} would stop after the first rows of `{rule.stop_after.head}`, "
-            "but does not derive these from one ordered table\n  help: report this as a bug"
+            "but does not derive these from one ordered table",
+            cure="report this as a bug",
         )
     return places[0]
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from itertools import product
 
 from bloomish import ir
+from bloomish.ir.errors import Message
 from bloomish.ir.meaning import Columns, converts, fits, former_names, misread, moved
 from bloomish.ir.service import ANSWER, DUE, Written, part, services_of
 from bloomish.ir.signatures import Parameters
@@ -37,9 +38,9 @@ def misread_calls(old: ir.Program, new: ir.Program) -> Iterator[str]:
             yield from _shifted(name, earlier.columns, present.columns)
         for one, other in zip(passed, present.columns, strict=False):
             if one.default and other.default and one.default != other.default:
-                yield (
-                    f"the parameter `{other.name}` of {name} has another default\n"
-                    f"  help: keep {value_text(one.default[0])}, or take the default away"
+                yield Message(
+                    f"the parameter `{other.name}` of {name} has another default",
+                    f"keep {value_text(one.default[0])}, or take the default away",
                 )
         answers = answer_columns(before, name), answer_columns(after, name)
         yield from _by_place(*answers, "answer column", name)
@@ -75,9 +76,9 @@ def _shifted(name: str, old: Columns, new: Columns) -> Iterator[str]:
         pairs = zip(old[:count], new, strict=False)
         may_end = all(one.default for one in (*old[count:], *new[count:]))
         if may_end and all(fits(a.type, b.type) or fits(b.type, a.type) for a, b in pairs):
-            yield (
-                f"an old client would pass `{old[user].name}` as the `{new[user].name}` of {name}\n"
-                f"  help: keep `{old[user].name}`, or declare {name} under another name"
+            yield Message(
+                f"an old client would pass `{old[user].name}` as the `{new[user].name}` of {name}",
+                f"keep `{old[user].name}`, or declare {name} under another name",
             )
             return
 
@@ -92,11 +93,11 @@ def _by_place(old: Columns, new: Columns, kind: str, owner: str) -> Iterator[str
         if name == one.name:
             yield from misread(one.type, other.type)
         else:
-            yield (
-                f"the {kind} `{other.name}` of {owner} is in the place of `{one.name}`\n"
-                f"  help: if it means the same, write `{other.name}=Renamed("
+            yield Message(
+                f"the {kind} `{other.name}` of {owner} is in the place of `{one.name}`",
+                f"if it means the same, write `{other.name}=Renamed("
                 f'{type_text(other.type)}, "{one.name}")`. If not, keep `{one.name}`; a new {kind} '
-                "comes last"
+                "comes last",
             )
 
 
@@ -128,10 +129,10 @@ def _renamed_tasks(before: Written, after: Written) -> Iterator[str]:
 
     for (old, was), (new, body) in product(own_tasks(before, after), own_tasks(after, before)):
         if was == body:
-            yield (
-                f"the task {old} is now {new}, so work that is due would get another `key`\n"
-                f"  help: keep the name {old}; or keep it for the rows that are due, and let "
-                f"{new} take only new rows"
+            yield Message(
+                f"the task {old} is now {new}, so work that is due would get another `key`",
+                f"keep the name {old}; or keep it for the rows that are due, and let "
+                f"{new} take only new rows",
             )
 
 
@@ -144,7 +145,7 @@ def _of_task(name: str, old: Columns, new: Columns) -> Iterator[str]:
         converts(a.type, b.type) or not (fits(a.type, b.type) or fits(b.type, a.type))
         for a, b in pairs
     ):
-        yield (
-            f"the task {name} has other columns, so work that is due would get another `key`\n"
-            f"  help: keep {name} for the rows that are due, and declare a task for new rows"
+        yield Message(
+            f"the task {name} has other columns, so work that is due would get another `key`",
+            f"keep {name} for the rows that are due, and declare a task for new rows",
         )

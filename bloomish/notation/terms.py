@@ -10,6 +10,7 @@ from enum import Enum
 from typing import Any, NoReturn
 
 from bloomish import ir
+from bloomish.ir.errors import Message
 from bloomish.ir.order import bare
 from bloomish.ir.scalars import scalar_of
 from bloomish.ir.sets import set_of
@@ -375,8 +376,9 @@ def lift(value: Any) -> Term:
         try:
             return Expression(ir.Const(scalar.normal(value)))
         except ValueError as fault:
-            what, _, fix = str(fault).partition("\n  help: ")
-            fail("TYP15", f"{value!r} cannot be a value of a row: {what}", fix or "use another")
+            why = Message.of(fault)
+            what = f"{value!r} cannot be a value of a row: {why.what}"
+            fail("TYP15", what, why.cure or "use another")
     if value is None or isinstance(value, (bool, int, float, str, bytes)):
         return Expression(ir.Const(_scalar(value)))
     if isinstance(value, Variables):

@@ -98,7 +98,7 @@ def unpacked(path: str) -> Iterator[IO[bytes]]:
         try:
             yield cast(IO[bytes], gzip.GzipFile(fileobj=stream)) if is_packed else stream
         except (gzip.BadGzipFile, EOFError, zlib.error) as fault:
-            raise BadText(f"{path}: the file is damaged: {fault}\n  help: copy it again") from None
+            raise BadText(f"{path}: the file is damaged: {fault}", cure="copy it again") from None
 
 
 def input_lines(report: Report | None = None) -> Iterator[str]:
@@ -126,7 +126,7 @@ def lines(
         head += chunk
     for magic, (kind, fix) in _NOT_TEXT.items():
         if head.startswith(magic):
-            raise BadText(f"{name}: this is not text: it is {kind}\n  help: {fix}")
+            raise BadText(f"{name}: this is not text: it is {kind}", cure=fix)
     encoding = next((known for start, known in _ENCODINGS if start.match(head)), "utf-8")
     legacy = _Legacy(name, "" if encoding == "utf-8" else encoding.upper())
     verbatim = is_table and encoding == "utf-8" and bool(re.match(rb"[^\r\n]*\n", head))
@@ -141,7 +141,7 @@ def lines(
             quotes += line.count('"') if verbatim else 0
             try:
                 if "\0" in line and (not verbatim or "\0" in "".join(line.split('"')[in_cell::2])):
-                    raise BadText(f"{name}:{number}: this line has a NUL\n  help: {_NUL}")
+                    raise BadText(f"{name}:{number}: this line has a NUL", cure=_NUL)
                 text = line if line.isascii() else legacy.decoded(line, number)
                 # Files that were joined by `cat` keep their byte order marks.
                 yield text if in_cell else text.lstrip("\ufeff")
@@ -166,8 +166,8 @@ def _split(
         begun.write(first)
         if begun.tell() > limits.LINE:
             raise BadText(
-                f"{name}:{number}: the line is longer than the limit of {limits.LINE:,} characters"
-                "\n  help: write one row or statement per line"
+                f"{name}:{number}: the line is longer than the limit of {limits.LINE:,} characters",
+                cure="write one row or statement per line",
             )
         if others:
             yield [line + "\n" for line in (begun.getvalue(), *others[:-1])]
@@ -192,9 +192,7 @@ class _Legacy:
         where = f"{self._name}:{number}"
         if not _UNDECODED.search(line):
             if self._encoding == "Windows-1252":
-                raise BadText(
-                    f"{where}: this line is UTF-8, but earlier ones are not\n  help: {_SAVE}"
-                )
+                raise BadText(f"{where}: this line is UTF-8, but earlier ones are not", cure=_SAVE)
             self._encoding = self._encoding or "UTF-8"
             return line
         if self._encoding in ("", "Windows-1252") and (western := _western(line)):
@@ -203,7 +201,7 @@ class _Legacy:
             self._encoding = "Windows-1252"
             return western
         known = self._encoding or "UTF-8"
-        raise BadText(f"{where}: this line is not {known} text\n  help: {_SAVE}")
+        raise BadText(f"{where}: this line is not {known} text", cure=_SAVE)
 
 
 def _western(line: str) -> str:
@@ -228,7 +226,7 @@ def _whole(all_lines: Iterable[str], name: str) -> str:
         text.write(line)
         if text.tell() > limits.FILE:
             raise BadText(
-                f"{name}: the file is longer than the limit of {limits.FILE:,} characters\n"
-                "  help: split it, or leave out its data"
+                f"{name}: the file is longer than the limit of {limits.FILE:,} characters",
+                cure="split it, or leave out its data",
             )
     return text.getvalue()

@@ -106,7 +106,7 @@ def _split(target: str) -> tuple[str, str]:
         return where, name
     if colon and not Path(target).exists():
         raise BloomishError(
-            f"{target!r} is not a target\n  help: write path/to/file.py:Name or package.module:Name"
+            f"{target!r} is not a target", cure="write path/to/file.py:Name or package.module:Name"
         )
     return target, ""
 
@@ -151,8 +151,8 @@ def _choose(target: str, module: types.ModuleType, name: str) -> Target:
             raise BloomishError(f"{target}: no Program class and no Cluster in it")
     where = _split(target)[0]
     raise BloomishError(
-        f"{target}: which one is meant? {_choices(clusters, programs)}\n"
-        f"  help: write {where}:{next(iter(clusters or programs))}"
+        f"{target}: which one is meant? {_choices(clusters, programs)}",
+        cure=f"write {where}:{next(iter(clusters or programs))}",
     )
 
 

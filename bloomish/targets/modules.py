@@ -86,8 +86,8 @@ def import_module(name: str) -> types.ModuleType:
     except ModuleNotFoundError as error:
         if error.name is not None and (name == error.name or name.startswith(f"{error.name}.")):
             raise BloomishError(
-                f"{name}: there is no such module, and no file {name.replace('.', '/')}.py\n"
-                "  help: write path/to/file.py or package.module"
+                f"{name}: there is no such module, and no file {name.replace('.', '/')}.py",
+                cure="write path/to/file.py or package.module",
             ) from None
         _refuse_exception(error, "")
     except SyntaxError as error:

@@ -124,8 +124,8 @@ def roles(target: Target, nodes: Sequence[str] = ()) -> Roles:
     program = compiled.program
     if program.notation == "dedalus":
         raise BloomishError(
-            f"{target.spec}: the nodes of a .ded program tick in step, which processes cannot do\n"
-            "  help: run it with `bloomish sim` or `bloomish ldfi`"
+            f"{target.spec}: the nodes of a .ded program tick in step, which processes cannot do",
+            cure="run it with `bloomish sim` or `bloomish ldfi`",
         )
     name = program.name.lower()
     running = tuple(nodes) or (f"{name}-0",)
@@ -144,8 +144,8 @@ def _groups(role: ir.Role, names: Sequence[str], are_members: bool) -> dict[str,
         if not node.startswith(f"{role.name}-"):
             members = ", ".join(f"{name}-{n}" for n in range(role.members))
             raise NoSuchRole(
-                f"the role {role.name} is replicated, so {name} is a group of processes\n"
-                f"  help: in the cluster file, give an address to each of them instead: {members}"
+                f"the role {role.name} is replicated, so {name} is a group of processes",
+                cure=f"in the cluster file, give an address to each of them instead: {members}",
             )
         groups[node] = (*groups.get(node, ()), name)
     return groups
@@ -161,8 +161,8 @@ def _by_role(
         if not fitting:
             example = f"{declared[0]}-0"
             raise NoSuchRole(
-                f"{node} has no role in {cluster}, whose roles are: {', '.join(declared)}\n"
-                f"  help: begin its name with that of a role, such as {example}"
+                f"{node} has no role in {cluster}, whose roles are: {', '.join(declared)}",
+                cure=f"begin its name with that of a role, such as {example}",
             )
         found[max(fitting, key=len)].append(node)
     return {role: tuple(names) for role, names in found.items()}

@@ -23,8 +23,8 @@ class TargetSpec:
     def __post_init__(self) -> None:
         if not self.coordinate and (self.mechanism or self.shards != 1):
             raise BloomishError(
-                "a mechanism or a number of shards is given, but no coordination is asked for\n"
-                "  help: add `--coordinate`, or `coordinate=True` in Python"
+                "a mechanism or a number of shards is given, but no coordination is asked for",
+                cure="add `--coordinate`, or `coordinate=True` in Python",
             )
 
     @property

@@ -16,7 +16,7 @@ import logging
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, overload
+from typing import TYPE_CHECKING, Any, cast, overload
 
 from bloomish.deprecated import former_keywords, former_name
 from bloomish.ir.pipes import ASIDE
@@ -41,6 +41,7 @@ from bloomish.runtime.evaluate.evaluators import engine_built
 from bloomish.runtime.evaluate.selection import LIMIT, Comparison, Selection, in_order
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.framing import pack
+from bloomish.runtime.network.node_status import Status, TrafficStatus
 from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.network.tls import Credentials
 
@@ -334,7 +335,7 @@ class RemoteNode(SharedState):
             return feed.changes(self, after)
         if after is not None:
             raise RequestFailed(
-                "a cursor belongs to the whole feed\n  help: write `changes(after=cursor)`"
+                "a cursor belongs to the whole feed", cure="write `changes(after=cursor)`"
             )
         decode = self._known(collection).received
 
@@ -354,8 +355,8 @@ class RemoteNode(SharedState):
         """Return a new connection to a group of the same partitioned service."""
         if not (isinstance(self._dial, Dialer) and self._dial.has_cluster):
             raise RequestFailed(
-                "this needs a connection to each group\n"
-                '  help: connect with the cluster file: `connect("cluster.toml")`'
+                "this needs a connection to each group",
+                cure='connect with the cluster file: `connect("cluster.toml")`',
             )
         other = RemoteNode(self._dial.of_role(role), self._dial.timeout)
         await other.open()
@@ -408,15 +409,15 @@ class RemoteNode(SharedState):
         pieces: list[Any] = await self._session.rows("program")
         return "".join(piece for (piece,) in pieces)
 
-    async def status(self) -> dict[str, Any]:
+    async def status(self) -> Status:
         """Return the node's counters, its queues and the number of its last tick."""
         status = await self._session.request("status")
         assert isinstance(status, dict)
-        return status
+        return cast(Status, status)
 
-    async def traffic(self) -> dict[str, Any]:
+    async def traffic(self) -> TrafficStatus:
         """Return the traffic counts for the console.  The node keeps counting for 30 seconds."""
-        return dict(await self._session.request("traffic"))
+        return cast(TrafficStatus, await self._session.request("traffic"))
 
     async def why_not_ready(self) -> str:
         """Return why the node cannot answer all questions now, or ""."""
@@ -544,7 +545,7 @@ class connect(Opening[RemoteNode]):
                     raise
                 if loop.time() + RETRY > end:
                     raise NodeUnavailable(
-                        f"{fault}\n  help: start the node, or correct its address or certificates"
+                        str(fault), cure="start the node, or correct its address or certificates"
                     ) from fault
                 if str(fault) != said:
                     said = str(fault)

@@ -51,7 +51,7 @@ async def _answer(node: RemoteNode, answer: asyncio.Future[Any]) -> Any:
             return await answer
     except TimeoutError:
         raise NodeUnavailable(
-            f"{node.address} has not answered for {PATIENCE:g} s\n  help: see `bloomish status`"
+            f"{node.address} has not answered for {PATIENCE:g} s", cure="see `bloomish status`"
         ) from None
     except RequestFailed as fault:
         if str(fault).startswith("unknown request"):
@@ -94,8 +94,8 @@ async def fetch_copy(
             piece, checksum = await _answer(node, asked.popleft())
             if crc32(piece) != checksum:
                 raise RequestFailed(
-                    f"a piece of the store of {node.address} was damaged on its way\n"
-                    "  help: try again. If that fails, look at the network and at both machines"
+                    f"a piece of the store of {node.address} was damaged on its way",
+                    cure="try again. If that fails, look at the network and at both machines",
                 )
             writer.write(piece)
             progress(len(piece))

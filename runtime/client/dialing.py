@@ -217,7 +217,5 @@ def _explained(address: str, fault: BaseException) -> BaseException:
     if isinstance(fault, OSError):
         return NodeUnavailable(f"cannot reach {address}: {fault}")
     if isinstance(fault, ValueError):
-        return NodeUnavailable(
-            f"{fault}\n  help: pass host:port, or a node's name and cluster=FILE"
-        )
+        return NodeUnavailable(str(fault), cure="pass host:port, or a node's name and cluster=FILE")
     return fault

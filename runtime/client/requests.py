@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from math import inf
 from typing import Any
 
+from bloomish.ir.errors import Message
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, MIB
 from bloomish.runtime.network.framing import EFFECTS, Kind, pack
@@ -56,8 +57,8 @@ def packed(number: int, request: Request) -> bytes:
     limit = QUESTION_MAXIMUM if request.verb == "ask" else FRAME_MAXIMUM
     if len(body) > limit:
         raise RequestFailed(
-            f"{request.arguments[0]}: a row of {len(body):,} bytes; {limit:,} are accepted\n"
-            "  help: keep long data in a file or a database, and share its name"
+            f"{request.arguments[0]}: a row of {len(body):,} bytes; {limit:,} are accepted",
+            cure="keep long data in a file or a database, and share its name",
         )
     return body
 
@@ -77,9 +78,9 @@ def packed_together(first: int, questions: Sequence[Sequence[object]]) -> bytes:
 def unsendable(fault: Exception) -> RequestFailed:
     """Return the error for a value that cannot be packed."""
     return RequestFailed(
-        f"{fault}\n"
-        "  help: send text, bytes, numbers of up to 64 bits, bools, None, or tuples of these; "
-        "send anything else as JSON text"
+        str(fault),
+        cure="send text, bytes, numbers of up to 64 bits, bools, None, or tuples of these; "
+        "send anything else as JSON text",
     )
 
 
@@ -93,8 +94,8 @@ def fail(request: Request, reason: str) -> None:
 def unavailable(request: Request, reason: str) -> NodeUnavailable:
     """Return an error that says whether the outcome of a request is known."""
     if request.outcome_unknown and not request.read_only:
-        why, *help = reason.split("\n", 1)
+        why = Message.of(reason)
         return OutcomeUnknown(
-            "\n".join([f"{why}; nobody knows whether the request took effect", *help])
+            f"{why.what}; nobody knows whether the request took effect", cure=why.cure
         )
     return NodeUnavailable(reason)

@@ -13,6 +13,7 @@ from itertools import repeat
 from typing import Any
 
 from bloomish import ir
+from bloomish.ir.errors import Message
 from bloomish.ir.scalars import BY_NAME, from_tagged
 from bloomish.ir.sets import set_of
 from bloomish.lattices.structure import is_optional
@@ -98,8 +99,10 @@ class Numbers:
             raise ValueError(f"{shortened(cell)} is not an int")
         if number.adjusted() > 10 and int(number.as_tuple().exponent) > 0:
             raise ValueError(
-                f"{cell!r} may have lost digits: spreadsheets round long numbers like this\n"
-                "  help: format the column as a number without decimals, and save it again"
+                Message(
+                    f"{cell!r} may have lost digits: spreadsheets round long numbers like this",
+                    "format the column as a number without decimals, and save it again",
+                )
             )
         return int(number)
 
@@ -129,14 +132,19 @@ class Numbers:
             self._mark, self._example = ".", cell
         if not self._mark or (kind == "a Decimal" and self._is_guess and len(readings) == 2):
             raise Ambiguous(
-                f"{cell!r} is ambiguous: it can be {readings['.']} or {readings[',']}\n"
-                "  help: save the numbers without separators of thousands; if this is a decimal "
-                f"mark, add a zero: {cell}0"
+                Message(
+                    f"{cell!r} is ambiguous: it can be {readings['.']} or {readings[',']}",
+                    "save the numbers without separators of thousands; if this is a decimal "
+                    f"mark, add a zero: {cell}0",
+                )
             )
         if self._mark not in readings:
             raise ValueError(
-                f"{shortened(cell)} does not go with {self._example!r}, which was read with a "
-                f"decimal {_MARKS[self._mark]}\n  help: write all numbers in one way"
+                Message(
+                    f"{shortened(cell)} does not go with {self._example!r}, which was read with a "
+                    f"decimal {_MARKS[self._mark]}",
+                    "write all numbers in one way",
+                )
             )
         return readings[self._mark]
 
@@ -255,8 +263,10 @@ def _dated(read: Callable[[str], object], cell: str) -> object:
         year, (month, day) = last, sorted((first, second), key=int)
     else:
         raise Ambiguous(
-            f"{cell!r} is ambiguous: the day or the month can come first\n"
-            "  help: write dates like 2030-01-31"
+            Message(
+                f"{cell!r} is ambiguous: the day or the month can come first",
+                "write dates like 2030-01-31",
+            )
         )
     return read(f"{year}-{month:0>2}-{day:0>2}{rest}")
 

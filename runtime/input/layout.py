@@ -7,7 +7,7 @@ import unicodedata
 from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass
 
-from bloomish.ir.errors import counted
+from bloomish.ir.errors import Message, counted
 from bloomish.lattices.values import shortened
 from bloomish.runtime.input.records import Dialect, Line, Record
 
@@ -25,7 +25,7 @@ class Unclear(ValueError):
     """The layout of a table is wrong or ambiguous.  `line` is where the problem shows."""
 
     def __init__(self, line: int, what: str, fix: str) -> None:
-        super().__init__(f"{what}\n  help: {fix}")
+        super().__init__(Message(what, fix))
         self.line = line
 
 

@@ -16,7 +16,7 @@ from itertools import repeat
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.errors import counted
+from bloomish.ir.errors import Message, counted
 from bloomish.ir.scalars import BY_NAME
 from bloomish.lattices.values import INT_MAX, INT_MIN, shortened
 from bloomish.runtime.input.cells import parse_json, typed_json
@@ -69,8 +69,8 @@ def dump_batches(
         except UnicodeDecodeError:
             raise reader.bad(number, "this is not UTF-8\n  help: add `ENCODING 'UTF8'`") from None
         except ValueError as fault:
-            what = str(fault).partition("\n")[0]
-            raise reader.bad(number, f"{what}\n  help: {hint}" if hint else fault) from None
+            why = Message.of(fault)
+            raise reader.bad(number, Message(why.headline, hint) if hint else why) from None
         if hint:
             reader.note(1, f"this line is loaded as a row; {hint}")
         yield Batch([number], [row])
@@ -268,8 +268,10 @@ def _float(cell: str) -> float:
 
 def _would_change(number: str, kind: str) -> ValueError:
     return ValueError(
-        f"{shortened(number)} does not fit into {kind} unchanged\n"
-        "  help: declare a `Decimal` for this number, or the column as `str`"
+        Message(
+            f"{shortened(number)} does not fit into {kind} unchanged",
+            "declare a `Decimal` for this number, or the column as `str`",
+        )
     )
 
 
@@ -282,8 +284,10 @@ def _json(type_: ir.Type, times: Times, cell: str) -> object:
         value = parse_json(cell)
     except ValueError as fault:
         raise ValueError(
-            f"{shortened(cell)} cannot be read as JSON: {fault}\n"
-            "  help: declare the column as `str`, or dump `to_jsonb(x)` in its place"
+            Message(
+                f"{shortened(cell)} cannot be read as JSON: {fault}",
+                "declare the column as `str`, or dump `to_jsonb(x)` in its place",
+            )
         ) from None
     _require_kept(json.loads(cell, parse_float=_Digits, parse_int=_Digits), type_)
     return typed_json(value, type_, times)
@@ -311,8 +315,10 @@ def _require_kept(value: object, type_: ir.Type) -> None:
             inner = zip(value.values(), repeat(parts[1]))
         elif len(value) != 1 or not value.keys() <= _TAGS:
             raise ValueError(
-                "a JSON object would become a list of pairs\n"
-                "  help: declare `str` to keep its text, or a `NamedTuple` with its fields"
+                Message(
+                    "a JSON object would become a list of pairs",
+                    "declare `str` to keep its text, or a `NamedTuple` with its fields",
+                )
             )
     for item, part in inner:
         _require_kept(item, part)
@@ -324,8 +330,10 @@ def interval(cell: str) -> object:
     if not (found and cell):
         if "mon" in cell or "year" in cell:
             raise ValueError(
-                f"{cell!r} has no fixed length\n"
-                "  help: dump `make_interval(secs => extract(epoch FROM x))` in its place"
+                Message(
+                    f"{cell!r} has no fixed length",
+                    "dump `make_interval(secs => extract(epoch FROM x))` in its place",
+                )
             )
         return typed_json(cell, ir.Plain("timedelta"))
     days, sign, hours, minutes, seconds = found.groups("0")

@@ -20,7 +20,7 @@ from itertools import chain, dropwhile
 from typing import Any, Literal, NamedTuple
 
 from bloomish import ir
-from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.errors import BloomishError, Message, counted
 from bloomish.ir.text import type_text
 from bloomish.lattices.values import Conform, Values, are_simple, shortened
 from bloomish.readers.text import lines as text_lines
@@ -173,7 +173,7 @@ class RowReader:
                 report(row)
         if empty and not (self.for_table and head):
             fix = "leave out this file" if self.for_table else "leave out its `--feed`"
-            raise BadRow(f"{self._source}: there are no rows\n  help: {fix}")
+            raise BadRow(f"{self._source}: there are no rows", cure=fix)
 
     def file_batches(self, path: str) -> Iterator[Batch]:
         """Yield the rows of a file, which may be compressed with gzip."""
@@ -184,9 +184,8 @@ class RowReader:
     def bad(self, line: int, what: object) -> BadRow:
         """Return the error for a line."""
         columns = listed([f"{c.name}: {type_text(c.nullable or c.type)}" for c in self.columns])
-        what, _, fix = str(what).partition("\n")
-        lines = (f"{self._source}:{line}: {what}", f"  a row is {self._name}({columns})", fix)
-        return BadRow("\n".join(filter(None, lines)))
+        why, row = Message.of(what), f"a row is {self._name}({columns})"
+        return BadRow(f"{self._source}:{line}: {why.what}\n  {row}", cure=why.cure)
 
     def note(self, line: int, what: str) -> None:
         """Warn that something was left out or changed.  Each warning is given only once."""
@@ -406,9 +405,10 @@ class _Table:
                     fix = "keep one header, at the top; if this line is a row, feed JSON"
                     raise Unclear(record.line, "this header comes after rows", fix)
             except ValueError as fault:
-                first = record.line == layout.start and "\n" not in str(fault)
-                fix = "\n  help: if this line is a header, it must name these columns" * first
-                yield reader.bad(record.line, f"{fault}{fix}")
+                why = Message.of(fault)
+                if record.line == layout.start and not why.cure:
+                    why = Message(why.what, "if this line is a header, it must name these columns")
+                yield reader.bad(record.line, why)
 
     def _header(self, record: Record) -> None:
         cells = record.value

@@ -18,7 +18,7 @@ from operator import itemgetter
 from typing import Any, NamedTuple
 
 from bloomish import ir
-from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.errors import BloomishError, Message, counted
 from bloomish.lattices.values import Values, are_simple
 from bloomish.runtime.evaluate.evaluator import MIB, Row
 from bloomish.runtime.evaluate.evaluators import engine_built
@@ -62,8 +62,8 @@ class RecordReader:
                 self._order, self._width = reader.names.order(cells)[0], len(cells)
             except ValueError as fault:
                 raise BloomishError(
-                    f"{source}: in the header, {str(fault).splitlines()[0]}\n"
-                    f"  help: the first line must name the columns {', '.join(reader.names.names)}"
+                    f"{source}: in the header, {Message.of(fault).headline}",
+                    cure=f"the first line must name the columns {', '.join(reader.names.names)}",
                 ) from None
             # A guess from earlier rows would depend on where the source has gone on.
             numbers = Numbers(self._dialect.separator)

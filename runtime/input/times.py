@@ -12,6 +12,7 @@ from datetime import UTC, datetime, timedelta, tzinfo
 from decimal import Decimal
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
+from bloomish.ir.errors import Message
 from bloomish.ir.scalars import BY_NAME, EPOCH, EXACT
 from bloomish.lattices.values import shortened
 
@@ -50,8 +51,10 @@ def zone_named(name: str) -> tzinfo:
         if "/" in name:
             return ZoneInfo(name)
     raise ValueError(
-        f"{shortened(name)} is no zone, or may mean several\n"
-        "  help: write an offset such as +01:00, or a name such as Europe/Berlin"
+        Message(
+            f"{shortened(name)} is no zone, or may mean several",
+            "write an offset such as +01:00, or a name such as Europe/Berlin",
+        )
     )
 
 
@@ -77,16 +80,21 @@ class Times:
     def _counted(self, text: str) -> datetime:
         if self.unit is None:
             raise ValueError(
-                f"{shortened(text)} is not a datetime\n  help: if it counts seconds or "
-                "milliseconds since 1970, add `--time-unit s` or `--time-unit ms`"
+                Message(
+                    f"{shortened(text)} is not a datetime",
+                    "if it counts seconds or "
+                    "milliseconds since 1970, add `--time-unit s` or `--time-unit ms`",
+                )
             )
         return EPOCH + timedelta(microseconds=int(EXACT.scaleb(Decimal(text), UNITS[self.unit])))
 
     def _placed(self, text: str, moment: datetime) -> datetime:
         if self.zone is None:
             raise ValueError(
-                f"{shortened(text)}: it has no time zone\n  help: add `Z` or `+02:00` to the time, "
-                "or name the zone with `--time-zone`"
+                Message(
+                    f"{shortened(text)}: it has no time zone",
+                    "add `Z` or `+02:00` to the time, or name the zone with `--time-zone`",
+                )
             )
         return moment.replace(tzinfo=self.zone)
 
@@ -95,8 +103,11 @@ def _certain(text: str, moment: datetime) -> datetime:
     """Return a time, unless the clocks of its zone skip it or show it twice."""
     if moment.tzinfo is not UTC and moment.utcoffset() != moment.replace(fold=1).utcoffset():
         raise ValueError(
-            f"{shortened(text)} is skipped or repeated when the clocks of {moment.tzinfo} change\n"
-            "  help: add the offset to this time, such as +02:00"
+            Message(
+                f"{shortened(text)} is skipped or repeated when the clocks of {moment.tzinfo} "
+"change",
+                "add the offset to this time, such as +02:00",
+            )
         )
     return moment
 
@@ -109,7 +120,7 @@ def _written(text: str) -> datetime:
         with suppress(ValueError):
             return _local(found).replace(tzinfo=zone)
     example = BY_NAME["datetime"].text(BY_NAME["datetime"].example(1))
-    raise ValueError(f"{text[:100]!r} is not a datetime\n  help: write it like {example}")
+    raise ValueError(Message(f"{text[:100]!r} is not a datetime", f"write it like {example}"))
 
 
 def _local(found: re.Match[str]) -> datetime:

@@ -96,8 +96,8 @@ class _Authority:
             certificate = _path(folder, AUTHORITY, "pem").read_bytes()
         except FileNotFoundError as fault:
             raise BloomishError(
-                f"{fault.filename} is missing: the other certificates here need its signature\n"
-                "  help: put it back, or make all certificates anew in another folder"
+                f"{fault.filename} is missing: the other certificates here need its signature",
+                cure="put it back, or make all certificates anew in another folder",
             ) from fault
         key = serialization.load_pem_private_key(private, None)
         if not isinstance(key, ec.EllipticCurvePrivateKey):
@@ -138,8 +138,8 @@ def _is_there(folder: Path, name: str) -> bool:
         return key.exists()
     there, gone = (certificate, key) if certificate.exists() else (key, certificate)
     raise BloomishError(
-        f"{there} exists, and {gone} does not\n"
-        f"  help: put {gone.name} back. Or remove {there.name}, and a new pair is created"
+        f"{there} exists, and {gone} does not",
+        cure=f"put {gone.name} back. Or remove {there.name}, and a new pair is created",
     )
 
 

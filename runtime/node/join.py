@@ -65,8 +65,8 @@ class JoinedNode(RemoteNode):
         program = node_program(self._file, self._name, options.data)
         if (group := program[0].node_of(self._name)) != self._name:
             raise BloomishError(
-                f"{self._name} is a member of the group {group}, which may run its node elsewhere\n"
-                f"  help: start it with `bloomish node`, and use `connect({group!r}, cluster=...)`"
+                f"{self._name} is a member of the group {group}, which may run its node elsewhere",
+                cure=f"start it with `bloomish node`, and use `connect({group!r}, cluster=...)`",
             )
         options, told = replace(options, task_loop=loop), self._told_to_stop
         node = keep_running(self._file, self._name, options, self._listener, told, starts, program)

@@ -144,7 +144,7 @@ class Node:
             program, self, loop, clients, upkeep, repair_files, recorder
         )
         sources, sinks = Sources(program, evaluator, clients), Sinks(program, core, clients)
-        self.administration.pipes = {"sources": sources.status, "sinks": sinks.status}
+        self.administration.sources, self.administration.sinks = sources.status, sinks.status
         clients.verbs |= sources.verbs | sinks.verbs
         self.copies = Copies(context.address, self, upkeep, clients.replies)
         self.memory = MemoryWatch(program, self, core, context, loop.wake)

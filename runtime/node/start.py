@@ -338,9 +338,9 @@ def _open_store(
         )
         return newest, None
     raise BloomishError(
-        f"{name} has durable tables, and no folder to keep them in\n"
-        "  help: add `--data DIR` (`data=` in Python), or `--in-memory` (`in_memory=True`) if they "
-        "may be lost"
+        f"{name} has durable tables, and no folder to keep them in",
+        cure="add `--data DIR` (`data=` in Python), or `--in-memory` (`in_memory=True`) if they "
+        "may be lost",
     )
 
 

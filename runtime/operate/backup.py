@@ -35,6 +35,7 @@ from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
 from bloomish.runtime.client.copies import OpenCopy, close_copy, fetch_copy, open_copy
 from bloomish.runtime.evaluate.selection import Selection
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.node_status import LogStatus, Status
 from bloomish.runtime.node.replica.checksums import differences_text
 from bloomish.runtime.node.replica.log_tail import followed_log
 from bloomish.runtime.node.replica.membership import log_prefixes
@@ -93,15 +94,16 @@ class Replicas:
             why = "several roles keep logs" if keeping else "no role keeps a replicated log"
             raise BloomishError(
                 f"{'a role is replicated' if declared.groups else why}, so "
-                "no single node has a consistent state of this cluster\n"
-                "  help: `bloomish backup FILE` copies all its nodes, and `restore` takes only "
+                "no single node has a consistent state of this cluster",
+                cure="`bloomish backup FILE` copies all its nodes, and `restore` takes only "
                 "such a file; `--follow` is not offered. If their stores have a "
-                'log that a new cluster would not get, write `with = "paxos"` into the cluster file'
+                'log that a new cluster would not get, write `with = "paxos"` into the cluster '
+"file",
             )
         if empty := [role.name for role in keeping if not role.nodes]:
             raise BloomishError(
-                f"the cluster file has no replica of {', '.join(empty)}\n"
-                "  help: list all groups; they are backed up and restored together"
+                f"the cluster file has no replica of {', '.join(empty)}",
+                cure="list all groups; they are backed up and restored together",
             )
         groups = (
             Group(one.name, one.nodes, version_of(one.program, one.externals)) for one in keeping
@@ -161,8 +163,8 @@ async def take_backup(
     """
     if unknown := sorted(set(chosen).difference(replicas.names)):
         raise BloomishError(
-            f"{unknown[0]} is no replica of this cluster\n"
-            f"  help: choose among {', '.join(replicas.names)}"
+            f"{unknown[0]} is no replica of this cluster",
+            cure=f"choose among {', '.join(replicas.names)}",
         )
     pause = token_hex(8) if len(replicas.groups) > 1 else None
     target.absolute().parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -244,8 +246,8 @@ def _check(
         require_one_moment([group.role for group in replicas.groups], sources, pause)
         for source in (one for one in sources if one.store.lazy_rows().get(VOID)):
             raise BloomishError(
-                f"{source.replica} has missed a migration, and has no tables yet\n"
-                "  help: start the other replicas, and try again"
+                f"{source.replica} has missed a migration, and has no tables yet",
+                cure="start the other replicas, and try again",
             )
         rows = sum(one.store.count() for one in sources)
         position = position_of(sources[0].program, [one.store.lazy_rows() for one in sources])
@@ -285,7 +287,7 @@ async def _source(
     ]
     if not having:
         raise BloomishError(
-            f"no replica with the state answers: {', '.join(names)}\n  help: see `bloomish status`"
+            f"no replica with the state answers: {', '.join(names)}", cure="see `bloomish status`"
         )
     # A follower if possible, because the leader has more to do.
     outvoted = {node.address for node, one in statuses.items() if one.get("outvoted")}
@@ -334,8 +336,8 @@ async def _paused(nodes: Mapping[str, RemoteNode], pause: str) -> AsyncIterator[
                     why = cuts.why_no_cut(dict(zip(nodes, states, strict=True)), pause)
         except TimeoutError:
             raise BloomishError(
-                f"the groups did not come to rest within {PAUSED - ANSWER:g} s: {why}\n"
-                "  help: each group needs a majority; see `bloomish status`, and try again"
+                f"the groups did not come to rest within {PAUSED - ANSWER:g} s: {why}",
+                cure="each group needs a majority; see `bloomish status`, and try again",
             ) from None
         yield
     finally:
@@ -344,16 +346,22 @@ async def _paused(nodes: Mapping[str, RemoteNode], pause: str) -> AsyncIterator[
                 await close_for(0.0)
 
 
+class _Flushed(Status):
+    """The status of a replica after it was asked to flush, and whether it has done so in time."""
+
+    flushed: bool
+
+
 async def _statuses(
     file: ClusterFile, group: Group, stack: AsyncExitStack
-) -> dict[RemoteNode, dict[str, Any]]:
+) -> dict[RemoteNode, _Flushed]:
     found = await asyncio.gather(*(_status(file, name, stack) for name in group.names))
     return {node: status for node, status in filter(None, found) if status["logs"]}
 
 
 async def _status(
     file: ClusterFile, name: str, stack: AsyncExitStack
-) -> tuple[RemoteNode, dict[str, Any]] | None:
+) -> tuple[RemoteNode, _Flushed] | None:
     with suppress(RequestFailed, TimeoutError):
         async with asyncio.timeout(ANSWER):
             opening = connect(name, cluster=file.directory, tls=file.tls, wait=False)
@@ -366,16 +374,16 @@ async def _status(
                 await node.flush()
                 flushed = True
         async with asyncio.timeout(ANSWER):
-            return node, await node.status() | {"flushed": flushed}
+            return node, {**await node.status(), "flushed": flushed}
     return None
 
 
-def _has_majority(statuses: Collection[Mapping[str, Any]]) -> bool:
+def _has_majority(statuses: Collection[Status]) -> bool:
     sizes = [len(log["members"]) for status in statuses for log in status["logs"]]
     return 0 < max(sizes, default=0) < 2 * len(statuses)
 
 
-def _has_leader(statuses: Iterable[Mapping[str, Any]]) -> bool:
+def _has_leader(statuses: Iterable[Status]) -> bool:
     by_log = zip(*(status["logs"] for status in statuses), strict=True)
     return all(any(log["leads"] and log["quorum"] for log in logs) for logs in by_log)
 
@@ -388,17 +396,17 @@ async def _election(nodes: Collection[RemoteNode]) -> None:
                 await asyncio.sleep(POLL)
 
 
-def _has_state(log: Mapping[str, Any]) -> bool:
+def _has_state(log: LogStatus) -> bool:
     return bool(log["members"])
 
 
-def _merit(status: Mapping[str, Any]) -> tuple[bool, bool, int]:
+def _merit(status: Status) -> tuple[bool, bool, int]:
     logs = status["logs"]
     follows = not status["why_not_ready"] and not any(log["leads"] for log in logs)
     return not status["why_not_ready"], follows, sum(log["slot"] for log in logs)
 
 
-async def _catches_up(node: RemoteNode, statuses: Mapping[RemoteNode, Mapping[str, Any]]) -> bool:
+async def _catches_up(node: RemoteNode, statuses: Mapping[RemoteNode, Status]) -> bool:
     """Wait until a replica has caught up with the others.  Return whether that is certain."""
     by_log = list(zip(*(status["logs"] for status in statuses.values()), strict=True))
     goals = [max(max(log["slot"], log.get("proposed", 0)) for log in logs) for logs in by_log]
@@ -430,6 +438,6 @@ def require_one_moment(
     }
     if len(by_role) > 1 and (why := cuts.why_no_cut(by_role, pause)):
         raise BloomishError(
-            f"the copies of the groups do not show one moment: {why}\n"
-            "  help: take a new backup, and restore it with the same names of roles"
+            f"the copies of the groups do not show one moment: {why}",
+            cure="take a new backup, and restore it with the same names of roles",
         )

@@ -99,7 +99,7 @@ def unpacked(backup: Path, folder: Path) -> list[Path]:
                 make_private(folder / member(number))
             return [Path(archive.extract(member(number), folder)) for number in range(groups)]
     except (BadZipFile, KeyError, EOFError) as fault:
-        raise BloomishError(f"{backup} is damaged: {fault}\n  help: use another backup") from fault
+        raise BloomishError(f"{backup} is damaged: {fault}", cure="use another backup") from fault
 
 
 @contextmanager

@@ -76,9 +76,9 @@ def replace_backup(draft: Path, marks: Iterable[Marks], target: Path) -> Path | 
         ours, theirs = Marks().union(*distinct), _marks_in(target, draft.parent)
         if theirs and all(one and ours and ours.isdisjoint(one) for one in theirs):
             raise BloomishError(
-                f"{target} is the backup of another cluster, so it is not replaced\n"
-                "  help: check the cluster file and the nodes' `--data`.  If they are right, name "
-                "another file"
+                f"{target} is the backup of another cluster, so it is not replaced",
+                cure="check the cluster file and the nodes' `--data`.  If they are right, name "
+                "another file",
             )
         if not (theirs and all((one & ours) - {UNSALTED} for one in theirs)):
             names = (target.with_name(f"{target.name}.kept-{number}") for number in count(1))

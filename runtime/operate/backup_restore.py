@@ -63,8 +63,8 @@ def require_no_store(path: Path) -> None:
     """Raise BloomishError if a store has any file at a path."""
     if there := sorted(path.parent.glob(f"{path.stem}.*")):
         raise BloomishError(
-            f"{there[0]} exists, and a restore overwrites nothing\n"
-            "  help: stop the old nodes and move their data away, or name another folder"
+            f"{there[0]} exists, and a restore overwrites nothing",
+            cure="stop the old nodes and move their data away, or name another folder",
         )
 
 
@@ -77,12 +77,12 @@ def _sources(
     if len(copies) < max(group_count(saved), 1):
         has = "one log" if len(copies) == 1 else f"{len(copies)} logs"
         raise BloomishError(
-            f"{backup} has {has}, and this service has {group_count(saved)} groups\n"
-            "  help: name a file that `bloomish backup` wrote for all groups. One group alone "
-            "would have halves of commits"
+            f"{backup} has {has}, and this service has {group_count(saved)} groups",
+            cure="name a file that `bloomish backup` wrote for all groups. One group alone "
+            "would have halves of commits",
         )
     if len(copies) > max(group_count(saved), 1):
-        raise BloomishError(f"{backup} has too many stores\n  help: use another backup")
+        raise BloomishError(f"{backup} has too many stores", cure="use another backup")
     if group_count(saved) == group_count(first.program):
         sources = [
             stack.enter_context(opened_backup(copy, backup, group.version))
@@ -93,8 +93,8 @@ def _sources(
         return
     if saved.service is None or first.program.service is None:
         raise BloomishError(
-            f"only one of {backup} and the new program is a service\n"
-            "  help: restore it with the program that wrote it"
+            f"only one of {backup} and the new program is a service",
+            cure="restore it with the program that wrote it",
         )
     old = [
         stack.enter_context(opened_backup(one, backup, first, as_written=True)) for one in copies

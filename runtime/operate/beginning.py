@@ -30,7 +30,7 @@ async def found(file: ClusterFile, roles: Collection[str], patience: float, tell
     known = sorted({*map(role_name, file.nodes)})
     if unknown := sorted(set(roles).difference(known)):
         raise BloomishError(
-            f"there is no role {unknown[0]}\n  help: choose among {', '.join(known)}"
+            f"there is no role {unknown[0]}", cure=f"choose among {', '.join(known)}"
         )
     asked = [name for name in file.nodes if not roles or role_name(name) in roles]
     states = await _states(file, asked, patience, tell, of_all=False)
@@ -42,9 +42,9 @@ async def found(file: ClusterFile, roles: Collection[str], patience: float, tell
         return False
     if begun:
         raise BloomishError(
-            f"{', '.join(sorted(begun))} has data, and {', '.join(sorted(empty))} has none\n"
-            "  help: if disks are lost, empty all the others too, and run `bloomish restore`. "
-            f"To found the log of a new role, add `--role {min(empty)}`"
+            f"{', '.join(sorted(begun))} has data, and {', '.join(sorted(empty))} has none",
+            cure="if disks are lost, empty all the others too, and run `bloomish restore`. "
+            f"To found the log of a new role, add `--role {min(empty)}`",
         )
     for name in states:
         async with _connect(file, name) as node:
@@ -64,9 +64,9 @@ async def require_waiting(
     states = await _states(file, names, patience, tell)
     if others := [name for name in names if states.get(name) != "waiting"]:
         raise BloomishError(
-            f"a restore overwrites nothing, and no store is expected at {', '.join(others)}\n"
-            "  help: stop all nodes with stores, move their data away, and start them with "
-            "`--wait-for-founding`"
+            f"a restore overwrites nothing, and no store is expected at {', '.join(others)}",
+            cure="stop all nodes with stores, move their data away, and start them with "
+            "`--wait-for-founding`",
         )
     for name, version in versions.items():
         running = "an earlier release of bloomish"
@@ -78,9 +78,9 @@ async def require_waiting(
                     raise BloomishError(f"{name}: {fault}") from fault
         if running != f"version {version} of the program":
             raise BloomishError(
-                f"{name} runs {running}, and this restore has version {version}; nothing is sent\n"
-                "  help: restore with the files and the release that the replicas run. After a "
-                "`kubectl rollout undo`, put your old files back, export them, and apply"
+                f"{name} runs {running}, and this restore has version {version}; nothing is sent",
+                cure="restore with the files and the release that the replicas run. After a "
+                "`kubectl rollout undo`, put your old files back, export them, and apply",
             )
 
 
@@ -165,7 +165,7 @@ async def _states(
                 await asyncio.gather(*map(ask, [*lacking]))
     except TimeoutError:
         raise BloomishError(
-            f"{', '.join(lacking)}: not {until or 'reached'} within {patience:g} s\n"
-            "  help: all nodes must run; see `bloomish status`"
+            f"{', '.join(lacking)}: not {until or 'reached'} within {patience:g} s",
+            cure="all nodes must run; see `bloomish status`",
         ) from None
     return {name: state for name, state in states.items() if state}

@@ -68,7 +68,8 @@ class FeedMarks:
         if lateness is not None and not self._marks:
             raise BadOption(
                 "--lateness needs a --feed into an input with a watermark, and none into the "
-                'watermark itself\n  help: declare `assume("ends", watermark, below="time")`'
+                "watermark itself",
+                cure='declare `assume("ends", watermark, below="time")`',
             )
 
     def holds_back(

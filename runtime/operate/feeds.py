@@ -106,12 +106,12 @@ def select(text: str, declared: Roles, kinds: Sequence[str], what: str) -> Selec
             }
         )
         listed = ", ".join(choices) or "none"
-        raise BadOption(f"{text!r}: no {what} {collection!r}\n  help: choose one of: {listed}")
+        raise BadOption(f"{text!r}: no {what} {collection!r}", cure=f"choose one of: {listed}")
     if not who:
         if len(having) > 1 and what == "input":
             choices = [f"{role.name}:{collection}" for role in having]
             raise BadOption(
-                f"{text!r}: several roles have this input\n  help: write {' or '.join(choices)}"
+                f"{text!r}: several roles have this input", cure=f"write {' or '.join(choices)}"
             )
         return Selection(collection, tuple(node for role in having for node in role.nodes))
     name, star, rest = who.partition("-*")
@@ -131,7 +131,7 @@ def _role(text: str, name: str, declared: Roles, having: Sequence[Role]) -> Role
     choices = ", ".join([role.name for role in having] + [n for r in having for n in r.nodes])
     known = any(role.name == name or name in role.nodes for role in declared.roles)
     wrong = "has no such collection" if known else "is not a role or node of this cluster"
-    raise BadOption(f"{text!r}: {name} {wrong}\n  help: choose one of: {choices}")
+    raise BadOption(f"{text!r}: {name} {wrong}", cure=f"choose one of: {choices}")
 
 
 def _find(role: Role, collection: str, kinds: Sequence[str]) -> ir.Collection | None:

@@ -64,8 +64,8 @@ class Reread:
             yield from map(json.loads, self._file)
         except OSError as fault:
             raise BloomishError(
-                f"the rows cannot be kept in a temporary file: {fault}\n"
-                "  help: make room for them in the folder of the store"
+                f"the rows cannot be kept in a temporary file: {fault}",
+                cure="make room for them in the folder of the store",
             ) from None
 
     def close(self) -> None:
@@ -84,7 +84,8 @@ def require_whole_export(lines: Iterable[str], program: ir.Program, file: Path) 
     ):
         raise BloomishError(
             f"{file} lacks the rows of the log. It is only a part of an export, or its replica "
-            "never had the state\n  help: use a whole export, a backup, or the disk of a replica"
+            "never had the state",
+            cure="use a whole export, a backup, or the disk of a replica",
         )
 
 
@@ -93,7 +94,8 @@ def _require_end(counts: Counter[str], program: ir.Program, name: str) -> None:
         if counts[log + CONFIGURATION] and not counts[log + DISK]:
             raise BloomishError(
                 f"{name} is only a part of an export: it lacks the last line, with the row of "
-                f"`{log + DISK}`\n  help: export or copy it again, and keep that line"
+                f"`{log + DISK}`",
+                cure="export or copy it again, and keep that line",
             )
 
 
@@ -120,15 +122,15 @@ def require_own_rows(
         is_own &= any("node" in line for line in theirs)
     if theirs and not is_own:
         raise BloomishError(
-            f"these are not the latest rows of {store.stem}, so it would forget its votes\n"
-            "  help: to make a new cluster from them, run "
-            "`bloomish restore FILE --cluster cluster.toml --data DIR`"
+            f"these are not the latest rows of {store.stem}, so it would forget its votes",
+            cure="to make a new cluster from them, run "
+            "`bloomish restore FILE --cluster cluster.toml --data DIR`",
         )
     if is_cut and not allow_empty:
         raise BloomishError(
             f"these lines lack rows of the log that {store.stem} has, so they are only a part of "
-            "an export\n  help: export again.  To replace the whole store by these rows, add "
-            "`--allow-empty`"
+            "an export",
+            cure="export again.  To replace the whole store by these rows, add `--allow-empty`",
         )
 
 

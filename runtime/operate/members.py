@@ -24,6 +24,7 @@ from bloomish.runtime.client.copies import UnknownRequest, request
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import HostPort, role_name
+from bloomish.runtime.network.node_status import LogStatus, SnapshotStatus
 from bloomish.runtime.network.reachability import accepts
 from bloomish.runtime.node.group.keeper import PROGRAM as HOSTED_PROGRAM
 from bloomish.runtime.node.replica.learners import INVITE
@@ -69,7 +70,7 @@ class RunningLog:
         rows: list[Any] = await self.node.contents(self.path + CONFIGURATION)
         return dict(member for (one,) in rows for member in Configuration(*one).members)
 
-    async def state(self) -> Mapping[str, Any]:
+    async def state(self) -> LogStatus:
         """Return the `LogState`."""
         logs = (await self.node.status())["logs"]
         return next(log for log in logs if log["path"] == self.path.rstrip("."))
@@ -195,8 +196,8 @@ async def remove_member(file: ClusterFile, log: RunningLog, name: str, force: bo
     silent = sorted(rest.intersection(state["silent"]))
     if state["quorum"] and 2 * len(silent) >= len(rest) and not force:
         raise BloomishError(
-            f"without {name}, no majority would be alive, because of {', '.join(silent)}\n"
-            "  help: first start, replace or remove what is down"
+            f"without {name}, no majority would be alive, because of {', '.join(silent)}",
+            cure="first start, replace or remove what is down",
         )
     if LEAVE in log.node.collections and not force:
         await _drain(file, log, name)
@@ -216,8 +217,8 @@ async def _drain(file: ClusterFile, log: RunningLog, name: str) -> None:
             draining.result()
     except NodeUnavailable as fault:
         raise BloomishError(
-            f"{name} may have answered calls that are only on its own disk: {fault}\n"
-            "  help: start it. If it is lost for good, add `--force`, and these calls are lost"
+            f"{name} may have answered calls that are only on its own disk: {fault}",
+            cure="start it. If it is lost for good, add `--force`, and these calls are lost",
         ) from fault
 
 
@@ -230,16 +231,16 @@ async def add_member(
         stack.push_async_callback(node.close)
         if not any(collection.endswith(NEW_DISK) for collection in node.collections):
             raise BloomishError(
-                f"{name} keeps no log, so it cannot be a member of one\n"
-                f"  help: to accept the loss of its disk, `bloomish members replace {name} --empty`"
+                f"{name} keeps no log, so it cannot be a member of one",
+                cure=f"to accept the loss of its disk, `bloomish members replace {name} --empty`",
             )
         ((disk,),) = await node.contents(log.path + DISK)
         await _check_disk(file, log, name)
         before = await log.members()
         if before.get(name, disk) != disk and not replaces:
             raise BloomishError(
-                f"{name} is a member, but with another disk\n"
-                f"  help: if that disk is lost, `bloomish members replace {name}`"
+                f"{name} is a member, but with another disk",
+                cure=f"if that disk is lost, `bloomish members replace {name}`",
             )
         if before.get(name) != disk:
             await _check_newcomer(file, log, name, before.keys() - {name})
@@ -273,7 +274,7 @@ class _Progress:
     last_word: float | None = None
     """When the node has last reported a snapshot.  None if it has answered without one since."""
 
-    def note(self, snapshot: Mapping[str, Any] | None) -> None:
+    def note(self, snapshot: SnapshotStatus | None) -> None:
         """Take the snapshot that the node's status reports."""
         self.last_word = time.monotonic() if snapshot else None
         done, total = (snapshot["done"], snapshot["total"]) if snapshot else (0, 0)
@@ -345,11 +346,11 @@ async def _check_disk(file: ClusterFile, log: RunningLog, name: str) -> None:
     async with as_operator(name, cluster=file.path) as node:
         if node.origin.is_foreign_to(log.node.origin):
             cure = foreign_disk_cure(name)
-            raise BloomishError(f"{name} has a disk of another cluster\n  help: {cure}")
+            raise BloomishError(f"{name} has a disk of another cluster", cure=cure)
         status = await node.status()
         if any(one.get("stale") for one in status["logs"]):
             cure = stale_disk_cure(name, status)
-            raise BloomishError(f"{name} runs with an older copy of its disk\n  help: {cure}")
+            raise BloomishError(f"{name} runs with an older copy of its disk", cure=cure)
 
 
 async def _check_newcomer(file: ClusterFile, log: RunningLog, name: str, members: set[str]) -> None:
@@ -357,8 +358,8 @@ async def _check_newcomer(file: ClusterFile, log: RunningLog, name: str, members
     async with as_operator(name, cluster=file.path) as node:
         if await _may_spend_old_rights(node):
             raise BloomishError(
-                f"{name} was removed by force, and may spend escrow rights that others have now\n"
-                "  help: start it with an empty disk"
+                f"{name} was removed by force, and may spend escrow rights that others have now",
+                cure="start it with an empty disk",
             )
     for member in sorted(members):
         why = ""
@@ -367,6 +368,6 @@ async def _check_newcomer(file: ClusterFile, log: RunningLog, name: str, members
                 why = await node.why_unreachable(name)
         if why:
             raise BloomishError(
-                f"{member} cannot reach {name}: {why}\n"
-                f"  help: write the address of {name} into the cluster file of {member}'s machine"
+                f"{member} cannot reach {name}: {why}",
+                cure=f"write the address of {name} into the cluster file of {member}'s machine",
             )

@@ -119,8 +119,8 @@ class Preview:
         kind, _, subject = finding.partition(":")
         if kind not in ACCEPTABLE or not subject:
             raise BloomishError(
-                f"--accept {finding}: this is not the name of a finding\n"
-                f"  help: write one of {', '.join(ACCEPTABLE)}, a colon and a name: `clients:pay`"
+                f"--accept {finding}: this is not the name of a finding",
+                cure=f"write one of {', '.join(ACCEPTABLE)}, a colon and a name: `clients:pay`",
             )
         lines = getattr(self, kind)
         for line in [one for one in lines if _subject(one) == subject]:
@@ -176,8 +176,8 @@ def _versions(spec: TargetSpec) -> dict[str, Version]:
 def _successor(role: str, new: Mapping[str, Version], old: str) -> Version:
     if role not in new and len(new) > 1:
         raise BloomishError(
-            f"{old} has the role {role}, and the new version has {', '.join(new)}\n"
-            "  help: keep the names of roles, and the number of groups"
+            f"{old} has the role {role}, and the new version has {', '.join(new)}",
+            cure="keep the names of roles, and the number of groups",
         )
     return new.get(role) or next(iter(new.values()))
 
@@ -214,7 +214,7 @@ async def _copies(file: ClusterFile, folder: Path) -> list[Path]:
                     statuses[name] = await node.status()
         ready = [name for name, one in statuses.items() if not one["why_not_ready"]]
         if not ready:
-            raise BloomishError(f"no node of {role} is ready\n  help: see `bloomish status`")
+            raise BloomishError(f"no node of {role} is ready", cure="see `bloomish status`")
         name = min(ready, key=lambda one: any(log["leads"] for log in statuses[one]["logs"]))
         if statuses[name]["store_bytes"]:
             copies.append(folder / f"{name}.sqlite")

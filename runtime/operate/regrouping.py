@@ -64,8 +64,8 @@ def regrouped(
     program, first = old[0][0], new[0]
     if any(_meaning(other) != _meaning(program) for other, _ in old):
         raise BloomishError(
-            f"{backup} was taken during an upgrade, so its groups have different versions\n"
-            "  help: take a new backup when all groups have switched"
+            f"{backup} was taken during an upgrade, so its groups have different versions",
+            cure="take a new backup when all groups have switched",
         )
     groups = [tables for _, tables in old]
     whole = Version(_as_one_log([one.program for one in new]), first.externals)
@@ -197,7 +197,8 @@ def _require_room(program: ir.Program, tables: Tables) -> None:
     if given >= program.service.ids:
         raise BloomishError(
             f"each new group must remember {given:,} idempotency keys, so it would have no room "
-            f"for another one\n  help: write `remember(ids={2 * given:_})` in the service"
+            "for another one",
+            cure=f"write `remember(ids={2 * given:_})` in the service",
         )
 
 

@@ -19,7 +19,7 @@ def require_replaceable(path: Path, kind: str, is_of_kind: Callable[[Path], bool
     """Raise BloomishError if `path` is a file with content, and is not of this `kind`."""
     if not is_stream(path) and path.exists() and path.stat().st_size and not is_of_kind(path):
         raise BloomishError(
-            f"{path} exists and is no {kind}, so it is not replaced\n  help: name another file"
+            f"{path} exists and is no {kind}, so it is not replaced", cure="name another file"
         )
 
 

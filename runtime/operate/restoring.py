@@ -67,8 +67,8 @@ def restored(
     """
     if tables.get(VOID):
         raise BloomishError(
-            "this is the disk of a replica that has missed a migration, and has no tables yet\n"
-            "  help: use a backup, or the disk of another replica"
+            "this is the disk of a replica that has missed a migration, and has no tables yet",
+            cure="use a backup, or the disk of another replica",
         )
     shared = {**tables, **{table.name: [] for table in TABLES}}
     shared |= {name: [] for name in (CLOSING, OUTCOME) if name in tables}
@@ -81,8 +81,8 @@ def restored(
     for log in logs:
         if not has_state(log, tables):
             raise BloomishError(
-                "this is the disk of a replica that never had the state of its log\n"
-                "  help: use a backup, or the disk of another replica"
+                "this is the disk of a replica that never had the state of its log",
+                cure="use a backup, or the disk of another replica",
             )
         shared |= new_epoch(log, tables, disks, version, jump)
         shared |= new_identity(log, tables, identity, salt)

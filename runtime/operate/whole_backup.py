@@ -19,11 +19,12 @@ from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple, cast
 from zipfile import BadZipFile, ZipFile
 
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, Message
 from bloomish.programs.log.restoring import Tables, new_identity
 from bloomish.runtime.client.client import RemoteNode, RequestFailed
 from bloomish.runtime.client.copies import OpenCopy, UnknownRequest, close_copy, request
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.node_status import Status, Statuses
 from bloomish.runtime.node.group.keeper import portable_name
 from bloomish.runtime.node.group.single import as_single, is_of_a_member
 from bloomish.runtime.node.guards.greetings import NOTE
@@ -34,7 +35,7 @@ from bloomish.runtime.node.replica.membership import log_prefixes
 from bloomish.runtime.node.replica.versions import version_of
 from bloomish.runtime.node.start import node_program
 from bloomish.runtime.node.status.groups import primaries
-from bloomish.runtime.node.status.health import Statuses, has_votes
+from bloomish.runtime.node.status.health import has_votes
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import fetch_all, in_thread
 from bloomish.runtime.operate.backup_files import NODES, opened_backup, without_warnings
@@ -51,7 +52,7 @@ ATTEMPTS, PAUSE = 8, 0.5
 """How often a backup tries to hold all nodes at once, and the seconds between two attempts."""
 ANSWER = 3.0
 """Seconds that a node may take to begin or to end its hold."""
-SEE_STATUS = "  help: see `bloomish status`. The backup needs each node that has a store"
+SEE_STATUS = "see `bloomish status`. The backup needs each node that has a store"
 
 Say = Callable[[str], None]
 
@@ -112,8 +113,8 @@ def _sources(declared: Roles, statuses: Statuses) -> tuple[list[str], list[str]]
             sources += (name for name in role.nodes if _has_store(role, name, statuses[name]))
     if not sources:
         raise BloomishError(
-            "no node of this cluster keeps anything on disk\n"
-            "  help: declare tables with `durable=True`, and start the nodes with `--data DIR`"
+            "no node of this cluster keeps anything on disk",
+            cure="declare tables with `durable=True`, and start the nodes with `--data DIR`",
         )
     return sources, absent
 
@@ -122,7 +123,8 @@ def _require_majority(who: str, members: Sequence[str], up: Sequence[str]) -> No
     if 2 * len({*members}.intersection(up)) <= len(members):
         missing = ", ".join(one for one in members if one not in up) or "its replicas"
         raise BloomishError(
-            f"{who} have no majority without {missing}\n{SEE_STATUS}, or a majority of its group"
+            f"{who} have no majority without {missing}",
+            cure=f"{SEE_STATUS}, or a majority of its group",
         )
 
 
@@ -130,19 +132,19 @@ def _primary(node: str, members: Sequence[str], statuses: Statuses) -> str:
     up = [name for name in members if not isinstance(statuses[name], str)]
     _require_majority(f"the members of {node}", members, up)
     if (name := primaries(statuses).get(node)) is None:
-        raise _Again(f"{node} has no primary\n{SEE_STATUS}, or a majority of its group")
+        raise _Again(f"{node} has no primary", cure=f"{SEE_STATUS}, or a majority of its group")
     return name
 
 
-def _has_store(role: Role, name: str, status: Mapping[str, Any] | str) -> bool:
+def _has_store(role: Role, name: str, status: Status | str) -> bool:
     if isinstance(status, str):
         if role.durable:
-            raise BloomishError(f"{name} does not answer: {status}\n{SEE_STATUS}")
+            raise BloomishError(f"{name} does not answer: {status}", cure=SEE_STATUS)
         return False
     has_tables = any(one.durable and one.kind == "table" for one in role.program.collections)
     if status["disk_free_bytes"] is None and has_tables:
         raise BloomishError(
-            f"{name} keeps its durable tables in memory\n  help: start it with `--data DIR`"
+            f"{name} keeps its durable tables in memory", cure="start it with `--data DIR`"
         )
     return status["disk_free_bytes"] is not None
 
@@ -159,7 +161,7 @@ async def _copy(file: ClusterFile, sources: Sequence[str], folder: Path, progres
                     for name in sources
                 ]
         except (RequestFailed, TimeoutError) as fault:
-            raise _Again(f"{fault or 'a node does not answer'}\n{SEE_STATUS}") from None
+            raise _Again(f"{fault or 'a node does not answer'}", cure=SEE_STATUS) from None
         offers = await asyncio.gather(*(_asked(node, "hold") for node in nodes))
         pairs = zip(nodes, offers, strict=True)
         copies = {node: OpenCopy(*one) for node, one in pairs if isinstance(one, tuple)}
@@ -173,7 +175,8 @@ async def _copy(file: ClusterFile, sources: Sequence[str], folder: Path, progres
             if answer is not True:
                 raise _Again(
                     f"{node.address} could not hold back its messages until all nodes had opened "
-                    "their copies\n  help: try again when the machines have less to do"
+                    "their copies",
+                    cure="try again when the machines have less to do",
                 )
         paths = [folder / f"{name}.sqlite" for name in sources]
         await fetch_all(nodes, [*copies.values()], paths, progress)
@@ -186,12 +189,13 @@ async def _asked(node: RemoteNode, verb: str, *arguments: object) -> Any:
             return await request(node, verb, *arguments)
     except UnknownRequest:
         return BloomishError(
-            f"{node.address} runs an earlier release, which cannot take part in this backup\n"
-            "  help: upgrade all nodes first"
+            f"{node.address} runs an earlier release, which cannot take part in this backup",
+            cure="upgrade all nodes first",
         )
     except (RequestFailed, TimeoutError) as fault:
-        why = str(fault) or "it does not answer"
-        return _Again(f"{node.address}: {why}" + f"\n{SEE_STATUS}" * ("help:" not in why))
+        why = Message.of(fault)
+        what = why.what or "it does not answer"
+        return _Again(f"{node.address}: {what}", cure=why.cure or SEE_STATUS)
 
 
 def _archive(
@@ -283,14 +287,14 @@ def _unpacked(backup: Path, declared: Roles, folder: Path) -> Iterator[Path]:
             about = json.loads(archive.read(NODES))
             if about["format"] != FORMAT:
                 raise BloomishError(
-                    f"a later release has written {backup}\n  help: restore it with that release"
+                    f"a later release has written {backup}", cure="restore it with that release"
                 )
             _require_same_nodes(backup, declared, about["nodes"], about["rosters"])
             for node in about["nodes"]:
                 make_private(folder / f"{node}.sqlite")
                 yield Path(archive.extract(f"{node}.sqlite", folder))
     except (BadZipFile, KeyError, TypeError, EOFError, ValueError) as fault:
-        raise BloomishError(f"{backup} is damaged: {fault}\n  help: use another backup") from fault
+        raise BloomishError(f"{backup} is damaged: {fault}", cure="use another backup") from fault
 
 
 def _require_same_nodes(

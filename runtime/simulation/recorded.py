@@ -47,7 +47,7 @@ def recorded_run(records: Sequence[Record], program: str | None = None) -> Run:
     """Load the program that a trace names, or else `program`; raise BloomishError."""
     first = next((one for one in records if isinstance(one, RunRecord)), None)
     if first is None and program is None:
-        raise BloomishError("the trace does not name its program\n  help: add `--program TARGET`")
+        raise BloomishError("the trace does not name its program", cure="add `--program TARGET`")
     ticking = (one.node for one in records if not isinstance(one, RunRecord) and one.node)
     first = first or RunRecord("", tuple(dict.fromkeys(ticking)), "processes")
     written = _SPEC.fullmatch(first.target)
@@ -58,8 +58,8 @@ def recorded_run(records: Sequence[Record], program: str | None = None) -> Run:
         target = load_target(spec)
     except BloomishError as error:
         raise BloomishError(
-            f"cannot load the program of the trace: {error}\n"
-            "  help: go to the folder in which it ran, or name it with `--program TARGET`"
+            f"cannot load the program of the trace: {error}",
+            cure="go to the folder in which it ran, or name it with `--program TARGET`",
         ) from None
     cluster = cluster_of_target(target, () if target.cluster else first.nodes)
     return run_of(cluster, records, first.seed)

@@ -119,8 +119,8 @@ def require_whole(fresh: Path, replaced: Path) -> None:
     """Raise StoreError if the closed store `fresh` still has journals or a write-ahead log."""
     if any(fresh.with_suffix(ending).exists() for ending in ENDINGS[1:-1]):
         raise StoreError(
-            f"{fresh}: not all rows could be written to it, so {replaced.name} stays as it was\n"
-            "  help: if the disk is full, free some space.  Then try again"
+            f"{fresh}: not all rows could be written to it, so {replaced.name} stays as it was",
+            cure="if the disk is full, free some space.  Then try again",
         )
 
 

@@ -223,8 +223,8 @@ class Database:
         for name, wanted in self._meta.items():
             if meta.get(name) != wanted:
                 raise StoreError(
-                    f"{self.path}: its {name} is {meta.get(name)}, this node's is {wanted}\n"
-                    "  help: run the program that wrote the file"
+                    f"{self.path}: its {name} is {meta.get(name)}, this node's is {wanted}",
+                    cure="run the program that wrote the file",
                 )
         missing = self._own.keys() - schemas
         schemas |= {name: self._own[name] for name in missing}

@@ -13,6 +13,8 @@ import sqlite3
 import tempfile
 from pathlib import Path
 
+from bloomish.ir.errors import Message
+
 PROBE_BYTES = 1 << 16
 """The size of the test file: more than SQLite needs to open a store."""
 _OF_THE_DISK = (
@@ -82,25 +84,26 @@ def _try_to_write(path: Path) -> OSError | None:
 def _explained(fault: Exception, path: Path) -> str:
     number = getattr(fault, "errno", None)
     if number == errno.ENOSPC and _without_inodes(path.parent):
-        return f"the disk has no inodes left\n  help: remove some files, {_AGAIN}"
+        return Message("the disk has no inodes left", f"remove some files, {_AGAIN}")
     if number == errno.ENOSPC or getattr(fault, "sqlite_errorcode", 0) == sqlite3.SQLITE_FULL:
-        return f"the disk is full\n  help: free some space, {_AGAIN}"
+        return Message("the disk is full", f"free some space, {_AGAIN}")
     if number == errno.EDQUOT:
-        return f"the disk quota is used up\n  help: raise it or free some space, {_AGAIN}"
+        return Message("the disk quota is used up", f"raise it or free some space, {_AGAIN}")
     if number == errno.EFBIG:
-        return f"the size of files is limited\n  help: raise `ulimit -f`, {_AGAIN}"
+        return Message("the size of files is limited", f"raise `ulimit -f`, {_AGAIN}")
     if number == errno.EROFS:
-        return f"the disk is read-only\n  help: make it writable, {_AGAIN}"
+        return Message("the disk is read-only", f"make it writable, {_AGAIN}")
     if number in (errno.EACCES, errno.EPERM):
         where = getattr(fault, "filename", None) or path.parent
-        return (
-            f"no permission to read and write {where}\n"
-            "  help: run the node as the owner of its files, or change their owner"
+        return Message(
+            f"no permission to read and write {where}",
+            "run the node as the owner of its files, or change their owner",
         )
     if number == errno.EIO or isinstance(fault, sqlite3.Error):
-        return (
-            f"{fault}\n  help: the disk may be failing, and the system's log (dmesg) says more.  "
-            f"Keep the files and repair the disk, {_AGAIN}"
+        return Message(
+            f"{fault}",
+            "the disk may be failing, and the system's log (dmesg) says more.  "
+            f"Keep the files and repair the disk, {_AGAIN}",
         )
     return str(fault)
 

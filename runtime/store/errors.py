@@ -5,6 +5,7 @@ from __future__ import annotations
 import sqlite3
 from pathlib import Path
 
+from bloomish.ir.errors import HELP, CurableError
 from bloomish.runtime.store.disk import disk_problem
 
 REPLACE = (
@@ -13,7 +14,7 @@ REPLACE = (
 )
 
 
-class StoreError(Exception):
+class StoreError(CurableError):
     """The store cannot be opened, read or written; the text says what to do."""
 
 
@@ -27,12 +28,12 @@ class StoreDamaged(StoreError):
     def __init__(self, path: Path, problem: str, table: str = "", cure: str = REPLACE) -> None:
         super().__init__(path, problem, table, cure)
         self.path, self.problem, self.table, self.cure = path, problem, table, cure
+        self.what = (
+            f"{_place(path, table)}: {problem}; the file is damaged, or bloomish did not write it"
+        )
 
     def __str__(self) -> str:
-        return (
-            f"{_place(self.path, self.table)}: {self.problem}; the file is damaged, or bloomish "
-            f"did not write it\n  help: {self.cure}"
-        )
+        return f"{self.what}{HELP}{self.cure}"
 
 
 def store_error(path: Path, fault: Exception | str, table: str = "") -> StoreError:
@@ -41,8 +42,8 @@ def store_error(path: Path, fault: Exception | str, table: str = "") -> StoreErr
         return StoreError(f"{_place(path, table)}: {text}")
     if is_locked(fault):
         return StoreInUse(
-            f"{_place(path, table)}: another process uses it\n"
-            "  help: let each process run a node of its own, or run one node, and `connect` to it"
+            f"{_place(path, table)}: another process uses it",
+            cure="let each process run a node of its own, or run one node, and `connect` to it",
         )
     return StoreDamaged(path, str(fault), table)
 

@@ -18,6 +18,7 @@ from itertools import groupby
 from typing import Any, assert_never
 
 from bloomish import ir
+from bloomish.ir.errors import Message
 from bloomish.ir.hidden import HIDDEN_ROWS, HIDDEN_SHAPES, HiddenPart, hidden_parts
 from bloomish.ir.order import order_key
 from bloomish.ir.service import Written
@@ -65,10 +66,10 @@ def hidden_conflicts(
     parts = hidden_parts(tables)
     for name, reason in conflicts_of(old, new, parts, is_rollback) if parts else ():
         if _hidden_rows_of(name, tables[HIDDEN_ROWS], limit=1):
-            yield (
-                f"a rollback has hidden {parts[name]}, and {reason}\n"
-                "  help: first install a version that declares it as it was, and change it "
-                f"afterwards. If you do not need it, run `bloomish drop-hidden {name}`"
+            yield Message(
+                f"a rollback has hidden {parts[name]}, and {reason}",
+                "first install a version that declares it as it was, and change it "
+                f"afterwards. If you do not need it, run `bloomish drop-hidden {name}`",
             )
 
 

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from bloomish import ir
+from bloomish.ir.errors import Message
 from bloomish.ir.migrations import (
     ACCEPTED,
     FINISHED,
@@ -55,17 +56,18 @@ def misread_rows(writer: ir.Program | None, new: ir.Program, tables: Tables) -> 
     applied = applied_migrations(writer, tables)
     past: dict[Any, Any] = {row[0]: row[1] for row in tables.get(PAST, ())}
     for name in sorted(applied.difference(declared_names(new), past.get(mark, applied))):
-        yield (
+        yield Message(
             f"this version ran before the migration `{name}`, so the rows may mean something else "
-            f"to it\n  help: use a version that has `{name}`. To go back, restore an older backup, "
+            "to it",
+            f"use a version that has `{name}`. To go back, restore an older backup, "
             f'or add a migration that undoes `{name}`, and `retire_migrations("{name}")`. If these '
-            "rules are right for the rows as they are, add only that line"
+            "rules are right for the rows as they are, add only that line",
         )
     for name in sorted(retired_names(new) - applied):
-        yield (
-            f"this version retires the migration `{name}`, which the rows have not been through\n"
-            f"  help: first use a version that has `{name}`. If these rows need no change, declare "
-            f"`{name}` there with one of their tables, and without rules"
+        yield Message(
+            f"this version retires the migration `{name}`, which the rows have not been through",
+            f"first use a version that has `{name}`. If these rows need no change, declare "
+            f"`{name}` there with one of their tables, and without rules",
         )
     finished = {row[0]: row[1] for row in tables.get(FINISHED, ())}
     for one in migrations_of(new):

@@ -19,5 +19,6 @@ def require(holds: object, invariant: str, subject: object) -> None:
     if not holds:
         raise BrokenInvariant(
             f"{subject}: an invariant of bloomish is broken, so this step writes nothing: "
-            f"{invariant}\n  help: this is a bug in bloomish. Keep the files, and report this text"
+            f"{invariant}",
+            cure="this is a bug in bloomish. Keep the files, and report this text",
         )

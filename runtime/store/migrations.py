@@ -12,6 +12,7 @@ from dataclasses import replace
 from itertools import combinations
 
 from bloomish import ir
+from bloomish.ir.errors import Message
 from bloomish.ir.externals import Externals
 from bloomish.ir.migrations import (
     CLOSING,
@@ -144,25 +145,26 @@ def misleading_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
     order = [*ran, *(one.name for one in new_migrations(old, new))]
     for first, second in combinations((m for m in migrations_of(new) if m.name in order), 2):
         if order.index(first.name) > order.index(second.name) and tables(first) & tables(second):
-            yield (
+            yield Message(
                 f"the migration `{first.name}` follows `{second.name}`, but a restore would run it "
-                f"first\n  help: declare it after `{second.name}`"
+                "first",
+                f"declare it after `{second.name}`",
             )
     added = durable_tables(new).keys() - durable_tables(old).keys()
     for migration in (one for one in migrations_of(new) if one.name in ran):
         for name in sorted(added & {stored_name(one.name) for one in old_tables(migration)}):
-            yield (
+            yield Message(
                 f"the migration `{migration.name}` declares an earlier table {name}, whose rows a "
-                "restore would put into the new one\n  help: give the new table another name, or "
-                f"retire `{migration.name}`"
+                "restore would put into the new one",
+                f"give the new table another name, or retire `{migration.name}`",
             )
 
 
 def has_run(name: str) -> str:
     """Return the error text for a migration whose name an earlier migration already had."""
-    return (
-        f"another migration with the name `{name}` has run already, so this one would not\n"
-        "  help: to run it, give it a new name. Otherwise keep it as it was, or retire it"
+    return Message(
+        f"another migration with the name `{name}` has run already, so this one would not",
+        "to run it, give it a new name. Otherwise keep it as it was, or retire it",
     )
 
 
@@ -285,17 +287,17 @@ class _Migrating:
         stored = self.shapes.get(name)
         if stored is None:
             raise UpgradeRefused(
-                f"the migration `{migration.name}` declares the table {name}, which the data lacks"
-                "\n  help: name a stored table, or delete a migration that this data does not need"
+                f"the migration `{migration.name}` declares the table {name}, which the data lacks",
+                cure="name a stored table, or delete a migration that this data does not need",
             )
         # Do not advise an edit of the declaration, because later versions fit it as it is.
         if self._is_backup:
             _refuse(misfits(stored, table))
         if any(misfits(stored, table)):
             raise UpgradeRefused(
-                f"the migration `{migration.name}` declares {name} otherwise than it is stored\n"
-                f"  help: write `{name}={declaration(stored)}`, or delete a migration that this "
-                "data does not need"
+                f"the migration `{migration.name}` declares {name} otherwise than it is stored",
+                cure=f"write `{name}={declaration(stored)}`, or delete a migration that this "
+                "data does not need",
             )
         return self._as(name, table)
 
@@ -319,8 +321,8 @@ class _Migrating:
     def _as(self, name: str, table: ir.Collection) -> Iterable[Row]:
         if not self._is_split_alike(self.shapes[name], table):
             raise UpgradeRefused(
-                f"{name} is split by another column than before\n"
-                "  help: keep its first column, and the column that `partition` names"
+                f"{name} is split by another column than before",
+                cure="keep its first column, and the column that `partition` names",
             )
         if not self._has_rows:
             return []

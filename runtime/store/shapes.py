@@ -9,6 +9,7 @@ from operator import itemgetter
 
 from bloomish import ir
 from bloomish.ir.differences import columns_text
+from bloomish.ir.errors import Message
 from bloomish.ir.meaning import converts, fits, former_names, misread, without_none
 from bloomish.ir.service import SERVING
 from bloomish.ir.text import type_text, value_text
@@ -22,9 +23,9 @@ from bloomish.runtime.store.tables import row_key
 class UpgradeRefused(StoreError):
     """The new program cannot hold the data of the old one; the text says what to do."""
 
-    def __init__(self, text: str, problems: Iterable[str] = ()) -> None:
-        super().__init__(text)
-        self.problems = [*problems] or [text]
+    def __init__(self, text: str, problems: Iterable[str] = (), *, cure: str = "") -> None:
+        super().__init__(text, cure=cure)
+        self.problems = [*problems] or [Message.of(self)]
         """Each reason with its help, without the name of the file."""
 
 
@@ -41,7 +42,7 @@ def user_tables(program: ir.Program) -> dict[str, ir.Collection]:
 
 def first_lines(problems: Iterable[str]) -> Iterator[str]:
     """Yield each reason of a refusal without its help."""
-    return (problem.partition("\n")[0] for problem in problems)
+    return (Message.of(problem).headline for problem in problems)
 
 
 def first_rows(program: ir.Program, table: ir.Collection, values: Values) -> list[Row]:
@@ -72,10 +73,10 @@ def taken_names(before: Mapping[str, ir.Collection], new: ir.Program) -> Iterato
         former = old_name(table, ())
         is_done = name in before and before[name].was == table.was
         if former != name and former in before and former in after and not is_done:
-            yield (
-                f'{name} has `renamed="{table.was}"`, but there is still a table {former}\n'
-                f"  help: use the name {former} again only in a later version; a swap needs a "
-                f"third name in between{migration_help(before[former])}"
+            yield Message(
+                f'{name} has `renamed="{table.was}"`, but there is still a table {former}',
+                f"use the name {former} again only in a later version; a swap needs a "
+                f"third name in between{migration_help(before[former])}",
             )
 
 
@@ -120,22 +121,23 @@ def misfits(old: ir.Collection | None, new: ir.Collection) -> Iterator[str]:
     for column, source in zip(new.columns, sources, strict=True):
         type_ = type_text(column.type)
         if source is None and not column.default:
-            yield (
-                f"{new.name} has a new column `{column.name}` without a default\n"
-                f"  help: write `{column.name}=Default({type_}, ...)` or, if it had another name, "
-                f'`{column.name}=Renamed({type_}, "...")`{migrate}'
+            yield Message(
+                f"{new.name} has a new column `{column.name}` without a default",
+                f"write `{column.name}=Default({type_}, ...)` or, if it had another name, "
+                f'`{column.name}=Renamed({type_}, "...")`{migrate}',
             )
         elif source is not None and not fits(source.type, column.type):
-            yield (
+            yield Message(
                 f"the column `{column.name}` of {new.name} was {type_text(source.type)}, and is "
-                f"{type_}\n  help: declare a new column with another name and a default{migrate}"
+                f"{type_}",
+                f"declare a new column with another name and a default{migrate}",
             )
         elif source is not None:
             yield from (problem + migrate for problem in misread(source.type, column.type))
     for name in (column.name for column in old.columns if column not in sources):
-        yield (
-            f"the column `{name}` of {new.name} is gone\n"
-            f"  help: keep it, or export the data and import it without the column{migrate}"
+        yield Message(
+            f"the column `{name}` of {new.name} is gone",
+            f"keep it, or export the data and import it without the column{migrate}",
         )
 
 
@@ -154,19 +156,28 @@ def widened(old: ir.Collection, new: ir.Collection) -> Iterator[tuple[int, ir.Co
             yield old.columns.index(source), column
 
 
-def rounded(old: ir.Collection, new: ir.Collection, rows: Iterable[Row]) -> Iterator[str]:
-    """Yield a problem for each column whose new type would change a stored value."""
+def rounded_cells(
+    old: ir.Collection, new: ir.Collection, rows: Iterable[Row]
+) -> Iterator[tuple[ir.Column, object]]:
+    """Yield each new column whose type would change a stored value, with the first such value."""
     for place, column in widened(old, new):
-        conform, type_ = Values().conform(column.type), type_text(column.type)
+        conform = Values().conform(column.type)
         for value in map(itemgetter(place), rows):
             with suppress(Misfit):
                 if conform(value) == value:
                     continue
-            yield (
-                f"the column `{column.name}` of {new.name} has {value_text(value)}, which is "
-                f"no value of {type_}\n  help: keep its type{migration_help(old)}"
-            )
+            yield column, value
             break
+
+
+def rounded(old: ir.Collection, new: ir.Collection, rows: Iterable[Row]) -> Iterator[str]:
+    """Yield a problem for each column whose new type would change a stored value."""
+    for column, value in rounded_cells(old, new, rows):
+        yield Message(
+            f"the column `{column.name}` of {new.name} has {value_text(value)}, which is "
+            f"no value of {type_text(column.type)}",
+            f"keep its type{migration_help(old)}",
+        )
 
 
 def _keeps_values(old: ir.Type, new: ir.Type) -> bool:
@@ -207,12 +218,12 @@ def converted(
         ]
     except Misfit as misfit:
         raise UpgradeRefused(
-            f"a row of {new.name} does not fit its columns: {misfit}\n"
-            "  help: declare that column as `Any`"
+            f"a row of {new.name} does not fit its columns: {misfit}",
+            cure="declare that column as `Any`",
         ) from None
     if keys and not is_same_key and len(set(map(itemgetter(*keys), result))) < len(result):
         raise UpgradeRefused(
-            f"several rows of {new.name} have the same key now\n"
-            "  help: keep the old key, or let the old program delete rows first"
+            f"several rows of {new.name} have the same key now",
+            cure="keep the old key, or let the old program delete rows first",
         )
     return result

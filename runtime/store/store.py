@@ -144,8 +144,8 @@ class Store:
             raise store_error(self.path, fault) from fault
         if content is not None and content.has_next:
             raise StoreError(
-                f"{self.path}: its node has stopped in the middle of an upgrade\n"
-                "  help: start the node once, with the new version"
+                f"{self.path}: its node has stopped in the middle of an upgrade",
+                cure="start the node once, with the new version",
             )
         self._last = journals.last
         self._check_marker(content)

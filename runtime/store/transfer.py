@@ -119,16 +119,17 @@ def import_rows(
     rows, digests = _parse({table.name: table for table in _tables(program, own)}, values, lines)
     if not (allow_empty or any(rows.values())):
         raise BadRows(
-            f"there are no rows to import, so {path} is left as it is\n"
-            "  help: to delete all its rows, add `--allow-empty`"
+            f"there are no rows to import, so {path} is left as it is",
+            cure="to delete all its rows, add `--allow-empty`",
         )
     finished = {name for name, _ in rows.get(FINISHED, ())}
     lacking = [one.name for one in migrations_of(program) if one.name not in finished]
     if lacking and any(rows.values()):
         raise BadRows(
             f"these rows have not been through the migration `{lacking[0]}`, and an export "
-            "does not say which shape its tables have\n  help: restore it with the version that "
-            "wrote it, and upgrade afterwards; or restore a file of `bloomish backup`"
+            "does not say which shape its tables have",
+            cure="restore it with the version that "
+            "wrote it, and upgrade afterwards; or restore a file of `bloomish backup`",
         )
     if any(rows.values()):
         if problems := "\n".join(misread_rows(None, program, rows)):
@@ -166,8 +167,8 @@ def _check_hidden(program: ir.Program, rows: Tables) -> None:
         names = {one.name for one in part.shape.columns}
         if name in declared and (part.is_table or names & declared[name]):
             raise BadRows(
-                f"a rollback has hidden {part} in these rows, and this version would not get it\n"
-                "  help: use the version that wrote them, and upgrade afterwards"
+                f"a rollback has hidden {part} in these rows, and this version would not get it",
+                cure="use the version that wrote them, and upgrade afterwards",
             )
 
 
@@ -185,9 +186,9 @@ def _check_rights(program: ir.Program, rows: Mapping[str, Sequence[Any]]) -> Non
         if left.get(key, 0) < amount:
             raise BadRows(
                 f"replicas hold escrow rights to {amount} of "
-                f"{row_text(key[0], (*key[1:], left.get(key, 0)))}, so they could take too much\n"
-                "  help: import the counter as it was exported, and then change it with "
-                "`bloomish exec`"
+                f"{row_text(key[0], (*key[1:], left.get(key, 0)))}, so they could take too much",
+                cure="import the counter as it was exported, and then change it with "
+                "`bloomish exec`",
             )
 
 
@@ -232,8 +233,8 @@ def _parse(
         if name not in tables:
             raise BadRows(
                 f"line {number}: the program has no durable table {name!r}; it has: "
-                f"{', '.join(sorted(tables))}\n"
-                "  help: change or leave out the lines of tables that are gone"
+                f"{', '.join(sorted(tables))}",
+                cure="change or leave out the lines of tables that are gone",
             )
         try:
             table = tables[name]

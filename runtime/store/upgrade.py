@@ -19,7 +19,7 @@ from typing import Any, cast
 
 from bloomish import ir
 from bloomish.checks.partition import moved_answers
-from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.errors import BloomishError, Message, counted
 from bloomish.ir.json import stored_program, stored_text
 from bloomish.ir.migrations import CLOSING, new_migrations, old_tables, stored_name
 from bloomish.ir.pipes import is_bookkeeping
@@ -52,9 +52,11 @@ from bloomish.runtime.store.shapes import (
     durable_tables,
     first_rows,
     keeps_key,
+    kept_tables,
     migration_help,
     misfits,
     old_name,
+    rounded_cells,
     taken_names,
 )
 from bloomish.runtime.store.store import Store
@@ -110,8 +112,8 @@ def _refuse_newer(path: Path) -> None:
     if is_newer or numbers(format_) > numbers(FORMAT):
         raise StoreError(
             f"{path} was written by {f'bloomish {release}' if is_newer else 'a newer release'} "
-            f"(format {format_}), and this is bloomish {__version__} (format {FORMAT})\n"
-            "  help: install that release, or a later one"
+            f"(format {format_}), and this is bloomish {__version__} (format {FORMAT})",
+            cure="install that release, or a later one",
         )
 
 
@@ -179,9 +181,10 @@ def converter(
         past = with_past_version(old, new, tables)
         between, moved = migrate(old, tables) if migrate else (old, tables)
         if migrate and CLOSING not in durable_tables(old):  # the log has switched without a trial
-            for problem in rounded_rows(between, new, moved):
-                column = problem.partition(" has ")[0]  # the rest quotes a value
-                log.warning("%s: the new version rounds numbers in %s", path, column)
+            for before, after in kept_tables(between, new):
+                for column, _ in rounded_cells(before, after, moved.get(before.name, ())):
+                    place = f"the column `{column.name}` of {after.name}"
+                    log.warning("%s: the new version rounds numbers in %s", path, place)
         return {**upgraded(between, new, moved, values, path), **past}
 
     return convert
@@ -220,8 +223,8 @@ def _migrate(
         rows = upgraded(old.program, program, old.rows, values, path) if old.number else None
     except Misfit as fault:
         raise UpgradeRefused(
-            f"{path} was written by another version of the program: {fault}\n"
-            "  help: start the program that wrote it once, and change it afterwards"
+            f"{path} was written by another version of the program: {fault}",
+            cure="start the program that wrote it once, and change it afterwards",
         ) from fault
     try:
         # SQLite would apply the old file's log to the new file.  Opening and closing the old file
@@ -357,9 +360,9 @@ def check_upgrade(
 def _closed_way(old: ir.Program, new: ir.Program, tables: Tables) -> Iterator[str]:
     """Yield why the service cannot roll back to `new`, although that version has run before."""
     if has_run(old, new, tables) and (reasons := [*dict.fromkeys(obstacles(new, old))]):
-        yield (
-            f"this version has run before, but the way back to it is closed: {'; '.join(reasons)}\n"
-            f"  help: correct the later version instead, or restore a backup: see {GUIDE}"
+        yield Message(
+            f"this version has run before, but the way back to it is closed: {'; '.join(reasons)}",
+            f"correct the later version instead, or restore a backup: see {GUIDE}",
         )
 
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from bloomish import ir
+from bloomish.ir.errors import Message
 from bloomish.ir.waits import (
     CHOICES,
     NEXT,
@@ -37,9 +38,10 @@ def changed_windows(old: ir.Program, new: ir.Program) -> Iterator[str]:
         problem = f"the windows of {name} are new or have changed, and {GONE}"
         if path == ORDER:
             problem = "the rows that come in the order of time have other kinds, columns or keys"
-        yield (
-            f"{problem}\n  help: give all nodes of the new version empty data folders, and insert "
-            "the stream again from the beginning of a window"
+        yield Message(
+            f"{problem}",
+            "give all nodes of the new version empty data folders, and insert "
+            "the stream again from the beginning of a window",
         )
 
 

@@ -35,7 +35,7 @@ def new(folder: Path) -> None:
     name = _module(folder)
     files = _files(name)
     if folder.exists() and not _is_unfinished(folder, files):
-        raise BloomishError(f"{folder} is not empty\n  help: choose a new name, or an empty folder")
+        raise BloomishError(f"{folder} is not empty", cure="choose a new name, or an empty folder")
     folder.mkdir(parents=True, exist_ok=True)
     for file, content in files.items():
         replace_file(folder / file, content)
@@ -69,12 +69,12 @@ def _module(folder: Path) -> str:
     name = re.sub(r"[-. ]", "_", folder.resolve().name).lower()
     if not re.fullmatch(r"[a-z][a-z0-9_]{0,39}", name) or keyword.iskeyword(name):
         raise BloomishError(
-            f"{folder.resolve().name!r} cannot name a Python module\n"
-            "  help: use up to 40 letters, digits and `_`, and begin with a letter"
+            f"{folder.resolve().name!r} cannot name a Python module",
+            cure="use up to 40 letters, digits and `_`, and begin with a letter",
         )
     found = find_spec(name)
     if name in sys.stdlib_module_names or (found is not None and found.origin is not None):
         raise BloomishError(
-            f"`{name}` would hide the Python module of that name\n  help: call it `my_{name}`"
+            f"`{name}` would hide the Python module of that name", cure=f"call it `my_{name}`"
         )
     return name

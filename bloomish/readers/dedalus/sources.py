@@ -51,8 +51,8 @@ class Sources:
         try:
             text = read_text(path)
         except BadText as failure:
-            what, _, fix = str(failure).partition("\n  help: ")
-            raise refusal(span, f"cannot read {what}", fix or "name a readable file") from None
+            fix = failure.cure or "name a readable file"
+            raise refusal(span, f"cannot read {failure.what}", fix) from None
         self.text(text, str(path))
 
     def text(self, text: str, filename: str) -> None:

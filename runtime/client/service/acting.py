@@ -16,7 +16,7 @@ def caller_option(name: object) -> dict[str, str]:
     """Return the option with which a call names its caller, or raise RequestFailed."""
     if not isinstance(name, str) or not name:
         raise RequestFailed(
-            f"the caller is {name!r}\n  help: name a caller by a text that is not empty"
+            f"the caller is {name!r}", cure="name a caller by a text that is not empty"
         )
     return {CALLER: name}
 

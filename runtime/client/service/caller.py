@@ -215,7 +215,7 @@ class Caller:
         """Yield the answer of a query, and again whenever it has changed."""
         signature = self._signature(name)
         if not signature.is_query:
-            raise BadCall(f"{name} is an operation\n  help: watch a query")
+            raise BadCall(f"{name} is an operation", cure="watch a query")
         return self._answers(name, values, named)
 
     async def _answers(

@@ -69,8 +69,8 @@ class _Moved(Exception):
 
 def _expired(why: str) -> CursorExpired:
     return CursorExpired(
-        f"the feed cannot go on: {why}\n"
-        "  help: take all rows with `snapshot = node.snapshot()`, and go on after `snapshot.cursor`"
+        f"the feed cannot go on: {why}",
+        cure="take all rows with `snapshot = node.snapshot()`, and go on after `snapshot.cursor`",
     )
 
 
@@ -84,8 +84,8 @@ def _places(cursor: object) -> list[_Place]:
         if kind == 1 and parts and all([*map(type, one)] == [str, int, int] for one in parts):
             return [_Place(*one) for one in parts]
     raise RequestFailed(
-        f"{shortened(cursor)} is no cursor of a feed\n"
-        "  help: pass the `cursor` of a change or of a snapshot"
+        f"{shortened(cursor)} is no cursor of a feed",
+        cure="pass the `cursor` of a change or of a snapshot",
     )
 
 
@@ -115,8 +115,8 @@ class _Group:
         self._stay(known)
         if FEED not in known:
             raise RequestFailed(
-                f"{node.program} has no feed\n"
-                "  help: name its tables in the class of a service: `change_feed(orders, guests)`"
+                f"{node.program} has no feed",
+                cure="name its tables in the class of a service: `change_feed(orders, guests)`",
             )
         service = Written(program)
         self._keys = {name: service.key_size(name) for name in service.service.feed}
@@ -235,8 +235,8 @@ async def _groups(node: Client, stack: AsyncExitStack) -> list[_Group]:
     """Return the feed of each group.  `stack` closes the connections that this opens."""
     if REPLY not in node.collections:
         raise RequestFailed(
-            f"{node.program} is a program, and only a service has a feed\n"
-            '  help: watch an output, with `changes("name")`'
+            f"{node.program} is a program, and only a service has a feed",
+            cure='watch an output, with `changes("name")`',
         )
     roles: list[Any] = await node.contents(GROUPS) if GROUPS in node.collections else []
     if len(roles) <= 1:

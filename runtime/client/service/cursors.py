@@ -114,8 +114,9 @@ class Pages:
                         return self._at([*map(self._typed, values, types)], is_inclusive)
         raise BadCall(
             f"{self._query}: {shortened(cursor)} is no cursor of this query, with these arguments "
-            "and this order\n  help: pass the `cursor` of an earlier answer to the same arguments, "
-            "or none for the first page"
+            "and this order",
+            cure="pass the `cursor` of an earlier answer to the same arguments, "
+            "or none for the first page",
         )
 
     def _typed(self, value: Any, type_: ir.Type) -> Any:

@@ -53,8 +53,8 @@ class Token(str):
             return NEW
         if not isinstance(text, str) or not _FORM.fullmatch(text):
             raise RequestFailed(
-                f"{text!r:.80} is not a session token\n"
-                "  help: pass the `token` of an earlier answer, or None for a new session"
+                f"{text!r:.80} is not a session token",
+                cure="pass the `token` of an earlier answer, or None for a new session",
             )
         words = text.split("!")
         first, *needs = zip(map(unquote, words[::2]), map(int, words[1::2]), strict=True)

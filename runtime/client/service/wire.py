@@ -185,8 +185,9 @@ class Signature:
             if not newer.recalls(change.kept):
                 raise BadCall(
                     f"{self.name} had other parameters, so nobody can tell whether this key was "
-                    "used before\n  help: declare the operation under another name, or wait until "
-                    "the service has forgotten the keys from before its upgrade"
+                    "used before",
+                    cure="declare the operation under another name, or wait until "
+                    "the service has forgotten the keys from before its upgrade",
                 )
             calls = [found for one in calls for found in one.before(change, newer, _default_of)]
             newer, names = change.before, [one.name for one in change.before.columns]
@@ -201,8 +202,9 @@ class Signature:
             if not (added and all(one.default for one in added)):
                 raise BadCall(
                     f"{self.name} has succeeded in another version, so its answer lacks "
-                    f"`{[*self.returns][len(row)]}`\n  help: do not repeat an operation. A "
-                    "new column of an answer may have a `Default` for this case"
+                    f"`{[*self.returns][len(row)]}`",
+                    cure="do not repeat an operation. A "
+                    "new column of an answer may have a `Default` for this case",
                 )
             row = (*row, *(one.default[0] for one in added))
         return self._row(self._conform(row) if self._conform else row)
@@ -228,7 +230,8 @@ class Signature:
             return limit
         raise BadCall(
             f"{self.name}: `{self.limit_option}` is {shortened(limit)}, but a page has at least "
-            "one row\n  help: pass a whole number above 0, or leave it out"
+            "one row",
+            cure="pass a whole number above 0, or leave it out",
         )
 
     def page_start(self, cursor: object, arguments: Sequence[Any]) -> PageStart | None:

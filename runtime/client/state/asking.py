@@ -54,8 +54,8 @@ def offered(node: Asking, question: str, what: str) -> str:
     """Return `question` if the node's program has that input, or else raise RequestFailed."""
     if question not in node.collections:
         raise RequestFailed(
-            f"{what} needs the input {question}, which the rules of {node.address} lack\n"
-            "  help: update bloomish on all replicas; `bloomish status` shows which ones are left"
+            f"{what} needs the input {question}, which the rules of {node.address} lack",
+            cure="update bloomish on all replicas; `bloomish status` shows which ones are left",
         )
     return question
 
@@ -63,7 +63,7 @@ def offered(node: Asking, question: str, what: str) -> str:
 def checked_name(name: str) -> str:
     """Return the name of an object, or raise RequestFailed."""
     if not isinstance(name, str):
-        raise RequestFailed(f"{name!r} cannot be a name\n  help: use text, such as {str(name)!r}")
+        raise RequestFailed(f"{name!r} cannot be a name", cure=f"use text, such as {str(name)!r}")
     return name
 
 
@@ -72,8 +72,8 @@ def checked_seconds(name: str, seconds: float, zero: bool = True, endless: bool 
     is_number = isinstance(seconds, (int, float)) and not isinstance(seconds, bool)
     if not is_number or not 0 <= seconds <= (inf if endless else LONGEST) or not (zero or seconds):
         raise RequestFailed(
-            f"`{name}` cannot be {seconds!r}\n"
-            f"  help: give a number of seconds {'from 0 on' if zero else 'above 0'}"
+            f"`{name}` cannot be {seconds!r}",
+            cure=f"give a number of seconds {'from 0 on' if zero else 'above 0'}",
         )
     return float(seconds)
 
@@ -82,6 +82,6 @@ def checked_count(name: str, count: int, least: int = 1, most: int = (1 << 62) -
     """Return a whole number, or raise RequestFailed."""
     if isinstance(count, bool) or not isinstance(count, int) or not least <= count <= most:
         raise RequestFailed(
-            f"`{name}` cannot be {count!r}\n  help: give a whole number from {least} to {most}"
+            f"`{name}` cannot be {count!r}", cure=f"give a whole number from {least} to {most}"
         )
     return count

@@ -63,8 +63,8 @@ def _beyond(prefix: Any) -> Any:
     match prefix:
         case int():
             raise RequestFailed(
-                f"{prefix} cannot be a prefix\n"
-                "  help: use text, bytes or a tuple; for numbers, give `start` and `end`"
+                f"{prefix} cannot be a prefix",
+                cure="use text, bytes or a tuple; for numbers, give `start` and `end`",
             )
         case str():
             if not (text := prefix.rstrip(chr(sys.maxunicode))):

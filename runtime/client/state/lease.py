@@ -69,7 +69,7 @@ async def leased(
     """
     if not (isinstance(ttl, (int, float)) and ttl >= SHORTEST):
         raise RequestFailed(
-            f"{what}: a lease cannot last {ttl!r} seconds\n  help: `ttl` is at least {SHORTEST:g}"
+            f"{what}: a lease cannot last {ttl!r} seconds", cure=f"`ttl` is at least {SHORTEST:g}"
         )
     loop = asyncio.get_running_loop()
     pause = ttl / RENEWALS

@@ -71,6 +71,6 @@ class Map(Entries):
 def _pairs(name: str, items: Mapping[Any, Any]) -> tuple[tuple[Any, Any], ...]:
     if not hasattr(items, "items"):
         raise RequestFailed(
-            f"`{name}` cannot be a {type(items).__name__}\n  help: give a dict from keys to values"
+            f"`{name}` cannot be a {type(items).__name__}", cure="give a dict from keys to values"
         )
     return tuple((checked_key(key), checked_value(value)) for key, value in items.items())

@@ -24,8 +24,8 @@ def checked_key(key: Any) -> Any:
         return tuple(map(checked_key, key))
     if isinstance(key, bool) or not isinstance(key, (str, bytes, int)):
         raise RequestFailed(
-            f"{key!r} ({type(key).__name__}) cannot be a key\n"
-            "  help: use text, bytes, whole numbers, or tuples of these"
+            f"{key!r} ({type(key).__name__}) cannot be a key",
+            cure="use text, bytes, whole numbers, or tuples of these",
         )
     return key
 
@@ -39,9 +39,9 @@ def checked_value(value: Any) -> Any:
     if isinstance(value, (dict, list)):
         return JSON, _json_text(value)
     raise RequestFailed(
-        f"{value!r} ({type(value).__name__}) cannot be shared\n"
-        "  help: use text, bytes, numbers, bools, tuples, or dicts and lists; "
-        "store anything else as JSON text"
+        f"{value!r} ({type(value).__name__}) cannot be shared",
+        cure="use text, bytes, numbers, bools, tuples, or dicts and lists; "
+        "store anything else as JSON text",
     )
 
 
@@ -57,8 +57,8 @@ def _json_text(value: Any) -> str:
     except (TypeError, ValueError, RecursionError) as fault:
         why = str(fault)
     raise RequestFailed(
-        f"this {type(value).__name__} cannot be shared as JSON: {why}\n"
-        "  help: inside, use text, numbers, bools, None, lists, and dicts whose keys are text"
+        f"this {type(value).__name__} cannot be shared as JSON: {why}",
+        cure="inside, use text, numbers, bools, None, lists, and dicts whose keys are text",
     )
 
 

@@ -143,8 +143,9 @@ class View:
             else:
                 raise ChangesMissed(
                     f"the watch of {self.name} has missed changes, which {self.node.address} no "
-                    "longer knows\n  help: read the items, and watch again; with `current=True`, "
-                    "a watch does that by itself"
+                    "longer knows",
+                    cure="read the items, and watch again; with `current=True`, "
+                    "a watch does that by itself",
                 )
             is_copy_ahead = False
             for at in range(0, len(rows), STEP):

@@ -12,6 +12,7 @@ from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Decim
 from functools import lru_cache, partial
 from typing import Any
 
+from bloomish.ir.errors import Message
 from bloomish.ir.scalars import BY_NAME, EXACT, PLACES, computed
 
 _DECIMAL = BY_NAME["Decimal"]
@@ -110,7 +111,7 @@ def define(db: sqlite3.Connection, others: Mapping[str, Callable[..., Any]]) -> 
         try:
             return None if None in cells else function(*map(decoded, cells))
         except ValueError as fault:
-            faults.append(str(fault).partition("\n")[0])
+            faults.append(Message.of(fault).headline)
             raise
 
     functions = dict(_FUNCTIONS)

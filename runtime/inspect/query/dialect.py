@@ -61,8 +61,8 @@ def _keep_time(node: exp.Expr, kind: str) -> None:
             sum_.replace(exp.Anonymous(this="time_shift", expressions=arguments))
             return
     raise BloomishError(
-        f"the {kind} cannot be read: SQLite has no `{node.sql('postgres')[:60]}`\n"
-        "  help: add a duration such as 'P1D' to a time, and format a time with `strftime`"
+        f"the {kind} cannot be read: SQLite has no `{node.sql('postgres')[:60]}`",
+        cure="add a duration such as 'P1D' to a time, and format a time with `strftime`",
     )
 
 

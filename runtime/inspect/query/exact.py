@@ -70,7 +70,7 @@ def exact(tree: exp.Query, types: Mapping[str, Mapping[str, str]]) -> str:
         tree = qualify(tree, dialect="sqlite", schema=schema, validate_qualify_columns=False)
     except SqlglotError as fault:
         raise BloomishError(
-            f"the query cannot be computed exactly: {fault}\n  help: name the table of each column"
+            f"the query cannot be computed exactly: {fault}", cure="name the table of each column"
         ) from None
     tables = {
         table.lower(): [(name.lower(), _OF_TYPES.get(of, Kind.OTHER)) for name, of in one.items()]
@@ -91,8 +91,8 @@ def _refuse(node: exp.Expr, fix: str = "") -> BloomishError:
     what = node.name if isinstance(node, exp.Anonymous) else node.key
     fix = fix or "write `CAST(x AS REAL)` if a float will do, or `CAST(x AS TEXT)` for the digits"
     return BloomishError(
-        f"the query cannot be computed exactly: `{what.upper()}` takes no Decimal here\n"
-        f"  help: {fix}"
+        f"the query cannot be computed exactly: `{what.upper()}` takes no Decimal here",
+        cure=fix,
     )
 
 

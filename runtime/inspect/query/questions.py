@@ -95,7 +95,7 @@ class PreparedQuery:
             self._ask = self._of_collection(self._selection)
         elif filters:
             raise BloomishError(
-                "`--where` filters a collection\n  help: write the condition into the query"
+                "`--where` filters a collection", cure="write the condition into the query"
             )
         else:
             self._ask = self._of_sql(text) if SQL.match(text) else self._of_rule(text)
@@ -105,8 +105,8 @@ class PreparedQuery:
         for one in service.operations if service and kind == "input" else ():
             if one.name == name.partition(".")[0]:
                 raise BloomishError(
-                    f"{name} is no table and no view, but belongs to the {one.kind} {one.name}\n"
-                    f"  help: `bloomish call {one.name} ...` calls operations and queries"
+                    f"{name} is no table and no view, but belongs to the {one.kind} {one.name}",
+                    cure=f"`bloomish call {one.name} ...` calls operations and queries",
                 )
 
     def _of_collection(self, selection: Selection) -> Callable[[], Awaitable[QueryResult]]:
@@ -171,7 +171,7 @@ class PreparedQuery:
         """
         source, selection = self._source, self._selection
         if source.remote is None:
-            raise BloomishError("a stopped store never changes\n  help: leave out `--follow`")
+            raise BloomishError("a stopped store never changes", cure="leave out `--follow`")
         if selection and source.program.service is None:
             if selection.collection in ephemeral_collections(source.program):
                 async for added in self._events(selection):
@@ -194,8 +194,8 @@ class PreparedQuery:
         collection, values = self._source.collection(name), Values(self._source.program.lattices)
         if collection.kind not in ("output", "invariant"):
             raise BloomishError(
-                f"the rows of {name} last for one tick, and it is no output\n"
-                "  help: follow an output or a table, or write a trace with `--trace`"
+                f"the rows of {name} last for one tick, and it is no output",
+                cure="follow an output or a table, or write a trace with `--trace`",
             )
         watch, left = node.watch(name), self._limit
         await node.why_not_ready()  # this answer proves that the node has begun the watch
@@ -225,8 +225,8 @@ def comparison(source: Source, collection: str, text: str, option: str = "--wher
     found = _FILTER.fullmatch(text)
     if found is None:
         raise BloomishError(
-            f"{option}{text}: this is no comparison\n"
-            "  help: write a column, one of = != < <= > >=, and a value: `--where 'price>=10'`"
+            f"{option}{text}: this is no comparison",
+            cure="write a column, one of = != < <= > >=, and a value: `--where 'price>=10'`",
         )
     name, op, cell = found.groups()
     op = {"=": "==", "<>": "!="}.get(op, op)
@@ -234,8 +234,8 @@ def comparison(source: Source, collection: str, text: str, option: str = "--wher
     names = {one.name for one in source.collection(collection).columns}
     if (quoted := _unquoted(cell)) is None and not names.isdisjoint(_SECOND_FILTER.findall(cell)):
         raise BloomishError(
-            f"{option}{text}: this looks like several comparisons\n"
-            "  help: give each its own `--where`, or put quotes around the value"
+            f"{option}{text}: this looks like several comparisons",
+            cure="give each its own `--where`, or put quotes around the value",
         )
     if quoted is None and cell in ("None", "null", "NULL"):
         with suppress(BloomishError):

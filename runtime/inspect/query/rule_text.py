@@ -69,9 +69,9 @@ def with_rule(program: ir.Program, text: str) -> ir.Program:
         return _with_rule(program, ast.parse(f"({text.strip()}\n)", mode="eval").body)
     except (SyntaxError, ValueError, TypeError) as fault:
         what = getattr(fault, "msg", fault)
-        raise BloomishError(f"the query cannot be read: {what}\n  help: {_HELP}") from None
+        raise BloomishError(f"the query cannot be read: {what}", cure=_HELP) from None
     except (RecursionError, MemoryError):
-        raise BloomishError(f"the query is nested too deeply\n  help: {_HELP}") from None
+        raise BloomishError("the query is nested too deeply", cure=_HELP) from None
     except ProgramError as error:  # the error's position would point into this file
         raise ProgramError(ir.Span(), error.what, error.fix, error.notes, code=error.code) from None
 
@@ -218,8 +218,8 @@ class _Reader:
                 return everyday.one_of(self.value(left), self.value(right))
             case ast.Compare(_, [_, _, *_]):
                 raise BloomishError(
-                    f"`{ast.unparse(node)}` is a chain of comparisons\n"
-                    "  help: put each condition in parentheses: `link(x, y) & (0 < x) & (x < y)`"
+                    f"`{ast.unparse(node)}` is a chain of comparisons",
+                    cure="put each condition in parentheses: `link(x, y) & (0 < x) & (x < y)`",
                 )
             case ast.BinOp(left, op, right) | ast.Compare(left, [op], [right]) if (
                 type(op) in _OPERATORS
@@ -234,7 +234,7 @@ class _Reader:
                 return terms.MethodRef(terms.operand(self.value(of), f"`.{name}`"), name)
             case ast.Call():
                 return self._called(node)
-        raise BloomishError(f"`{ast.unparse(node)}` cannot be part of a query\n  help: {_HELP}")
+        raise BloomishError(f"`{ast.unparse(node)}` cannot be part of a query", cure=_HELP)
 
     def _called(self, call: ast.Call) -> Any:
         name = ast.unparse(call.func)

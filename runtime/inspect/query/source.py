@@ -64,7 +64,7 @@ class Source:
             for name, _, _ in selections:
                 if node.collections.get(name) != known[name]:
                     raise BloomishError(
-                        f"a new version of the program has changed {name}\n  help: connect anew"
+                        f"a new version of the program has changed {name}", cure="connect anew"
                     )
             return [
                 _conformed(rows, known[one.collection].columns, values)
@@ -121,8 +121,8 @@ class Source:
             found = {**given.lattices, **given.functions}.get(declared.name)
             if found is None:
                 raise BloomishError(
-                    f"this needs the Python code of `{declared.name}` ({declared.path})\n"
-                    "  help: name the program with `--cluster FILE` or `--program TARGET`"
+                    f"this needs the Python code of `{declared.name}` ({declared.path})",
+                    cure="name the program with `--cluster FILE` or `--program TARGET`",
                 )
             return found
 

@@ -81,7 +81,7 @@ class Select:
             self._typing = Typing(self._tree, self.tables, values)
         except RecursionError:
             raise BloomishError(
-                "the query is nested too deeply\n  help: write `IN (...)` for a long list of `OR`"
+                "the query is nested too deeply", cure="write `IN (...)` for a long list of `OR`"
             ) from None
         self.warnings = [*dict.fromkeys(self._typing.warnings)]
         found = dict.fromkeys(self._selection(*place) for place in places)
@@ -229,7 +229,7 @@ def _value_of(constant: exp.Expr, column: ir.Column) -> object:
 def _parsed(text: str) -> exp.Query:
     trees = statements_in(text)
     if len(trees) != 1 or not isinstance(trees[0], exp.Query):
-        raise BloomishError("a query is one SELECT\n  help: `bloomish exec` changes rows")
+        raise BloomishError("a query is one SELECT", cure="`bloomish exec` changes rows")
     return trees[0]
 
 

@@ -60,8 +60,8 @@ def _read(path: Path) -> tuple[str, ir.Program, dict[str, list[Row]]]:
             node, program = saved_note(copy, "node"), saved_program(copy)
             if program is None:
                 raise BloomishError(
-                    f"{path}: this is no store of a node, or it is damaged\n"
-                    "  help: name a node's `.sqlite` file in the folder of `--data`"
+                    f"{path}: this is no store of a node, or it is damaged",
+                    cure="name a node's `.sqlite` file in the folder of `--data`",
                 )
             store = Store(copy, node, program, Values(program.lattices), TABLES)
             try:
@@ -70,7 +70,7 @@ def _read(path: Path) -> tuple[str, ir.Program, dict[str, list[Row]]]:
                 store.close()
         except StoreInUse as fault:
             raise BloomishError(
-                f"{path}: its node runs\n  help: ask the node, with `--cluster FILE`"
+                f"{path}: its node runs", cure="ask the node, with `--cluster FILE`"
             ) from fault
         except StoreError as fault:
             raise BloomishError(str(fault).replace(str(copy), str(path))) from fault

@@ -14,7 +14,7 @@ from contextlib import suppress
 from sqlglot import exp
 
 from bloomish import ir
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, Message
 from bloomish.ir.scalars import ARITHMETIC
 from bloomish.ir.text import type_text
 from bloomish.lattices.values import Values
@@ -368,10 +368,10 @@ class Typing(Walker[Typed | None]):
         except ValueError as fault:
             if typed.mixed:
                 return
-            why, _, fix = str(fault).partition("\n  help: ")
+            why = Message.of(fault)
             raise _refuse(
-                f"{_said(other, typed)} cannot be compared with {part.sql('sqlite')}: {why}",
-                fix or "write the value as in a file for `bloomish load`",
+                f"{_said(other, typed)} cannot be compared with {part.sql('sqlite')}: {why.what}",
+                why.cure or "write the value as in a file for `bloomish load`",
             ) from None
         if constant != part and not (typed.mixed and typed.name in _TEXTS):
             self._replace(part, constant, typed)
@@ -513,4 +513,4 @@ def _said(node: exp.Expr, typed: Typed) -> str:
 
 
 def _refuse(what: str, fix: str) -> BloomishError:
-    return BloomishError(f"{what}\n  help: {fix}")
+    return BloomishError(what, cure=fix)

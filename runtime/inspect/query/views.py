@@ -76,8 +76,8 @@ class Views:
             ]
             if self._collections[view].kind == "table" or any(one.op != "<=" for one in rules):
                 raise BloomishError(
-                    f"the store lacks the rows of {view}, because they are not durable\n"
-                    "  help: ask the running node"
+                    f"the store lacks the rows of {view}, because they are not durable",
+                    cure="ask the running node",
                 )
         return self._rules[view]
 
@@ -134,7 +134,7 @@ class Views:
         for one in collections:
             if one.kind == "roster" and one.role not in rosters:
                 raise BloomishError(
-                    f"a store does not know the nodes of {one.name}\n  help: add `--cluster FILE`"
+                    f"a store does not know the nodes of {one.name}", cure="add `--cluster FILE`"
                 )
         rules = [rule for rules in self._rules.values() for rule in rules]
         called = {one.function for rule in rules for one in walk(rule) if isinstance(one, ir.Call)}
@@ -192,16 +192,16 @@ def _within(seconds: float, compute: Callable[[], Result]) -> Result:
 def too_long(seconds: float) -> BloomishError:
     """Return the error for a query that was given up."""
     return BloomishError(
-        f"the query is too big: it was not computed within {seconds:g} s\n"
-        "  help: look for a join without a shared column, or allow more `--seconds`"
+        f"the query is too big: it was not computed within {seconds:g} s",
+        cure="look for a join without a shared column, or allow more `--seconds`",
     )
 
 
 def too_big(limit: str) -> BloomishError:
     """Return the error for an answer above a limit."""
     return BloomishError(
-        f"the query is too big: its answer has more than {limit}\n"
-        "  help: look for a join without a condition, or add a limit"
+        f"the query is too big: its answer has more than {limit}",
+        cure="look for a join without a condition, or add a limit",
     )
 
 

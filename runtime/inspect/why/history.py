@@ -170,8 +170,8 @@ class _Recorded:
         timeline, record = self._timeline, self._record
         if self._index >= timeline.unrecorded.get(name, len(timeline.ticks)):
             raise BloomishError(
-                f"{name} has more than {ROWS:,} rows, so the trace does not have them\n"
-                "  help: ask about an earlier tick with --tick, or ask a running node"
+                f"{name} has more than {ROWS:,} rows, so the trace does not have them",
+                cure="ask about an earlier tick with --tick, or ask a running node",
             )
         if name not in self._rows:
             held = timeline.table(name).at(self._index)

@@ -27,6 +27,9 @@ _HELP = """\n  help: write a row as in 'sold("gig", _)', where `_` stands for an
 class UnknownCollection(BloomishError):
     """A question names a collection that the program does not have."""
 
+    has_near_name = False
+    """Whether the program has a collection with a similar name."""
+
 
 class WhyQuestion(NamedTuple):
     """Asks about the rows of the collection `name` that match `pattern`.
@@ -70,7 +73,7 @@ def question(text: str, rules: Rules) -> WhyQuestion:
         if columns := [column.name for column in rules.schemas[owner].collection.columns]:
             example = rules.text(name, pattern).replace(owner, f"{owner}({', '.join(columns)})", 1)
             raise BloomishError(
-                f"{name} has rows only for a call\n  help: name the call, as in '{example}'"
+                f"{name} has rows only for a call", cure=f"name the call, as in '{example}'"
             )
         return WhyQuestion(name, pattern, (owner, ()))
     return WhyQuestion(name, pattern)
@@ -89,15 +92,17 @@ def _known(name: str, rules: Rules) -> str:
         return name if name in rules.schemas else wires[name]
     own = [one for one in rules.schemas if "." not in one]
     close = get_close_matches(name, rules.schemas, 1)
-    raise UnknownCollection(
-        f"{rules.program.name} has no collection {name}\n  help: "
-        + (f"did you mean {close[0]}?" if close else f"it has {', '.join(own)}")
+    error = UnknownCollection(
+        f"{rules.program.name} has no collection {name}",
+        cure=f"did you mean {close[0]}?" if close else f"it has {', '.join(own)}",
     )
+    error.has_near_name = bool(close)
+    raise error
 
 
 def _arguments(name: str, node: ast.expr, rules: Rules) -> Pattern:
     if OPEN in (args := _pattern(name, node, rules)):
-        raise BloomishError(f"a call needs all of its arguments\n  help: {_usage(name, rules)}")
+        raise BloomishError("a call needs all of its arguments", cure=_usage(name, rules))
     return args
 
 
@@ -116,13 +121,13 @@ def _pattern(name: str, node: ast.expr, rules: Rules) -> Pattern:
     given = dict(zip((column.name for column in columns), args, strict=False))
     if len(args) > len(columns) or (args and not keywords and len(args) < len(columns)):
         raise BloomishError(
-            f"{name} has {counted(len(columns), 'column')}, not {len(args)}\n"
-            f"  help: {_usage(name, rules)}, with `_` for any value"
+            f"{name} has {counted(len(columns), 'column')}, not {len(args)}",
+            cure=f"{_usage(name, rules)}, with `_` for any value",
         )
     for keyword in keywords:
         if keyword.arg in given or keyword.arg not in [column.name for column in columns]:
             raise BloomishError(
-                f"{name} has no further column {keyword.arg}\n  help: {_usage(name, rules)}"
+                f"{name} has no further column {keyword.arg}", cure=_usage(name, rules)
             )
         given[keyword.arg] = keyword.value
     return tuple(_value(name, column, given.get(column.name), rules) for column in columns)
@@ -136,7 +141,7 @@ def _value(name: str, column: ir.Column, node: ast.expr | None, rules: Rules) ->
     except (ValueError, TypeError, ArithmeticError) as error:
         fix = "put text in quotes, and write `_` for any value"
         fix = fix if isinstance(node, ast.Name) else _usage(name, rules)
-        raise BloomishError(f"{name}.{column.name}: {error}\n  help: {fix}") from None
+        raise BloomishError(f"{name}.{column.name}: {error}", cure=fix) from None
 
 
 def answer(asked: WhyQuestion, states: Sequence[State], explainer: Explainer) -> WhyAnswer:

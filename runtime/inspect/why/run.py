@@ -123,7 +123,7 @@ class Run:
             ends = [end for end, one in enumerate(states, start=1) if tick in (None, one.tick)]
             found += [(asked, states[:end]) for end in ends[-1:]]
         if not found and (len(unknown) == len(nodes) or tick is None):
-            raise min(unknown, key=lambda error: "did you mean" not in str(error))
+            raise max(unknown, key=lambda error: error.has_near_name)
         if not found:
             raise BloomishError(f"the trace has no tick {tick} of {node or 'such a node'}")
         return found

@@ -9,7 +9,7 @@ from functools import cached_property
 from typing import Any, NamedTuple
 
 from bloomish import ir
-from bloomish.ir.errors import BloomishError, where
+from bloomish.ir.errors import BloomishError, Message, where
 
 LINES = 200
 """How many lines an explanation has at most, unless more are asked for."""
@@ -35,7 +35,7 @@ class Step:
         try:
             children.extend(self.more())
         except BloomishError as error:  # what was found so far is still worth reading
-            children.append(Step("...", str(error).partition("\n")[0]))
+            children.append(Step("...", Message.of(error).headline))
         return children
 
     @property

@@ -52,6 +52,6 @@ def recorded_row(schema: CollectionSchema, row: Sequence[object], node: str) -> 
         return schema.row([typed_json(*pair) for pair in zip(cells, schema.types, strict=True)])
     except ValueError:
         raise BloomishError(
-            f"the trace has rows of {schema.name} that do not fit its columns\n"
-            "  help: record the run again, or name the program that ran with --program"
+            f"the trace has rows of {schema.name} that do not fit its columns",
+            cure="record the run again, or name the program that ran with --program",
         ) from None

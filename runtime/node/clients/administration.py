@@ -6,7 +6,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict
-from typing import Any
+from typing import Any, cast
 
 from bloomish import ir
 from bloomish.deprecated import json_keys
@@ -15,6 +15,14 @@ from bloomish.ir.visible import visible
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.context import ClientConnection
 from bloomish.runtime.network.framing import pack
+from bloomish.runtime.network.node_status import (
+    GroupStatus,
+    LogStatus,
+    MemoryStatus,
+    SinkStatus,
+    SourceStatus,
+    Status,
+)
 from bloomish.runtime.node.clients.client_session import ClientSession
 from bloomish.runtime.node.clients.followers import Followers
 from bloomish.runtime.node.clients.reading import RequestError
@@ -51,9 +59,11 @@ class Administration:
         """For each task of a service: how many calls of its function are running."""
         self.checksum_seconds = 0.0
         """The processor time that the node has spent on checksums."""
-        self.pipes: Mapping[str, Callable[[], list[dict[str, Any]]]] = {}
-        """The functions that describe the node's sources and sinks, by their keys in a status."""
-        self.group: Callable[[], dict[str, Any]] | None = None
+        self.sources: Callable[[], list[SourceStatus]] = list
+        """Returns the state of each partition of the node's sources."""
+        self.sinks: Callable[[], list[SinkStatus]] = list
+        """Returns the state of each of the node's sinks."""
+        self.group: Callable[[], GroupStatus] | None = None
         """At a member of a group: returns what it knows of the replicated node."""
         self._program, self._node, self._loop, self._clients = program, node, loop, clients
         self._upkeep, self._repair_files, self._recorder = upkeep, repair_files, recorder
@@ -88,20 +98,18 @@ class Administration:
         count = self._node.core.evaluator.count
         return {c.name: count(c.name) for c in self._program.collections if c.kind == "table"}
 
-    def status(self) -> dict[str, Any]:
+    def status(self) -> Status:
         """Return counters and queues, and whether the node has work to do."""
         import psutil  # takes long to import, and a node starts without it
 
         core, transport, store = self._node.core, self._node.transport, self._upkeep.store
         context, evaluator = transport.context, core.evaluator
         credentials, service = context.credentials, self._program.service
-        usage = self._node.memory.usage
-        pipes = {key: found for key, describe in self.pipes.items() if (found := describe())}
-        of_logs = sum(row.collection in core.logs.repeated for row in core.rejected_rows.rows)
+        usage, sources = self._node.memory.usage, self.sources()
         peers = [one for one in transport.outbound.items() if one[0] not in context.departed]
         if self._recorder is not None:
             context.counters.trace_records_lost = self._recorder.file.lost
-        return {
+        status: Status = {
             "address": context.address,
             "program": self._program.name,
             "evaluator": evaluator.name,
@@ -118,18 +126,13 @@ class Administration:
             "unanswered_inserts": self._clients.unanswered_inserts,
             "idle_seconds": self._loop.idle_seconds,
             "rejected_rows": len(core.rejected_rows.rows),
-            **({"rejected_log_rows": of_logs} if of_logs else {}),
             "clients": self._clients.connections,
             "why_not_ready": self._node.why_not_ready(),
-            "logs": [asdict(log) for log in core.logs.states()],
+            "logs": [cast(LogStatus, asdict(log)) for log in core.logs.states()],
             "undecided_seconds": core.logs.waited(self._loop.now()),
-            "frontiers": frontiers(self._program, evaluator, pipes.get("sources", ())),
-            **({"kept_plan": context.kept_plan} if context.kept_plan else {}),
-            **voice_status(self._program, evaluator),
+            "frontiers": frontiers(self._program, evaluator, sources),
             "late_rows": late_rows(self._program, evaluator),
-            **pipes,
             "snapshot": core.snapshots.status(),
-            **({"loading": loading} if (loading := self._notices.status()) else {}),
             "suspended": sorted(core.suspended.views),
             "checksums": core.checksums.sums,
             "checksum_seconds": self.checksum_seconds,
@@ -140,23 +143,44 @@ class Administration:
             "certificate_days": credentials.days_left() if credentials else None,
             "service": service_status(evaluator, self.running_tasks) if service else None,
             "identity": context.origin.name,
-            **({"adopted": True} if context.adopted else {}),
             "guards": self._node.greetings.status() if self._node.greetings else None,
-            **({"group": self.group()} if self.group else {}),
             "clock": clock_status(self._program, evaluator, time.time()),
             "memory_bytes": psutil.Process().memory_info().rss,
-            "memory_usage": usage and usage._asdict(),
+            "memory_usage": cast(MemoryStatus, usage._asdict()) if usage else None,
             "memory_refusal": self._node.memory.refusal,
             "store_bytes": store.size if store is not None else 0,
             "erasure_bytes": self._upkeep.erasure_bytes,
-            **({"overdue_erasure": overdue} if (overdue := self._upkeep.overdue_erasure) else {}),
             "disk_free_bytes": store.disk_free if store is not None else None,
         }
+        if sources:
+            status["sources"] = sources
+        self._add_optional_keys(status)
+        return status
+
+    def _add_optional_keys(self, status: Status) -> None:
+        """Add the keys that a status has only if there is something to report."""
+        core, context = self._node.core, self._node.transport.context
+        if of_logs := sum(row.collection in core.logs.repeated for row in core.rejected_rows.rows):
+            status["rejected_log_rows"] = of_logs
+        if context.kept_plan:
+            status["kept_plan"] = context.kept_plan
+        if context.adopted:
+            status["adopted"] = True
+        if voice := voice_status(self._program, core.evaluator):
+            status["voice"] = voice
+        if sinks := self.sinks():
+            status["sinks"] = sinks
+        if loading := self._notices.status():
+            status["loading"] = loading
+        if self.group is not None:
+            status["group"] = self.group()
+        if overdue := self._upkeep.overdue_erasure:
+            status["overdue_erasure"] = overdue
 
     # -- requests
 
     def _status(self, client: ClientConnection, request: int) -> None:
-        reply(client, request, json_keys.of_status(self.status()))
+        reply(client, request, json_keys.of_status({**self.status()}))
 
     def _traffic(self, client: ClientConnection, request: int) -> None:
         reply(client, request, self._clients.traffic.report())
@@ -245,8 +269,8 @@ class Administration:
         greetings = self._node.greetings
         if greetings is None or self._node.founding is not None:
             raise RequestError(
-                "this node is a replica, and gets its rows back from the log\n"
-                "  help: leave out `--empty`"
+                "this node is a replica, and gets its rows back from the log",
+                cure="leave out `--empty`",
             )
 
         async def accept() -> bool:

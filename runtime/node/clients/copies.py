@@ -51,8 +51,8 @@ class Copies:
         """Open a copy with all commits, and return its name; None if the store is busy now."""
         if len(self._open) >= MOST:
             raise RequestError(
-                f"{self._address} gives {MOST} copies of its store already\n"
-                "  help: try again when one of them has ended"
+                f"{self._address} gives {MOST} copies of its store already",
+                cure="try again when one of them has ended",
             )
         try:
             copy = self._store().open_copy()
@@ -84,8 +84,8 @@ class Copies:
 
     def _failed(self, fault: OSError) -> RequestError:
         return RequestError(
-            f"{self._address} cannot copy its store: {fault}\n"
-            "  help: look at its disk, or use another replica"
+            f"{self._address} cannot copy its store: {fault}",
+            cure="look at its disk, or use another replica",
         )
 
     def _used(self, name: str) -> _Open:
@@ -93,7 +93,8 @@ class Copies:
         if found is None or not found.copy.is_open:
             raise RequestError(
                 f"{self._address} has closed the copy of its store, because it has started again "
-                f"or nobody has read for {IDLE:g} s\n  help: try again"
+                f"or nobody has read for {IDLE:g} s",
+                cure="try again",
             )
         found.used = time.monotonic()
         return found
@@ -136,7 +137,7 @@ class Copies:
             self._life.stop(f"cannot commit: {fault}")
             raise RequestError(str(fault)) from fault
         if name is None:
-            raise RequestError(f"{self._address} gives another copy now\n  help: try again later")
+            raise RequestError(f"{self._address} gives another copy now", cure="try again later")
         self._replies.reply_later(client, request, self._send_file(client, request, name))
 
     async def _send_file(self, client: ClientConnection, request: int, name: str) -> None:

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from bloomish.programs.log.interface import CONFIGURATION, Configuration
 from bloomish.runtime.network.context import ClientConnection
+from bloomish.runtime.network.node_status import BackupStatus
 from bloomish.runtime.node.clients.replies import reply
 from bloomish.runtime.node.clients.requests import Host
 from bloomish.runtime.node.replica.log_tail import Piece
@@ -125,7 +126,7 @@ class Followers:
         if self._newest is not None and core.tail.log is not None and not self._node.stopped:
             core.tail.read(core.evaluator, self._newest.reader, self._newest.unsaved, 0)
 
-    def status(self) -> dict[str, Any] | None:
+    def status(self) -> BackupStatus | None:
         """Return the age of the newest backup, or None if no follower has reported one."""
         if self._newest is None:
             return None

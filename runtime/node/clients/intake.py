@@ -85,7 +85,8 @@ class OpenQuestions:
         if self.refuses:
             raise RequestError(
                 f"this connection has {self._open:,} questions without an answer, of about "
-                f"{self._bytes:,} bytes\n  help: wait for their answers before you ask more"
+                f"{self._bytes:,} bytes",
+                cure="wait for their answers before you ask more",
             )
 
     def _is_full(self) -> bool:

@@ -727,8 +727,8 @@ class ClientRequests:
 def _check_room(count: int, what: str) -> None:
     if count >= STANDING:
         raise RequestError(
-            f"this connection has {STANDING:,} {what} already\n"
-            "  help: end some of them, or open another connection"
+            f"this connection has {STANDING:,} {what} already",
+            cure="end some of them, or open another connection",
         )
 
 

@@ -54,9 +54,9 @@ def require_replicable(role: Role) -> None:
     """Raise BloomishError if a replicated role keeps a log of its own."""
     if role.groups and log_prefixes(role.program):
         raise BloomishError(
-            f"the nodes of the role {role.name} keep a log together, so they are replicas already\n"
-            f"  help: remove `replicated` from that role. Or write "
-            f"`{role.name}=replicated({role.program.name}, 3)` for one node, which needs no log"
+            f"the nodes of the role {role.name} keep a log together, so they are replicas already",
+            cure="remove `replicated` from that role. Or write "
+            f"`{role.name}=replicated({role.program.name}, 3)` for one node, which needs no log",
         )
 
 

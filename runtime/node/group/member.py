@@ -10,13 +10,14 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from secrets import token_hex
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import stored_program
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.context import NOT_PRIMARY
 from bloomish.runtime.network.inbound import Inbound
+from bloomish.runtime.network.node_status import GroupStatus
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.group.bundles import Bundles
 from bloomish.runtime.node.group.cells import stored_in
@@ -117,9 +118,9 @@ class Member:
         assert isinstance(self._node.transport, Transport)
         return self._node.transport.inbound
 
-    def _status(self) -> dict[str, Any]:
+    def _status(self) -> GroupStatus:
         head, node = Head.of(self._keeper.evaluator), self._running()
-        hosted = node and node.administration.status()
+        hosted = node.administration.status() if node else None
         if node and hosted and node.gate.is_syncing:
             hosted["idle_seconds"] = 0.0  # messages may wait for that commit
         return {
@@ -244,7 +245,8 @@ class Member:
         """Raise BloomishError if this member would begin empty, and another one has the rows."""
 
         async def has_seed(other: RemoteNode) -> bool:
-            return bool((await other.status())["group"]["has_seed"])
+            group = (await other.status())["group"]
+            return group is not None and group["has_seed"]
 
         name, node = self._keeper.address, self._hosting.node
         others = [one for one in self._hosting.members if one != name]
@@ -252,7 +254,8 @@ class Member:
         for other in filter(answers.get, answers):
             raise BloomishError(
                 f"{other} has the file {node}.sqlite with the first rows of the group, and {name} "
-                "has not\n  help: start this member again when another one is the primary"
+                "has not",
+                cure="start this member again when another one is the primary",
             )
 
     def _write(self, peer: str, bodies: Sequence[bytes]) -> None:

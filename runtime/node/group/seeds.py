@@ -52,6 +52,7 @@ def require_no_group(data: Path, node: str, listed: tuple[str, ...]) -> None:
     if member is not None and not (data / f"{node}.sqlite").exists():
         raise BloomishError(
             f"{member} is the store of a member of the group {node}, but the role is not "
-            "replicated now\n  help: put `replicated` back. To go on with single nodes, take a "
-            "`bloomish backup` with it, and `bloomish restore` that without it"
+            "replicated now",
+            cure="put `replicated` back. To go on with single nodes, take a "
+            "`bloomish backup` with it, and `bloomish restore` that without it",
         )

@@ -42,7 +42,7 @@ def as_single(store: Path, folder: Path) -> Path:
     node, stored = role_name(saved_note(store, "node")), read_member(store)
     if BEGUN not in stored.notes:
         raise BloomishError(
-            f"this member has no rows of {node} yet\n  help: wait until its group has a primary"
+            f"this member has no rows of {node} yet", cure="wait until its group has a primary"
         )
     path, program = folder / f"{node}.sqlite", stored_program(stored.notes[PROGRAM])
     durable = [

@@ -26,10 +26,11 @@ import asyncio
 import json
 from collections.abc import Callable, Mapping, Sequence
 from secrets import token_hex
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.context import Context, Primary
+from bloomish.runtime.network.node_status import GuardsStatus
 from bloomish.runtime.node.guards.needs import Rosters
 from bloomish.runtime.node.guards.rosters import SAME_NODES, difference, keep_rosters
 from bloomish.runtime.node.replica.peers import ask_all
@@ -159,9 +160,10 @@ class Greetings:
             )
         return self.refusal
 
-    def status(self) -> dict[str, Any]:
+    def status(self) -> GuardsStatus:
         """Return what `health.py` needs to compare this node with the others."""
-        return self._own() | {"witnesses": sorted(self._lost), "known": self._known}
+        found = self._own() | {"witnesses": sorted(self._lost), "known": self._known}
+        return cast(GuardsStatus, found)
 
     def _own(self) -> dict[str, Any]:
         return {

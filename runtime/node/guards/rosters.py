@@ -42,15 +42,15 @@ def check_rosters(store: Path, rosters: Rosters) -> None:
         found = difference(json.loads(path.read_bytes()), rosters)
     except (OSError, ValueError, TypeError, AttributeError) as fault:
         raise BloomishError(
-            f"{path} cannot be read: {fault}\n"
-            "  help: if the cluster has the same nodes as before, delete this file"
+            f"{path} cannot be read: {fault}",
+            cure="if the cluster has the same nodes as before, delete this file",
         ) from fault
     if found:
         raise BloomishError(
             f"{store.stem} has stored its rows with {found[0]}, but now there are {found[1]}. The "
-            "rules place rows or close windows by these nodes, so their results would be wrong\n"
-            f"  help: {SAME_NODES}. If your rules allow for the change, stop all nodes, and delete "
-            f"the file NODE{ENDING} in each data folder"
+            "rules place rows or close windows by these nodes, so their results would be wrong",
+            cure=f"{SAME_NODES}. If your rules allow for the change, stop all nodes, and delete "
+            f"the file NODE{ENDING} in each data folder",
         )
 
 
@@ -68,5 +68,5 @@ def keep_rosters(store: Path, rosters: Rosters) -> None:
             sync_folder(path.parent)
     except OSError as fault:
         raise BloomishError(
-            f"{path} cannot be written: {fault}\n  help: make room in a folder that is writable"
+            f"{path} cannot be written: {fault}", cure="make room in a folder that is writable"
         ) from fault

@@ -29,8 +29,8 @@ def with_pipes(program: ir.Program, declared: Roles) -> ir.Program:
     if log_prefixes(program) or program.service:
         if sinks:
             raise BloomishError(
-                f"the replicas of a log cannot number the results of {sinks[0].name} for a sink\n"
-                "  help: send the results to a role without a log, and declare the sink there"
+                f"the replicas of a log cannot number the results of {sinks[0].name} for a sink",
+                cure="send the results to a role without a log, and declare the sink there",
             )
         return program
     if any(one.name == POSITIONS for one in program.collections):
@@ -94,8 +94,8 @@ def _with_outbox(program: ir.Program, output: ir.Collection, is_coordinated: boo
         )
     if not is_coordinated:
         raise BloomishError(
-            f"{output.name} is a view, so its sink might get rows that are taken back later\n"
-            "  help: add `--coordinate`, or `coordinate = true` in the cluster file"
+            f"{output.name} is a view, so its sink might get rows that are taken back later",
+            cure="add `--coordinate`, or `coordinate = true` in the cluster file",
         )
     columns = tuple(ir.Column(one.name, one.type) for one in output.columns)
     seen = ir.Collection(f"{path}.seen", "table", columns, durable=True)

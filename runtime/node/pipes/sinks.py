@@ -20,6 +20,7 @@ from bloomish.ir.waits import ORDER
 from bloomish.runtime.evaluate.selection import Comparison, Selection
 from bloomish.runtime.network.context import ClientConnection
 from bloomish.runtime.network.framing import pack
+from bloomish.runtime.network.node_status import SinkStatus
 from bloomish.runtime.node.clients.reading import RequestError
 from bloomish.runtime.node.clients.replies import UPDATE_MAXIMUM, reply
 from bloomish.runtime.node.clients.requests import ClientRequests
@@ -105,7 +106,7 @@ class Sinks:
     def _waiting(self, output: str) -> int:
         return self._evaluator.count(f"{self._paths[output]}.waiting")
 
-    def status(self) -> list[dict[str, Any]]:
+    def status(self) -> list[SinkStatus]:
         """Return how many results each sink has stored, and how many wait for it."""
         now = time.monotonic()
         return [

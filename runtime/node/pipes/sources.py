@@ -26,6 +26,7 @@ from bloomish.runtime.input.end_of_input import EndInput, beyond, end_inputs
 from bloomish.runtime.input.partitions import MOVED_ON, PASSED, Partition, partition_name
 from bloomish.runtime.network.context import ClientConnection
 from bloomish.runtime.network.framing import unpack_value
+from bloomish.runtime.network.node_status import SourceStatus
 from bloomish.runtime.node.clients.client_session import ClientSession
 from bloomish.runtime.node.clients.reading import RequestError
 from bloomish.runtime.node.clients.replies import reply
@@ -95,9 +96,10 @@ class Sources:
     def _require_tables(self) -> None:
         if POSITIONS not in self._names:
             raise RequestError(
-                "this node cannot store the position of a source\n  help: a source needs a node "
+                "this node cannot store the position of a source",
+                cure="a source needs a node "
                 "without a log. Its program must wait for a watermark and run with `--coordinate`, "
-                "or lead to an output with `sink=True`"
+                "or lead to an output with `sink=True`",
             )
 
     # -- the state, with the changes that wait for the next tick
@@ -207,7 +209,7 @@ class Sources:
         self._put([(DECLARE_IDLE, [row]), *marks])
         self._clients.expect_insert(session, request, DECLARE_IDLE, [row])
 
-    def status(self) -> list[dict[str, Any]]:
+    def status(self) -> list[SourceStatus]:
         """Return how far each partition has come, and whether it holds a watermark back."""
         if POSITIONS not in self._names:
             return []
@@ -218,9 +220,9 @@ class Sources:
             for one in _holders([x for x in feeders if x.input in inputs])
             if end.watermark is not None
         }
-        return [self._described(one) | {"holds_back": one.name in holding} for one in feeders]
+        return [self._described(one, one.name in holding) for one in feeders]
 
-    def _described(self, one: _Feeder) -> dict[str, Any]:
+    def _described(self, one: _Feeder, holds_back: bool) -> SourceStatus:
         state = one.state
         source = one.name.removesuffix(f"/{state.name}") if state.name else one.name
         heard, unit, lags = self._heard.get(source, (None, "", {}))
@@ -240,6 +242,7 @@ class Sources:
             "late": state.late,
             "implausible": state.implausible,
             "unreadable": state.unreadable,
+            "holds_back": holds_back,
         }
 
 

@@ -20,6 +20,7 @@ from bloomish import ir
 from bloomish.programs.log.interface import APPLIED, REPAIR, REPAIR_FROM, REPAIRS
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from bloomish.runtime.evaluate.selection import Selection
+from bloomish.runtime.network.node_status import RepairStatus
 from bloomish.runtime.node.replica.checksums import Checksums, Sums
 from bloomish.runtime.node.replica.membership import present_in_logs
 
@@ -150,9 +151,9 @@ class RepairFiles:
         self._files.append(Path(name))
         return Path(name)
 
-    def status(self) -> list[dict[str, Any]]:
+    def status(self) -> list[RepairStatus]:
         """Return each repair file that still exists, with its tables and its age."""
-        found = []
+        found: list[RepairStatus] = []
         for path in self._files:
             try:
                 with path.open(encoding="utf-8", errors="replace") as file:

@@ -17,7 +17,7 @@ from __future__ import annotations
 
 import pickle
 from collections.abc import Iterator, Sequence
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import dataclass, field, replace
 from itertools import chain, islice
 from sys import maxsize
 from typing import Any, Protocol
@@ -38,6 +38,7 @@ from bloomish.programs.log.interface import (
 )
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from bloomish.runtime.evaluate.selection import Selection
+from bloomish.runtime.network.node_status import SnapshotStatus
 from bloomish.runtime.node.replica.log_rules import ADDRESS, ANY, INT, WILD, LogRules
 from bloomish.runtime.node.replica.membership import log_prefixes, present_in_logs
 from bloomish.runtime.store.invariants import require
@@ -190,6 +191,10 @@ class Progress:
     total: int = 0
     unit: str = "bytes"
 
+    def status(self) -> SnapshotStatus:
+        """Return this progress as a part of the node's status."""
+        return {"giver": self.giver, "done": self.done, "total": self.total, "unit": self.unit}
+
 
 class Files(Protocol):
     """The driver of `file_snapshots.py`."""
@@ -269,15 +274,15 @@ class Snapshots:
         rows: list[Any] = self._evaluator.contents(log + GIVING)
         return next((reached[:2] for _, reached, _ in rows), None)
 
-    def status(self) -> dict[str, Any] | None:
+    def status(self) -> SnapshotStatus | None:
         """Return the `Progress` of the snapshot that this replica takes."""
         if self.files is not None and self.files.progress is not None:
-            return asdict(self.files.progress)
+            return self.files.progress.status()
         for name in self._taking:
             rows: list[Any] = self._evaluator.contents(name)
             for _, giver, _, total in rows:
                 done = self._evaluator.count(name.removesuffix(TAKING) + "taken")
-                return asdict(Progress(giver, done, total, "rows"))
+                return Progress(giver, done, total, "rows").status()
         return None
 
     def copy(self, log: str) -> None:

@@ -332,14 +332,14 @@ def _old_externals(program: ir.Program, newest: Version, ours: Mapping[str, str]
     lost = [one.path for one in declared if found[one] is None]
     if changed := [path for path in lost if not path.startswith(OURS)]:
         raise ChangedFunction(
-            f"the log has commands for the old version of {', '.join(changed)}\n"
-            "  help: put back the old function, and give the new one another name. Remove the old "
-            "one after all replicas have switched to the new rules"
+            f"the log has commands for the old version of {', '.join(changed)}",
+            cure="put back the old function, and give the new one another name. Remove the old "
+            "one after all replicas have switched to the new rules",
         )
     if lost:
         raise BloomishError(
-            f"the log has commands for {', '.join(lost)}, which bloomish {__version__} lacks\n"
-            "  help: install the release that wrote the data again, and report this as a bug"
+            f"the log has commands for {', '.join(lost)}, which bloomish {__version__} lacks",
+            cure="install the release that wrote the data again, and report this as a bug",
         )
     return Externals(
         {one.name: found[one] for one in program.functions},

@@ -136,7 +136,7 @@ class Waiting:
         store = self._expected(identity)
         files = [store.with_suffix(ending) for ending in SENT]
         if [file.exists() and file.stat().st_size for file in files] != list(sizes):
-            raise BloomishError("a part of the store is missing\n  help: restore again")
+            raise BloomishError("a part of the store is missing", cure="restore again")
         for file in files:
             await asyncio.to_thread(sync_file, file)
         sync_folder(store.parent)
@@ -153,7 +153,7 @@ class Waiting:
 
     def _arriving(self, identity: str) -> Path:
         if self._path is None:
-            raise BloomishError("it has no data folder\n  help: start it with `--data DIR`")
+            raise BloomishError("it has no data folder", cure="start it with `--data DIR`")
         if not re.fullmatch("[0-9a-f]{16}", identity):
             raise BloomishError(f"{identity!r} is not the identity of a cluster")
         return self._path.with_name(f".{self._path.stem}-restored.{identity}") / self._path.name

@@ -22,6 +22,7 @@ from bloomish.ir.service import SERVING
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.node_status import ClockStatus, Status
 from bloomish.runtime.node.status.service_status import serving_rows
 
 NOTICED = 5.0
@@ -41,9 +42,6 @@ _CURES = {
 }
 """The advice for an agreed time that is ahead, by whether the nodes run a service."""
 
-Statuses = Mapping[str, Mapping[str, Any]]
-"""The statuses of the nodes that answer.  The status of an older release has no `clock`."""
-
 
 def inserted_clocks(program: ir.Program) -> list[str]:
     """Return the tables in which inserted logs keep their agreed time.
@@ -62,7 +60,7 @@ def inserted_clocks(program: ir.Program) -> list[str]:
     return sorted(readers(readers(delivered, _STAMP), _AGREED))
 
 
-def clock_status(program: ir.Program, evaluator: Evaluator, now: float) -> dict[str, Any]:
+def clock_status(program: ir.Program, evaluator: Evaluator, now: float) -> ClockStatus:
     """Return the node's clock, its agreed time if it has one, and how far that was set back."""
 
     def greatest(rows: Sequence[Any]) -> float:
@@ -144,15 +142,16 @@ def duration(seconds: float) -> str:
     return str(timedelta(seconds=round(min(seconds, timedelta.max.days * 86400))))
 
 
-def wrong_clocks(statuses: Statuses) -> Iterator[tuple[str, str]]:
+def wrong_clocks(statuses: Mapping[str, Status]) -> Iterator[tuple[str, str]]:
     """Yield (node, warning) for each node whose clock is far from the asking client's clock."""
     for name, status in statuses.items():
-        if abs(ahead := status.get("clock", {}).get("ahead_of_client", 0.0)) > NOTICED:
+        clock = status.get("clock")
+        if clock and abs(ahead := clock.get("ahead_of_client", 0.0)) > NOTICED:
             side = "ahead of" if ahead > 0 else "behind"
             yield name, f"its clock is {duration(abs(ahead))} {side} the clock of this machine"
 
 
-def times_ahead(statuses: Statuses) -> Iterator[tuple[bool, str, str]]:
+def times_ahead(statuses: Mapping[str, Status]) -> Iterator[tuple[bool, str, str]]:
     """For each agreed time that is ahead, yield whether that is harmful, a text, and the cure."""
     leads: dict[tuple[str, bool], list[float]] = defaultdict(list)
     for name, status in statuses.items():

@@ -2,21 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from datetime import UTC, date, datetime, time, timedelta
 from typing import Any
 
 from bloomish import ir
 from bloomish.ir.waits import is_inserted
 from bloomish.runtime.evaluate.evaluator import Evaluator
+from bloomish.runtime.network.node_status import FrontierStatus, SourceStatus
 
 INPUT, MARKS, ROUNDS = "stream_input_", "stream_marks_", "stream_rounds."
 LATE = "stream_late.rows_in_all"
 
 
 def frontiers(
-    program: ir.Program, evaluator: Evaluator, sources: Sequence[Mapping[str, Any]] = ()
-) -> list[dict[str, Any]]:
+    program: ir.Program, evaluator: Evaluator, sources: Sequence[SourceStatus] = ()
+) -> list[FrontierStatus]:
     """Return each frontier with its time, and with the producers that hold it back.
 
     The time is given as text and as a number, or is None.  A watermark input lists the partitions
@@ -36,11 +37,12 @@ def frontiers(
             found.append(_frontier(path[len(MARKS) :], times, _column(evaluator, name)))
         elif name == f"{ROUNDS}holders" and (holders := _column(evaluator, name)):
             (step,) = _column(evaluator, f"{ROUNDS}current", 1)
-            found.append(_frontier("rounds", [step], holders) | {"time": f"step {step}"})
+            found.append(_frontier("rounds", [step], holders))
+            found[-1]["time"] = f"step {step}"
     return found
 
 
-def _frontier(stream: str, times: list[Any], holders: list[Any]) -> dict[str, Any]:
+def _frontier(stream: str, times: list[Any], holders: list[Any]) -> FrontierStatus:
     reached = min(times, default=None)
     return {
         "stream": stream,
@@ -55,10 +57,10 @@ def time_text(reached: Any) -> str:
     return reached.isoformat() if isinstance(reached, date) else str(reached)
 
 
-def late_rows(program: ir.Program, evaluator: Evaluator) -> dict[str, Any]:
+def late_rows(program: ir.Program, evaluator: Evaluator) -> dict[str, int]:
     """Return how many rows of each input were refused, because they came behind the watermark."""
-    has_count = is_inserted(program, LATE)
-    return {str(input): rows for input, rows in evaluator.contents(LATE)} if has_count else {}
+    counts: list[Any] = evaluator.contents(LATE) if is_inserted(program, LATE) else []
+    return {str(input): rows for input, rows in counts}
 
 
 def _column(evaluator: Evaluator, collection: str, place: int = 0) -> list[Any]:

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
-
-Statuses = Mapping[str, Mapping[str, Any] | str]
+from bloomish.runtime.network.node_status import GroupStatus, Status, Statuses
 
 
-def members_of(statuses: Statuses) -> dict[str, dict[str, Mapping[str, Any]]]:
+def members_of(statuses: Statuses) -> dict[str, dict[str, GroupStatus]]:
     """Return for each replicated node what each member that has answered says about it."""
-    groups: dict[str, dict[str, Mapping[str, Any]]] = {}
+    groups: dict[str, dict[str, GroupStatus]] = {}
     for name, one in statuses.items():
         if not isinstance(one, str) and (group := one.get("group")):
             groups.setdefault(group["node"], {})[name] = group
@@ -27,7 +24,8 @@ def primaries(statuses: Statuses) -> dict[str, str]:
     }
 
 
-def hosted_nodes(statuses: Statuses) -> dict[str, dict[str, Any]]:
+def hosted_nodes(statuses: Statuses) -> dict[str, Status]:
     """Return the status of each replicated node that has a primary."""
     members = members_of(statuses)
-    return {node: members[node][name]["hosted"] for node, name in primaries(statuses).items()}
+    hosted = {node: members[node][name]["hosted"] for node, name in primaries(statuses).items()}
+    return {node: status for node, status in hosted.items() if status}

@@ -14,14 +14,24 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import combinations
-from typing import Any, Self
+from typing import Self
 
 from rich.filesize import decimal
 
-from bloomish.ir.errors import counted
+from bloomish.ir.errors import HELP, Message, counted
 from bloomish.ir.service import SERVING
 from bloomish.runtime.client.dialing import declared_roles
 from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.node_status import (
+    BackupStatus,
+    GuardsStatus,
+    LogStatus,
+    ServiceStatus,
+    SnapshotStatus,
+    StallStatus,
+    Status,
+    Statuses,
+)
 from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.network.tls import RENEW, expiry_warning
 from bloomish.runtime.node.guards.greetings import ONE_HISTORY, history_text, loss_cure, loss_text
@@ -44,16 +54,11 @@ SURVIVES = 3
 """A log with fewer members stops when one of them fails."""
 FRESH = 15.0
 """A repair counts as a problem for this many seconds, so that a polling script notices it."""
-HELP = "\n  help: "
 SLOW_OR_CUT = (
     "ask again. If this stays, look at the load of the machines, at the network between them, and "
     "at their cluster files"
 )
 
-Status = Mapping[str, Any]
-"""The status of a node, or the state of one of its logs.  Older releases lack some keys."""
-Statuses = Mapping[str, Status | str]
-"""For each node: its status, or the reason why it does not answer."""
 NO_PRIMARY = (
     "a majority of its members must be up, and reach each other. They choose a primary within a "
     "few seconds"
@@ -79,6 +84,11 @@ def is_unknown(status: Status | str | None) -> bool:
 def has_votes(status: Status) -> bool:
     """Return whether a node has a vote in each of its logs."""
     return all(log.get("votes", True) for log in status["logs"])
+
+
+def service_of(status: Status) -> ServiceStatus:
+    """Return what a node says about its service.  A node without a service has nothing pending."""
+    return status.get("service") or {"pending": 0, "still_due": {}}
 
 
 @dataclass(frozen=True)
@@ -137,7 +147,7 @@ def health(statuses: Statuses) -> Health:
         for group in groups
         if group not in statuses
     )
-    found += _of_guards({name: one["guards"] for name, one in up.items() if one.get("guards")})
+    found += _of_guards({name: own for name, one in up.items() if (own := one.get("guards"))})
     found += _of_gaps(up)
     found += (*_of_differences(up), *_of_skips(up, statuses), *of_logs, *_of_commits(up))
     found += (*_of_migrations(up), *_of_hidden(up), *_of_repairs(up), *_of_backup(up))
@@ -146,7 +156,7 @@ def health(statuses: Statuses) -> Health:
     return Health(found)
 
 
-def believed(statuses: Statuses) -> dict[str, dict[str, Any] | str]:
+def believed(statuses: Statuses) -> dict[str, Status | str]:
     """Return the statuses without the claims of replicas that are cut off.
 
     A deposed leader believes that it leads until it hears of its successor.  So only a replica with
@@ -155,7 +165,7 @@ def believed(statuses: Statuses) -> dict[str, dict[str, Any] | str]:
     """
     logs = logs_in(statuses)
 
-    def corrected(name: str, log: Status) -> Status:
+    def corrected(name: str, log: LogStatus) -> LogStatus:
         states = logs[role_name(name), log["path"]]
         claims = (other for other, one in states.items() if one["leads"] and one["quorum"])
         leader = max(claims, key=lambda other: states[other]["slot"], default="")
@@ -187,19 +197,18 @@ def _with_word(name: str, statuses: Statuses) -> Status | str:
     return NoAnswer(status + heard, status.cure) if hearing else status
 
 
-def logs_in(statuses: Statuses) -> dict[tuple[str, str], dict[str, Status]]:
+def logs_in(statuses: Statuses) -> dict[tuple[str, str], dict[str, LogStatus]]:
     """Return each log's state at every replica that has answered, by the log's role and path."""
-    logs: dict[tuple[str, str], dict[str, Status]] = defaultdict(dict)
+    logs: dict[tuple[str, str], dict[str, LogStatus]] = defaultdict(dict)
     for name, status in statuses.items():
         for log in () if isinstance(status, str) else status["logs"]:
             logs[role_name(name), log["path"]][name] = log
     return logs
 
 
-def members_in(states: Mapping[str, Status]) -> Sequence[str]:
+def members_in(states: Mapping[str, LogStatus]) -> Sequence[str]:
     """Return the members of the latest epoch that a replica knows."""
-    members: Sequence[str] = max(states.values(), key=lambda log: log.get("epoch", 0))["members"]
-    return members
+    return max(states.values(), key=lambda log: log.get("epoch", 0))["members"]
 
 
 def lost_groups(statuses: Statuses) -> dict[str, list[str]]:
@@ -243,7 +252,7 @@ def foreign_disk_cure(name: str) -> str:
 
 def stale_disk_cure(name: str, status: Status) -> str:
     """Return the cure for a replica that runs with an older copy of its disk."""
-    pending = (status.get("service") or {}).get("pending")
+    pending = service_of(status).get("pending")
     wait = f"wait until the log has its {counted(pending, 'free call')}; then " if pending else ""
     return (
         f"{wait}start {name} with an empty data folder, then `bloomish members replace "
@@ -258,7 +267,7 @@ def _of_identities(statuses: Statuses) -> Iterator[Finding]:
     side is blamed.
     """
     origins = {
-        name: Origin("", one["identity"]) if one.get("adopted") else Origin(one.get("identity"))
+        name: Origin("", one["identity"] or "") if one.get("adopted") else Origin(one.get("identity"))
         for name, one in statuses.items()
         if not isinstance(one, str)
     }
@@ -277,7 +286,7 @@ def _of_identities(statuses: Statuses) -> Iterator[Finding]:
         yield Finding(f"{mixed}; no majority shows which one is right", cure)
 
 
-def _of_guards(guards: Mapping[str, Status]) -> Iterator[Finding]:
+def _of_guards(guards: Mapping[str, GuardsStatus]) -> Iterator[Finding]:
     """Yield the nodes without a log that have lost their disks, and rosters that differ."""
     for name, own in guards.items():
         # A peer that has sent the node nothing since the loss has not told it yet.
@@ -300,7 +309,7 @@ def _of_guards(guards: Mapping[str, Status]) -> Iterator[Finding]:
 def _of_gaps(up: Mapping[str, Status]) -> Iterator[Finding]:
     """Yield the nodes that have missed messages which the replicas of a log no longer have."""
     for name, one in up.items():
-        if missed := one.get("voice", {}).get("missed"):
+        if (voice := one.get("voice")) and (missed := voice["missed"]):
             yield Finding(
                 f"has missed {counted(missed, 'message')} of a log's replicas: it was away for too "
                 "long, or has lost its disk",
@@ -353,7 +362,7 @@ def _of_repairs(up: Mapping[str, Status]) -> Iterator[Finding]:
             )
 
 
-def newest_backup(statuses: Statuses) -> Status | None:
+def newest_backup(statuses: Statuses) -> BackupStatus | None:
     """Return the age of the continuous backup, from the replica with the newest report."""
     known = (one.get("backup") for one in statuses.values() if not isinstance(one, str))
     return min(filter(None, known), key=lambda one: one["age_seconds"], default=None)
@@ -379,8 +388,9 @@ def _of_commits(up: Mapping[str, Status]) -> Iterator[Finding]:
     for role in sorted({*map(role_name, up)}):
         replicas = [one for name, one in up.items() if role_name(name) == role]
         replicas = [one for one in replicas if not one.get("why_not_ready")]
-        commits = ((replicas[0].get("service") if replicas else None) or {}).get("commits") or {}
-        for group in sorted(commits.get("owed", ())):
+        if not replicas or not (commits := service_of(replicas[0]).get("commits")):
+            continue
+        for group in sorted(commits["owed"]):
             if all(is_cut_off(one, group) for one in replicas):
                 yield Finding(
                     f"{role} cannot reach {group}, so its commits wait, with "
@@ -393,7 +403,7 @@ def _of_commits(up: Mapping[str, Status]) -> Iterator[Finding]:
 
 
 def _of_migrations(up: Mapping[str, Status]) -> Iterator[Finding]:
-    services = {name: one.get("service") or {} for name, one in up.items()}
+    services = {name: service_of(one) for name, one in up.items()}
     if closed := [name for name, one in services.items() if one.get("migrating")]:
         yield Finding(
             f"{', '.join(closed)}: no call runs until a migration has ended",
@@ -420,7 +430,7 @@ def _of_hidden(up: Mapping[str, Status]) -> Iterator[Finding]:
     """Yield a warning for the data that a rollback has hidden.  Rows are summed over all groups."""
     found: dict[tuple[str, str], dict[str, int]] = defaultdict(dict)
     for name, status in up.items():
-        for one in (status.get("service") or {}).get("hidden", ()):
+        for one in service_of(status).get("hidden", ()):
             found[one["table"], one["what"]][role_name(name)] = one["rows"]
     for (table, what), rows in sorted(found.items()):
         yield Finding(
@@ -477,13 +487,13 @@ def _of_node(name: str, statuses: Statuses) -> Iterator[tuple[str, str]]:
             "make room; the node stops when a write fails",
         )
     if refusal := status.get("memory_refusal"):
-        yield refusal.partition(HELP)[0], memory.CURE
+        yield Message.of(refusal).what, memory.CURE
     for view in status.get("suspended", ()):
         yield (
             f"{view} is suspended, because a rule fails on the stored rows; see the node's log",
             "correct the rule or the rows; the node tries again by itself",
         )
-    if lost := (status.get("service") or {}).get("lost"):
+    if lost := service_of(status).get("lost"):
         yield (
             f"has answered {counted(len(lost), 'free call')} that the log cannot take, because an "
             "operator has written, or because the version or the members have changed: "
@@ -513,7 +523,7 @@ def _of_node(name: str, statuses: Statuses) -> Iterator[tuple[str, str]]:
         yield from map(_of_stall, log.get("stalls", ()))
 
 
-def _of_stall(stall: Status) -> tuple[str, str]:
+def _of_stall(stall: StallStatus) -> tuple[str, str]:
     if missing := ", ".join(stall["missing"]):
         cure = (
             f"it waits until {missing} can finish it or cannot. Start a member that is down, "
@@ -530,7 +540,7 @@ def _of_stall(stall: Status) -> tuple[str, str]:
     )
 
 
-def snapshot_text(snapshot: Status) -> str:
+def snapshot_text(snapshot: SnapshotStatus) -> str:
     """Return a text with the progress of a snapshot that a replica is receiving."""
     done, total, unit = snapshot["done"], snapshot["total"], snapshot["unit"]
     far = (
@@ -553,12 +563,13 @@ def _warnings_of(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]
         )
     if snapshot := status.get("snapshot"):
         yield snapshot_text(snapshot), "wait; it starts to follow the log when it has the state"
-    if kept := status.get("kept_plan"):
+    if plan := status.get("kept_plan"):
         yield (
-            kept,
+            plan,
             "to change that, import its data, or insert its stream again, into a new cluster",
         )
-    for receiver, (kept, limit) in status.get("voice", {}).get("outboxes", {}).items():
+    outboxes = status["voice"]["outboxes"] if "voice" in status else {}
+    for receiver, (kept, limit) in outboxes.items():
         if 2 * kept >= limit:
             yield (
                 f"keeps {counted(kept, 'message')} for {receiver}, and drops messages "
@@ -617,7 +628,7 @@ def _warnings_of(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]
                     yield f"nobody can spend {share} until {silent} is back or removed", cure
 
 
-def _awaited(status: Status, log: Status, statuses: Statuses) -> Iterator[tuple[str, str]]:
+def _awaited(status: Status, log: LogStatus, statuses: Statuses) -> Iterator[tuple[str, str]]:
     """Yield each member that a leader waits for, with the cure.
 
     The cure suggests a removal only for a member that is down.
@@ -661,7 +672,7 @@ def _unknown_of(role: str, statuses: Statuses) -> list[str]:
 
 
 def _of_log(
-    log: str, states: Mapping[str, Status], members: Sequence[str], statuses: Statuses
+    log: str, states: Mapping[str, LogStatus], members: Sequence[str], statuses: Statuses
 ) -> Iterator[Finding]:
     """Yield what is wrong with a log.  `states` has the log's state at each running replica."""
     voters = [name for name in members if name in states and states[name].get("votes", True)]
@@ -694,7 +705,7 @@ def _of_log(
 
 
 def _of_member(
-    name: str, status: Status | None, states: Mapping[str, Status], voters: Sequence[str]
+    name: str, status: Status | None, states: Mapping[str, LogStatus], voters: Sequence[str]
 ) -> Iterator[tuple[str, str]]:
     """Yield each reason why a running member cannot do its part, with the cure."""
     versions = {states[one]["version"] for one in voters}

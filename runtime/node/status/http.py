@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from copy import deepcopy
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from itertools import accumulate
 from threading import Event, Thread
-from typing import Any, NamedTuple, TypeVar, cast
+from typing import NamedTuple, TypeVar, cast
 from urllib.parse import urlsplit
 
 from prometheus_client import CollectorRegistry, ProcessCollector, generate_latest
@@ -27,6 +27,7 @@ from prometheus_client.exposition import CONTENT_TYPE_PLAIN_0_0_4
 
 from bloomish import ir
 from bloomish.runtime.evaluate.cost.sources import source_of, written_names
+from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.network.tls import RENEW, expiry_warning
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.status.latencies import BOUNDS, Latencies
@@ -36,6 +37,13 @@ PATIENCE = 5.0
 """Seconds that the event loop may take to answer."""
 
 Result = TypeVar("Result")
+OF_LOGS = {
+    "slot": "The slot of the log that is applied next",
+    "behind": "How many slots other replicas are ahead",
+    "kept_commands": "How many commands the log keeps until all members have applied them",
+    "leads": "1: this replica leads the log",
+    "votes": "1: this replica has a vote",
+}
 OF_SOURCES = {
     "lag": "What is left to read: bytes of a file, or records",
     "records": "Records that were read",
@@ -55,7 +63,7 @@ OF_SINKS = {
 class _Reading(NamedTuple):
     """All that the metrics say about a node, from one moment."""
 
-    status: dict[str, Any]
+    status: Status
     program: ir.Program
     visited: Mapping[str, int]
     seconds: Mapping[str, float]
@@ -93,7 +101,7 @@ class HttpServer:
         self._server.shutdown()
         self._server.server_close()
 
-    def status(self) -> dict[str, Any]:
+    def status(self) -> Status:
         """Return the node's status.  Raise TimeoutError if its event loop does not answer."""
         return self._in_loop(lambda: self._node.administration.status())
 
@@ -147,12 +155,12 @@ def _metrics(reading: _Reading) -> Iterator[Metric]:
     status, latencies = reading.status, reading.latencies
     for name, value in status["counters"].items():
         yield CounterMetricFamily(f"bloomish_{name}", name.replace("_", " "), value)
-    snapshot, usage = status["snapshot"], status["memory_usage"]
-    gauges = {
+    snapshot, usage, group = status["snapshot"], status["memory_usage"], status.get("group")
+    gauges: dict[str, float | None] = {
         "taking_snapshot": snapshot is not None,
         "snapshot_progress": snapshot["done"] / max(snapshot["total"], 1) if snapshot else 0,
         "rejected_rows": status["rejected_rows"],
-        "memory_share": usage and usage["used"] / usage["limit"],
+        "memory_share": usage["used"] / usage["limit"] if usage else None,
         "store_bytes": status["store_bytes"],
         "disk_free_bytes": status["disk_free_bytes"],
         "clients": status["clients"],
@@ -163,12 +171,12 @@ def _metrics(reading: _Reading) -> Iterator[Metric]:
         "repair_files": len(status["repairs"]),
         "stalled_commands": sum(len(log["stalls"]) for log in status["logs"]),
         "certificate_days": status["certificate_days"],
-        "backup_age_seconds": status["backup"] and status["backup"]["age_seconds"],
-        "primary": bool(status["group"]["hosted"]) if "group" in status else None,
+        "backup_age_seconds": status["backup"]["age_seconds"] if status["backup"] else None,
+        "primary": bool(group["hosted"]) if group else None,
     }
-    for name, value in gauges.items():
-        if value is not None:
-            yield GaugeMetricFamily(f"bloomish_{name}", name.replace("_", " "), value)
+    for name, gauge in gauges.items():
+        if gauge is not None:
+            yield GaugeMetricFamily(f"bloomish_{name}", name.replace("_", " "), gauge)
     queued = GaugeMetricFamily("bloomish_queue_bytes", "Rows for a peer", labels=["peer"])
     down = GaugeMetricFamily("bloomish_unreachable", "1: no connection", labels=["peer"])
     for peer, (_, size) in status["queues"].items():
@@ -176,17 +184,7 @@ def _metrics(reading: _Reading) -> Iterator[Metric]:
         down.add_metric([peer], peer in status["unreachable"])
     yield from (queued, down)
     yield from _of_rules(reading)
-    for name, text in {
-        "slot": "The slot of the log that is applied next",
-        "behind": "How many slots other replicas are ahead",
-        "kept_commands": "How many commands the log keeps until all members have applied them",
-        "leads": "1: this replica leads the log",
-        "votes": "1: this replica has a vote",
-    }.items():
-        family = GaugeMetricFamily(f"bloomish_log_{name}", text, labels=["log"])
-        for log in status["logs"]:
-            family.add_metric([log["path"]], log[name])
-        yield family
+    yield from _gauges("log", "path", OF_LOGS, status["logs"])
     frontier = GaugeMetricFamily("bloomish_frontier", "Closed so far", labels=["stream"])
     held = GaugeMetricFamily("bloomish_frontier_held", "1: by", labels=["stream", "producer"])
     for one in status["frontiers"]:
@@ -198,7 +196,8 @@ def _metrics(reading: _Reading) -> Iterator[Metric]:
     for name, count in status["late_rows"].items():
         late.add_metric([name], count)
     yield from (frontier, held, late)
-    yield from _of_pipes(status)
+    yield from _gauges("source", "name", OF_SOURCES, status.get("sources", ()))
+    yield from _gauges("sink", "output", OF_SINKS, status.get("sinks", ()))
     sizes = GaugeMetricFamily("bloomish_table_rows", "Rows of a table", labels=["table"])
     for name, count in reading.table_sizes.items():
         sizes.add_metric([name], count)
@@ -227,14 +226,16 @@ def _of_rules(reading: _Reading) -> Iterator[CounterMetricFamily]:
         yield family
 
 
-def _of_pipes(status: dict[str, Any]) -> Iterator[GaugeMetricFamily]:
-    """Yield the metrics of the node's sources and sinks."""
-    for kind, label, texts in (("source", "name", OF_SOURCES), ("sink", "output", OF_SINKS)):
-        for key, text in texts.items():
-            family = GaugeMetricFamily(f"bloomish_{kind}_{key}", text, labels=[kind])
-            for one in (one for one in status.get(f"{kind}s", ()) if one[key] is not None):
-                family.add_metric([one[label]], one[key])
-            yield family
+def _gauges(
+    kind: str, label: str, texts: Mapping[str, str], parts: Sequence[Mapping[str, Any]]
+) -> Iterator[GaugeMetricFamily]:
+    """Yield a gauge for each key of `texts`.  Its samples are the `parts`, named by `label`."""
+    for key, text in texts.items():
+        family = GaugeMetricFamily(f"bloomish_{kind}_{key}", text, labels=[kind])
+        for part in parts:
+            if part[key] is not None:
+                family.add_metric([part[label]], part[key])
+        yield family
 
 
 def _handler(server: HttpServer) -> type[BaseHTTPRequestHandler]:

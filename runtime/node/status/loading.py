@@ -10,9 +10,10 @@ from __future__ import annotations
 import asyncio
 import time
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from bloomish.runtime.network.context import ClientConnection, Context
+from bloomish.runtime.network.node_status import LoadingStatus
 from bloomish.runtime.node.clients.reading import RequestError
 from bloomish.runtime.node.clients.replies import reply
 from bloomish.runtime.node.replica.peers import ask_all
@@ -59,7 +60,7 @@ class Notices:
         self._forget_ended()
         reply(client, request, None)
 
-    def status(self) -> dict[str, dict[str, Any]]:
+    def status(self) -> dict[str, LoadingStatus]:
         """Return what each node loads, and for how many seconds it has done so."""
         self._forget_ended()
         return {

@@ -3,22 +3,22 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Iterator
+from typing import Final
 
 from bloomish.ir.errors import counted
+from bloomish.runtime.network.node_status import SinkStatus, SourceStatus, Status
 
-Entry = Mapping[str, Any]
 SILENT = 10.0
 """A source or a sink that has not asked for this many seconds counts as stopped."""
-SET_ASIDE = ("late", "implausible", "unreadable")
+SET_ASIDE: Final = ("late", "implausible", "unreadable")
 
 
-def _is_stopped(one: Entry) -> bool:
+def _is_stopped(one: SourceStatus | SinkStatus) -> bool:
     return one["silent_seconds"] is None or one["silent_seconds"] > SILENT
 
 
-def source_text(one: Entry) -> str:
+def source_text(one: SourceStatus) -> str:
     """Return a line on one partition of a source."""
     if one["name"] == one["input"]:
         parts = [f"the input {one['input']} has no source"]
@@ -34,13 +34,13 @@ def source_text(one: Entry) -> str:
     return ", ".join(parts) + ("; it holds the watermark" if one["holds_back"] else "")
 
 
-def sink_text(one: Entry) -> str:
+def sink_text(one: SinkStatus) -> str:
     """Return a line on the sink of one output."""
     stored = f"sink {one['output']} has stored {counted(one['stored'], 'result')}"
     return f"{stored}, lag {one['lag']:,}" + (", not running" if _is_stopped(one) else "")
 
 
-def pipe_warnings(status: Entry) -> Iterator[tuple[str, str]]:
+def pipe_warnings(status: Status) -> Iterator[tuple[str, str]]:
     """Yield each warning about a node's sources and sinks, with its cure."""
     sources = status.get("sources", ())
     for one in sources:
@@ -61,9 +61,9 @@ def pipe_warnings(status: Entry) -> Iterator[tuple[str, str]]:
             f"does not hear from the source {name}, so its lag is unknown",
             "start it with `bloomish source`. If it runs, its output says what it waits for",
         )
-    for one in status.get("sinks", ()):
-        if one["lag"] and _is_stopped(one):
+    for sink in status.get("sinks", ()):
+        if sink["lag"] and _is_stopped(sink):
             yield (
-                f"keeps {counted(one['lag'], 'result')} of {one['output']}, and no sink runs",
-                f"start it: `bloomish sink {one['output']}=PLACE`",
+                f"keeps {counted(sink['lag'], 'result')} of {sink['output']}, and no sink runs",
+                f"start it: `bloomish sink {sink['output']}=PLACE`",
             )

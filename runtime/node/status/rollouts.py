@@ -13,8 +13,10 @@ import logging
 from contextlib import suppress
 from pathlib import Path
 
+from bloomish.ir.errors import HELP
 from bloomish.runtime.network.cluster_file import BadClusterFile, ClusterFile
-from bloomish.runtime.node.status.health import HELP, SURVIVES, Status, unlisted_cure
+from bloomish.runtime.network.node_status import LogStatus, Status
+from bloomish.runtime.node.status.health import SURVIVES, unlisted_cure
 
 
 class Rollout:
@@ -33,7 +35,7 @@ class Rollout:
         self._has_passed |= not why
         return why
 
-    def _without_a_spare(self, log: Status) -> str:
+    def _without_a_spare(self, log: LogStatus) -> str:
         members = set(log["members"])
         unlisted = self._unlisted(members)
         gone = unlisted.union(log["silent"])

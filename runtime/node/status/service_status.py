@@ -20,6 +20,13 @@ from bloomish.ir.hidden import HiddenPart
 from bloomish.ir.service import FAILED, SERVING, part
 from bloomish.ir.text import row_text, value_text
 from bloomish.runtime.evaluate.evaluator import Evaluator, TickFailed
+from bloomish.runtime.network.node_status import (
+    CommitsStatus,
+    HiddenStatus,
+    RightsStatus,
+    ScheduledStatus,
+    ServiceStatus,
+)
 
 SHOWN = 5
 """The status lists at most this many keys for each counter and each replica that holds rights."""
@@ -27,14 +34,8 @@ LONGEST_ROW = 200
 """How many characters of a row are shown."""
 
 
-def service_status(
-    evaluator: Evaluator, running: Mapping[str, int] | None = None
-) -> dict[str, Any]:
+def service_status(evaluator: Evaluator, running: Mapping[str, int] | None = None) -> ServiceStatus:
     """Return how many free calls are not in the log yet, and which timers and tasks are stuck.
-
-    In the result, `still_due` maps an operation to a pair: how many rows stay due, and the most
-    calls made for one row.  `lost` has the ids of the free calls that were answered, and then lost
-    because the disk was an older copy.  `failing` says, by operation, why a `due` rule fails.
 
     The argument `running` says how many functions of each task are running.
     """
@@ -84,14 +85,14 @@ def _scheduled(
     running: Mapping[str, int],
     still_due: Mapping[str, tuple[int, int]],
     errors: Mapping[str, str],
-) -> Iterator[tuple[str, dict[str, Any]]]:
+) -> Iterator[tuple[str, ScheduledStatus]]:
     """Yield each timer and task with its state.  Only the leader knows which rows are due."""
     kinds = {name: kind for name, kind, _ in serving_rows(evaluator, "operations")}
     started = Counter(name for name, *_ in serving_rows(evaluator, "open_attempt"))
     backlog = {name: rest for name, *rest in serving_rows(evaluator, "due_backlog")}
     for _, name in sorted(serving_rows(evaluator, "schedule")):
         due, (since, row) = backlog.get(name, (0, (0.0, ())))
-        state = {
+        state: ScheduledStatus = {
             "kind": kinds[name],
             "due": due,
             "running": (started if kinds[name] == "timer" else running).get(name, 0),
@@ -110,7 +111,7 @@ def _failure(failure: TickFailed) -> str:
     return f"{place}{failure.message}" + (f", for {', '.join(rows)}" if rows else "")
 
 
-def _hidden(evaluator: Evaluator) -> list[dict[str, Any]]:
+def _hidden(evaluator: Evaluator) -> list[HiddenStatus]:
     """Return the data that a rollback has hidden in each table, with its number of keys."""
     parts = {name: HiddenPart.read(text) for name, text in serving_rows(evaluator, "hidden_shape")}
     rows = Counter[str]()
@@ -122,7 +123,7 @@ def _hidden(evaluator: Evaluator) -> list[dict[str, Any]]:
     ]
 
 
-def _commits(evaluator: Evaluator) -> dict[str, Any] | None:
+def _commits(evaluator: Evaluator) -> CommitsStatus | None:
     """Count the locked keys, the calls that wait, and what other groups have yet to log."""
     roles = dict(serving_rows(evaluator, "groups"))
     if not roles:
@@ -134,7 +135,7 @@ def _commits(evaluator: Evaluator) -> dict[str, Any] | None:
     }
 
 
-def _rights(evaluator: Evaluator) -> list[dict[str, Any]]:
+def _rights(evaluator: Evaluator) -> list[RightsStatus]:
     """Return the escrow rights of each replica to each counter, as the log has them."""
     held: dict[tuple[str, str], list[tuple[int, list[object]]]] = {}
     for (counter, *key), (replica, _), _, amount in serving_rows(evaluator, "valid_right"):

@@ -19,6 +19,7 @@ from bloomish.ir.service import boundary_input, page_input, result_input
 from bloomish.programs.serving import records
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.framing import LENGTH, Malformed, rows_in_frame, unpack
+from bloomish.runtime.network.node_status import TrafficStatus
 from bloomish.runtime.node.status.latencies import Histogram, Latencies
 from bloomish.version import __version__
 
@@ -59,7 +60,7 @@ class Traffic:
         """Why the last failed call of each operation has failed."""
         self._rows = Counter[str]()
 
-    def report(self) -> dict[str, Any]:
+    def report(self) -> TrafficStatus:
         """Return the counts so far, and keep counting for `LEASE` more seconds.
 
         If `id` differs from that of an earlier report, the counts have restarted from zero.
@@ -73,8 +74,11 @@ class Traffic:
             "id": self._id,
             "release": __version__,
             "calls": {
-                name: {"outcomes": dict(outcomes), "durations": self._durations[name].counts}
-                | {"last_failure": self._failures.get(name, "")}
+                name: {
+                    "outcomes": dict(outcomes),
+                    "durations": self._durations[name].counts,
+                    "last_failure": self._failures.get(name, ""),
+                }
                 for name, outcomes in self._outcomes.items()
             },
             "channels": {self._names.get(wire, wire): rows for wire, rows in self._rows.items()},

@@ -9,17 +9,15 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.runtime.evaluate.evaluator import Evaluator
+from bloomish.runtime.network.node_status import VoiceStatus
 
 SPEECH, MARKS = "Speech.said", "Marks.mark"
 """The ends of the names that a channel of each of these modules has on the wire."""
 ACCEPT = "accept_gaps"
 
 
-def voice_status(program: ir.Program, evaluator: Evaluator) -> dict[str, Any]:
-    """Return the entry "voice" of a node's status, or nothing if the node has no voice and no ear.
-
-    "outboxes" has, for each receiver, how many messages wait for it, and the limit.
-    """
+def voice_status(program: ir.Program, evaluator: Evaluator) -> VoiceStatus | None:
+    """Return the entry "voice" of a node's status, or None if the node has no voice and no ear."""
     voices, ears = _paths(program, "limit"), _paths(program, "missed")
     shared = _paths(program, "outbox")
     outboxes: dict[str, list[int]] = {}
@@ -37,7 +35,7 @@ def voice_status(program: ir.Program, evaluator: Evaluator) -> dict[str, Any]:
                 outboxes[to] = max(outboxes.get(to, []), [end - starts.get(to, 0), limit])
     gaps = [row for path in ears for row in rows(path, "missed")]
     missed = sum(below - first for first, below in gaps)
-    return {"voice": {"outboxes": outboxes, "missed": missed}} if voices or ears else {}
+    return {"outboxes": outboxes, "missed": missed} if voices or ears else None
 
 
 def accept_gaps(program: ir.Program, evaluator: Evaluator) -> bool:

@@ -35,6 +35,7 @@ from bloomish.programs.log.interface import ADD, DISK
 from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
 from bloomish.runtime.network.cluster_file import ClusterFile, located
 from bloomish.runtime.network.directory import Directory
+from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.node.group.keeper import LOG
 from bloomish.runtime.node.refuted import unrefuted
@@ -454,7 +455,7 @@ class RunningCluster:
         credentials = Credentials.of(tls, "client") if tls is not None else None
         return connect(name, cluster=self.directory, tls=credentials, timeout=timeout, wait=wait)
 
-    async def status(self, patience: float = 5.0) -> dict[str, dict[str, Any]]:
+    async def status(self, patience: float = 5.0) -> dict[str, Status]:
         """Return the status of every running node that answers within `patience` seconds.
 
         A replicated node has a status beside those of its members, while it has a primary.
@@ -464,7 +465,7 @@ class RunningCluster:
         found = {name: one for name, one in zip(names, answers, strict=True) if one is not None}
         return found | hosted_nodes(found)
 
-    async def status_of(self, name: str, patience: float = 5.0) -> dict[str, Any] | None:
+    async def status_of(self, name: str, patience: float = 5.0) -> Status | None:
         """Return the status of one node, or None if it does not answer in time."""
         member = self.members[name]
         with suppress(TimeoutError, RequestFailed):
@@ -473,7 +474,7 @@ class RunningCluster:
                     return await member.client.status()
         return None
 
-    async def quiet(self, window: float = 0.5, poll: float = 0.1) -> dict[str, dict[str, Any]]:
+    async def quiet(self, window: float = 0.5, poll: float = 0.1) -> dict[str, Status]:
         """Wait until the cluster is at rest, and return the statuses of its nodes.
 
         At rest, every row sent to a running node has been processed and no insert waits. For
@@ -558,7 +559,7 @@ async def _end(process: NodeProcess, patience: float) -> None:
         await process.exit_status()
 
 
-def _run_newest(statuses: Mapping[str, Mapping[str, Any]]) -> bool:
+def _run_newest(statuses: Mapping[str, Status]) -> bool:
     return all(
         log["version"] == log["newest"] or name not in log["members"]
         for name, status in statuses.items()
@@ -629,9 +630,10 @@ class launch:
         if isinstance(target, (Cluster, ProgramMeta)):
             raise BloomishError(
                 "launch() needs the name of a program, because each node is a process that "
-                'imports it\n  help: write `launch("path/to/file.py:Name")`. In a notebook, '
+                "imports it",
+                cure='write `launch("path/to/file.py:Name")`. In a notebook, '
                 "save the program with `%%writefile`; `check`, `coordinate` and `simulate` also "
-                "take it from a cell"
+                "take it from a cell",
             )
         if not isinstance(target, Roles):
             target = roles_to_launch(TargetSpec(str(target), coordinate, mechanism, shards), data)

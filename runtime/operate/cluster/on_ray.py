@@ -32,7 +32,7 @@ try:
     import ray
     from ray.exceptions import ActorUnavailableError, RayActorError, RayError
 except ImportError as fault:
-    raise BloomishError("Ray is not installed\n  help: pip install 'ray>=2.49'") from fault
+    raise BloomishError("Ray is not installed", cure="pip install 'ray>=2.49'") from fault
 
 PATIENCE = 60.0
 """Seconds that Ray may take to find a machine."""
@@ -94,8 +94,8 @@ class RayMachines:
             ray.init("auto", ignore_reinit_error=True, logging_level=logging.WARNING)
         except ConnectionError as fault:
             raise BloomishError(
-                "there is no Ray cluster\n"
-                "  help: start one with `ray start --head`, or set RAY_ADDRESS"
+                "there is no Ray cluster",
+                cure="start one with `ray start --head`, or set RAY_ADDRESS",
             ) from fault
         self._roles: dict[str, _Role] = defaultdict(_Role)
 

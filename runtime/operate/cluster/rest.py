@@ -13,9 +13,10 @@ all nodes at once may never be.  So the third condition compares the statuses of
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
-Statuses = Mapping[str, Mapping[str, Any]]
+from bloomish.runtime.network.node_status import Status
+
+Statuses = Mapping[str, Status]
 
 
 class Rest:
@@ -68,6 +69,6 @@ def _have_arrived(statuses: Statuses) -> bool:
     return True
 
 
-def _refuses_rows(status: Mapping[str, Any]) -> bool:
+def _refuses_rows(status: Status) -> bool:
     guards = status["guards"]
     return bool(guards and guards["guarded"] and guards["witnesses"])

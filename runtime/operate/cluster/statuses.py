@@ -8,23 +8,22 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
-from bloomish.ir.errors import BloomishError, in_bytes
+from bloomish.ir.errors import BloomishError, Message, in_bytes
 from bloomish.runtime.client.client import CollectionInfo, RemoteNode, RequestFailed, connect
 from bloomish.runtime.client.dialing import OPERATOR
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import host_port_text, role_name
+from bloomish.runtime.network.node_status import LogStatus, ServiceStatus, Status, Statuses
 from bloomish.runtime.node.replica.founding import NEW_LOG
 from bloomish.runtime.node.status.health import (
-    HELP,
     NoAnswer,
-    Status,
-    Statuses,
     believed,
     has_votes,
     is_unknown,
     logs_in,
     lost_disk_cure,
     members_in,
+    service_of,
 )
 from bloomish.runtime.operate.cluster.time_limits import OWN_DELAY, Overloaded, time_for_answer
 
@@ -57,7 +56,7 @@ async def statuses_of(
     traffic: bool = False,
     notice: Notice = lambda _: None,
     patience: float | None = None,
-) -> dict[str, dict[str, Any] | str]:
+) -> dict[str, Status | str]:
     """Return the status of each node, or a `NoAnswer`.
 
     With `traffic`, a status also has the node's counts, and the `seconds` that the answer took.
@@ -65,7 +64,7 @@ async def statuses_of(
     """
     seconds = PATIENCE if patience is None else patience
 
-    async def ask(name: str) -> dict[str, Any] | str:
+    async def ask(name: str) -> Status | str:
         why = ""
         try:
             async with time_for_answer(seconds):
@@ -96,7 +95,7 @@ async def statuses_of(
         except (RequestFailed, OSError) as fault:
             if isinstance(fault.__cause__, ConnectionRefusedError):
                 return NoAnswer(f"cannot reach {host_port_text(file.nodes[name])}: nothing listens")
-            return _as_told(str(fault), ASK_AGAIN)
+            return _as_told(fault, ASK_AGAIN)
 
     answers = await asyncio.gather(*map(ask, file.nodes))
     statuses = dict(zip(file.nodes, answers, strict=True))
@@ -136,32 +135,32 @@ def _loading(name: str, statuses: Statuses) -> Loading | None:
     )
 
 
-async def answering(file: ClusterFile) -> dict[str, dict[str, Any]]:
+async def answering(file: ClusterFile) -> dict[str, Status]:
     """Return the status of each node that answers."""
     statuses = await statuses_of(file)
     return {name: one for name, one in statuses.items() if not isinstance(one, str)}
 
 
-async def ready_replicas(file: ClusterFile) -> dict[str, dict[str, Any]]:
+async def ready_replicas(file: ClusterFile) -> dict[str, Status]:
     """Return one ready replica of each group of a service, with its status; raise BloomishError."""
     statuses = await answering(file)
     replicas = {name: one for name, one in statuses.items() if one.get("service")}
     ready = {role_name(name): name for name, one in replicas.items() if not one["why_not_ready"]}
     if not ready:
-        raise BloomishError("no replica of a service is ready\n  help: see `bloomish status`")
+        raise BloomishError("no replica of a service is ready", cure="see `bloomish status`")
     # If no node of a role answers, that role may still be a group of the service.
     silent = {*map(role_name, file.nodes)}.difference(map(role_name, statuses))
     if absent := sorted(silent.union(map(role_name, replicas)).difference(ready)):
         raise BloomishError(
-            f"no node of {', '.join(absent)} is ready\n  help: see `bloomish status`"
+            f"no node of {', '.join(absent)} is ready", cure="see `bloomish status`"
         )
     return {name: replicas[name] for name in ready.values()}
 
 
-def _as_told(message: str, cure: str) -> NoAnswer:
-    """Split a node's error message into its reason and its help.  `cure` is the default help."""
-    why, _, own = message.partition(HELP)
-    return NoAnswer(why, own or cure)
+def _as_told(reason: str | Exception, cure: str) -> NoAnswer:
+    """Return the reason that a node or a connection gives, with its own cure or else `cure`."""
+    message = Message.of(reason)
+    return NoAnswer(message.what, message.cure or cure)
 
 
 async def _diagnosis(host: str, port: int, seconds: float) -> NoAnswer:
@@ -189,10 +188,10 @@ def state_of(status: Status | str) -> str:
     return "up" if has_votes(status) else "no vote"
 
 
-def led_services(statuses: Statuses) -> dict[str, Status]:
+def led_services(statuses: Statuses) -> dict[str, ServiceStatus]:
     """Return each leader's status of its service.  Only leaders know which rows are due."""
     return {
-        name: one.get("service") or {}
+        name: service_of(one)
         for name, one in statuses.items()
         if not isinstance(one, str) and state_of(one) == "leads"
     }
@@ -206,14 +205,12 @@ def escrow_rights(statuses: Statuses) -> Iterator[dict[str, Any]]:
     for service in led_services(statuses).values():
         for held in service.get("rights", ()):
             largest = [f"{amount:,} of {held['counter']}({key})" for key, amount in held["largest"]]
-            yield held | {"amount": f"{held['amount']:,}", "largest": largest}
+            yield {**held, "amount": f"{held['amount']:,}", "largest": largest}
 
 
 def upgrades(statuses: Statuses) -> Iterator[str]:
     """Yield which replicas still lack a new program version, unless the upgrade is cancelled."""
-    services = {
-        name: one.get("service") or {} for name, one in statuses.items() if not isinstance(one, str)
-    }
+    services = {name: service_of(one) for name, one in statuses.items() if not isinstance(one, str)}
     logs = logs_in(statuses)
     for (_, path), states in logs.items():
         offers: dict[str, list[str]] = {}
@@ -237,6 +234,6 @@ def upgrades(statuses: Statuses) -> Iterator[str]:
                 )
 
 
-def in_log(log: dict[str, Any], collection: str) -> str:
+def in_log(log: LogStatus, collection: str) -> str:
     """Return the full name of a collection of a log that a status lists."""
     return f"{log['path']}.{collection}" if log["path"] else collection

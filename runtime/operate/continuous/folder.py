@@ -189,7 +189,7 @@ class Folder:
             raise Damaged(path / INDEX, "is damaged", alone)
         if format_ != FORMAT:
             raise BloomishError(
-                f"{path} was written by a later release of bloomish\n  help: install that release"
+                f"{path} was written by a later release of bloomish", cure="install that release"
             )
         for name, kind in (("copies", Copy), ("segments", Segment), ("events", Event)):
             content[name] = [kind(**one) for one in content[name]]
@@ -258,8 +258,8 @@ class Folder:
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:
                 raise BloomishError(
-                    f"another `bloomish backup --follow` writes to {path}\n"
-                    "  help: stop it, or name another folder"
+                    f"another `bloomish backup --follow` writes to {path}",
+                    cure="stop it, or name another folder",
                 ) from None
             folder = Folder(path, Index())
             if (path / INDEX).exists() or folder.strangers():
@@ -370,8 +370,8 @@ def require_unlisted(path: Path) -> None:
     """Raise BloomishError if a follower may write or delete the file of this name."""
     if _NUMBERED.fullmatch(path.name) and path.with_name(INDEX).exists():
         raise BloomishError(
-            f"{path} is a name that `bloomish backup --follow` uses in this folder\n"
-            "  help: choose another name"
+            f"{path} is a name that `bloomish backup --follow` uses in this folder",
+            cure="choose another name",
         )
 
 

@@ -124,7 +124,8 @@ class Follower:
         if self._index.salt not in (None, report.salt):
             raise BloomishError(
                 f"{self.folder.path} has the backup of another cluster, and {report.cluster} was "
-                "not restored from it, or only with --new-salt\n  help: name another folder"
+                "not restored from it, or only with --new-salt",
+                cure="name another folder",
             )
         is_first, self._index.salt, self.leader = self.leader is None, report.salt, report
         if is_first:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from rich.filesize import decimal
 
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import HELP, BloomishError, Message
 from bloomish.ir.service import SERVING
 from bloomish.programs.serving.records import OK, Result
 from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
@@ -19,7 +19,6 @@ from bloomish.runtime.evaluate.selection import Comparison, Selection
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.clients.followers import Report
 from bloomish.runtime.node.replica.log_tail import Piece
-from bloomish.runtime.node.status.health import HELP
 from bloomish.runtime.operate.backup import Replicas, take_backup
 from bloomish.runtime.operate.continuous.folder import (
     COPY,
@@ -163,7 +162,7 @@ class _Following:
                 answer = await request(self._nodes[name], "follow_log", *wish)
         except (RequestFailed, TimeoutError, OSError) as fault:
             why = "it runs an earlier release" if isinstance(fault, UnknownRequest) else fault
-            self._why_silent = f"{name}: {str(why).partition(HELP)[0] or 'no answer'}"
+            self._why_silent = f"{name}: {Message.of(why).what or 'no answer'}"
             if node := self._nodes.pop(name, None):
                 await node.close()
             return

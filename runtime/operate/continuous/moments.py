@@ -165,9 +165,10 @@ class Moment:
         if not later:
             return BloomishError(
                 f"{self.folder.path} ends at {last}, so it may lack calls from before "
-                f"{time_text(self.until)}\n  help: leave out --until for all that it has"
+                f"{time_text(self.until)}",
+                cure="leave out --until for all that it has",
             )
         return BloomishError(
-            f"{self.folder.path} lacks the changes between {last} and {later[0]}\n"
-            "  help: choose one of these two moments"
+            f"{self.folder.path} lacks the changes between {last} and {later[0]}",
+            cure="choose one of these two moments",
         )

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any, cast
 
 from bloomish import ir
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, Message
 from bloomish.ir.json import stored_program
 from bloomish.ir.service import PENDING_CALLS, SERVING
 from bloomish.programs.log.interface import CONFIGURATION, CURRENT, OFFERS, RUNS, Configuration
@@ -111,8 +111,8 @@ def _program_of(name: str, moment: Moment, newest: Version) -> ir.Program:
                     return cast(ir.Program, stored_program(text))
         moment.folder.checked(copy)
     raise BloomishError(
-        f"this moment follows an upgrade to version {name}, of which the folder has no full copy\n"
-        "  help: restore with the files of that version, or choose a moment before the upgrade"
+        f"this moment follows an upgrade to version {name}, of which the folder has no full copy",
+        cure="restore with the files of that version, or choose a moment before the upgrade",
     )
 
 
@@ -120,11 +120,11 @@ def _with_functions(path: Path, program: ir.Program, name: str, newest: Version)
     try:
         return newest if name == newest.name else saved_version(path, program, newest)
     except BloomishError as fault:
-        why = str(fault).partition("\n")[0]
+        why = Message.of(fault).headline
         raise BloomishError(
-            f"these files cannot repeat the calls before that moment: {why}\n"
-            f"  help: restore with the files of version {name}, which ran at that moment, and "
-            "upgrade afterwards"
+            f"these files cannot repeat the calls before that moment: {why}",
+            cure=f"restore with the files of version {name}, which ran at that moment, and "
+            "upgrade afterwards",
         ) from fault
 
 
@@ -235,6 +235,6 @@ class _Replica:
     @staticmethod
     def _failed(why: object) -> BloomishError:
         return BloomishError(
-            f"this machine cannot repeat a call that the replicas have run: {why}\n"
-            "  help: restore on a machine like theirs, or choose an earlier moment"
+            f"this machine cannot repeat a call that the replicas have run: {why}",
+            cure="restore on a machine like theirs, or choose an earlier moment",
         )

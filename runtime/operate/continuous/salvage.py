@@ -51,8 +51,9 @@ def restorable(
         if (last := index.reach(moment.copy)) < folder.index.reach(folder.index.copies[-1]):
             for damage in (one for one in damages if not one.is_incomplete):
                 raise BloomishError(
-                    f"{damage.problem}\n  help: put back that file from another copy of the "
-                    f"folder, or add `--until {time_text(last, up=last == moment.copy.time)}`"
+                    damage.problem,
+                    cure="put back that file from another copy of the "
+                    f"folder, or add `--until {time_text(last, up=last == moment.copy.time)}`",
                 )
     for damage in damages:
         warn(f"{damage.problem}, so the restore does without it")

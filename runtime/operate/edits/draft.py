@@ -50,8 +50,8 @@ class Draft:
         columns = self._service.collections[table].columns
         if missing := [c.name for at, c in enumerate(columns) if at not in cells and not c.default]:
             raise BloomishError(
-                f"a new row of {table} lacks {', '.join(missing)}\n"
-                "  help: give a value for each column that has no `Default`"
+                f"a new row of {table} lacks {', '.join(missing)}",
+                cure="give a value for each column that has no `Default`",
             )
         return tuple(
             cells[at] if at in cells else self.cell(table, at, one.default[0])
@@ -73,8 +73,8 @@ class Draft:
             below = self._service.tables_below(name) - {name}
             if changed := sorted(below & self._pairs.keys()):
                 raise BloomishError(
-                    f"{name} depends on {changed[0]}, which an earlier statement changes\n"
-                    "  help: read the tables instead, or change the order of the statements"
+                    f"{name} depends on {changed[0]}, which an earlier statement changes",
+                    cure="read the tables instead, or change the order of the statements",
                 )
         asked = [one._replace(limit=None) if one[0] in self._pairs else one for one in wanted]
         found = await self.editor.source.rows(asked, self.seconds)
@@ -172,6 +172,6 @@ def summary(table: str, pairs: Sequence[Pair]) -> str:
 def same_key(table: str, row: Row, other: Row) -> BloomishError:
     """Return the error for two rows with one key."""
     return BloomishError(
-        f"{row_text(table, row)} has the same key as {row_text(table, other)}\n"
-        "  help: a key has one row; `UPDATE` and `<+-` change it"
+        f"{row_text(table, row)} has the same key as {row_text(table, other)}",
+        cure="a key has one row; `UPDATE` and `<+-` change it",
     )

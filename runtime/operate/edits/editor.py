@@ -109,13 +109,13 @@ class Editor:
         assert node is not None
         if REPLY not in node.collections:
             raise BloomishError(
-                f"{node.program} is a program, and only the tables of a service can be changed\n"
-                "  help: give it rows through an input, with `--feed` or a client"
+                f"{node.program} is a program, and only the tables of a service can be changed",
+                cure="give it rows through an input, with `--feed` or a client",
             )
         if EDIT not in node.collections:
             raise BloomishError(
-                f"{node.address} runs the rules of an older release\n"
-                "  help: update bloomish on all machines first"
+                f"{node.address} runs the rules of an older release",
+                cure="update bloomish on all machines first",
             )
         ((version,),) = await node.contents(VERSION)
         # Read the program again, after the version.  Otherwise an upgrade in between would label
@@ -131,8 +131,8 @@ class Editor:
         ]
         if len(found) != 1:
             raise BloomishError(
-                f"{self.source.program.name} has no table {name!r}\n"
-                f"  help: choose one of: {', '.join(tables) or 'none'}"
+                f"{self.source.program.name} has no table {name!r}",
+                cure=f"choose one of: {', '.join(tables) or 'none'}",
             )
         return found[0]
 
@@ -146,8 +146,8 @@ class Editor:
         is_hidden = any(name == table for name, _ in shapes)
         if is_hidden and not any(name.endswith(f".{table}.{ANEW}") for name in names):
             raise BloomishError(
-                f"a new row of {table} would get the hidden values of the row that it replaces\n"
-                "  help: delete the row with one command, and insert the new row with another"
+                f"a new row of {table} would get the hidden values of the row that it replaces",
+                cure="delete the row with one command, and insert the new row with another",
             )
         return is_hidden
 

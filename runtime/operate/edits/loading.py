@@ -153,7 +153,8 @@ def _check_keys(service: Written, files: Sequence[File]) -> None:
             if earlier != row:
                 raise BloomishError(
                     f"{file.place(number)}: {row_text(table, row)} has the same key as the row in "
-                    f"{other.place(at)}\n  help: keep one of the two"
+                    f"{other.place(at)}",
+                    cure="keep one of the two",
                 )
 
 

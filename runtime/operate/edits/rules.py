@@ -47,7 +47,7 @@ async def run_rules(draft: Draft, texts: Sequence[str]) -> None:
             if operator == "set":
                 if row is None:
                     key = row_text(table, _key(draft, table, cells))
-                    raise BloomishError(f"no row has the key of {key}\n  help: put it with `<+`")
+                    raise BloomishError(f"no row has the key of {key}", cure="put it with `<+`")
                 _, known = cells_of_sets.setdefault((table, draft.key(table, row)), (row, {}))
                 if not _has({**cells, **known}, cells):
                     raise same_key(table, _with(row, cells), _with(row, known))

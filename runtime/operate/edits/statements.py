@@ -45,8 +45,8 @@ async def run_statements(draft: Draft, text: str) -> None:
     for tree in statements_in(text, "statement", _HELP):
         if type(tree) not in _CLAUSES:
             raise BloomishError(
-                f"`{tree.sql('sqlite')[:60]}` is no INSERT, UPDATE or DELETE\n"
-                "  help: `bloomish query` reads rows, and a new version changes the tables"
+                f"`{tree.sql('sqlite')[:60]}` is no INSERT, UPDATE or DELETE",
+                cure="`bloomish query` reads rows, and a new version changes the tables",
             )
         if other := sorted({*filter(tree.args.get, tree.args)} - _CLAUSES[type(tree)]):
             raise BloomishError(
@@ -152,7 +152,7 @@ async def _answer(
         if collections[name].kind == "input":
             raise BloomishError(f"{name} is no table and no view\n  {_HELP}")
     if numbered and select.answer([[] for _ in select.needed], draft.seconds)[1]:
-        raise BloomishError("SET has an aggregate\n  help: put it into a subquery: `(SELECT ...)`")
+        raise BloomishError("SET has an aggregate", cure="put it into a subquery: `(SELECT ...)`")
     found = await draft.rows(select.needed) if select.needed else []
     if untyped := [at for at, one in enumerate(columns) if sql_type(one.type) == "Any"]:
         # In an UPDATE, only the SET clause decides the values.  In an INSERT, any part of the query
@@ -179,8 +179,8 @@ def _check_copies(parts: Sequence[exp.Expr], select: Select, found: Sequence[lis
             for value in (row[at] for row in rows if type(bare(row[at])) not in kept):
                 raise BloomishError(
                     f"{wanted.collection}.{column.name} has {value_text(value)}, which SQL would "
-                    "write into a column of type Any as a text or a number\n"
-                    "  help: use a rule, which keeps the types of values"
+                    "write into a column of type Any as a text or a number",
+                    cure="use a rule, which keeps the types of values",
                 )
 
 

@@ -36,8 +36,8 @@ def program_files(target: str) -> tuple[str, dict[str, str]]:
             found.add(file)
     if inner := sorted(file for file in found if file.parent != folder):
         raise BloomishError(
-            f"{program.name} imports {inner[0]}, and only files beside it are copied\n"
-            "  help: install your package everywhere, and name the program as a module of it"
+            f"{program.name} imports {inner[0]}, and only files beside it are copied",
+            cure="install your package everywhere, and name the program as a module of it",
         )
     texts = {file.name: file.read_text("utf-8") for file in sorted(found)}
     for file, text in shipped_plans(load(target).programs).items():
@@ -64,8 +64,8 @@ def function_files(function: str, folder: str, texts: dict[str, str]) -> str:
     where, _, name = function.rpartition(":")
     if not (where and name.isidentifier()) or (where.endswith(".py") and not Path(where).is_file()):
         raise BloomishError(
-            f"{function}: there is no such function\n"
-            "  help: write path/to/file.py:function or package.module:function"
+            f"{function}: there is no such function",
+            cure="write path/to/file.py:function or package.module:function",
         )
     if not where.endswith(".py"):
         return function
@@ -73,7 +73,7 @@ def function_files(function: str, folder: str, texts: dict[str, str]) -> str:
     for file in files:
         text = read_text(file)
         if texts.setdefault(file.name, text) != text:
-            raise BloomishError(f"two different files are called {file.name}\n  help: rename one")
+            raise BloomishError(f"two different files are called {file.name}", cure="rename one")
         beside = (file.with_name(f"{module}.py") for module in _imported(text, file))
         files += [one for one in beside if one.is_file() and one not in files]
     return f"{folder}/{files[0].name}:{name}"

@@ -117,12 +117,12 @@ def kubernetes_files(
     """
     if memory is not None and not MEMORY.fullmatch(memory):
         raise BloomishError(
-            f"{memory!r} is no amount of memory for a node\n"
-            "  help: write `--memory 512Mi` or `--memory 4Gi`"
+            f"{memory!r} is no amount of memory for a node",
+            cure="write `--memory 512Mi` or `--memory 4Gi`",
         )
     if not IMAGE.fullmatch(image):
         raise BloomishError(
-            f"{image!r} is not the name of an image\n  help: write `--image registry/name:tag`"
+            f"{image!r} is not the name of an image", cure="write `--image registry/name:tag`"
         )
     written = roles(load_target(file.spec), tuple(file.nodes))
     declared = on_processes(written)
@@ -183,8 +183,8 @@ def _add_api(
     if not options:
         if api != ApiOptions():
             raise BloomishError(
-                f"{declared.name} has no service, so it has no HTTP API\n"
-                "  help: leave out the options that begin with `--api-`"
+                f"{declared.name} has no service, so it has no HTTP API",
+                cure="leave out the options that begin with `--api-`",
             )
         return
     texts: dict[str, str] = {}
@@ -232,9 +232,9 @@ def _service(role: Role) -> str:
     wanted = {f"{name}-{number}" for number in range(len(role.nodes))}
     if set(role.nodes) != wanted or not ROLE.fullmatch(name):
         raise BloomishError(
-            f"Kubernetes cannot name the nodes {', '.join(role.nodes)}\n"
-            "  help: number the nodes of a role from 0, after at most 52 small letters: "
-            "replica-0, replica-1"
+            f"Kubernetes cannot name the nodes {', '.join(role.nodes)}",
+            cure="number the nodes of a role from 0, after at most 52 small letters: "
+            "replica-0, replica-1",
         )
     return name
 
@@ -243,13 +243,13 @@ def _check_config_map(files: Mapping[str, str]) -> None:
     for name in files:
         if not FILE.fullmatch(name):
             raise BloomishError(
-                f"Kubernetes cannot hold a file called {name!r}\n"
-                "  help: rename it; use only ASCII letters, digits, `-`, `_` and `.`"
+                f"Kubernetes cannot hold a file called {name!r}",
+                cure="rename it; use only ASCII letters, digits, `-`, `_` and `.`",
             )
     if (size := sum(len(text.encode()) for text in files.values())) > LARGEST:
         raise BloomishError(
-            f"the files of the program have {size:,} bytes, and a ConfigMap holds {LARGEST:,}\n"
-            "  help: install your package in the image, and name the program as a module of it"
+            f"the files of the program have {size:,} bytes, and a ConfigMap holds {LARGEST:,}",
+            cure="install your package in the image, and name the program as a module of it",
         )
 
 

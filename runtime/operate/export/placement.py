@@ -33,15 +33,15 @@ def placed(declared: Roles, machines: Sequence[str]) -> dict[str, HostPort]:
     for machine in machines:
         if not HOST.fullmatch(machine) or machines.count(machine) > 1:
             raise BloomishError(
-                f"{machine!r} is no host name or address, or is named twice\n"
-                "  help: write `--machines db1.example,db2.example,db3.example`"
+                f"{machine!r} is no host name or address, or is named twice",
+                cure="write `--machines db1.example,db2.example,db3.example`",
             )
     logs = _replicas(declared)
     for replicas in logs:
         if len(replicas) > len(machines):
             raise BloomishError(
-                f"{', '.join(replicas)} must fail independently, on {len(replicas)} machines\n"
-                f"  help: name {counted(len(replicas) - len(machines), 'more machine')}"
+                f"{', '.join(replicas)} must fail independently, on {len(replicas)} machines",
+                cure=f"name {counted(len(replicas) - len(machines), 'more machine')}",
             )
     leaders = [replicas[0] for replicas in logs]
     found: dict[str, HostPort] = {}

@@ -21,8 +21,8 @@ def systemd_units(cluster: Path, file: ClusterFile) -> dict[str, str]:
     for node, (host, _) in file.nodes.items():
         if not re.fullmatch(r"\w[\w.-]{,200}", node, re.ASCII):
             raise BloomishError(
-                f"systemd cannot name a unit after the node {node!r}\n"
-                "  help: use letters, digits, `-`, `_` and `.` in the names of nodes"
+                f"systemd cannot name a unit after the node {node!r}",
+                cure="use letters, digits, `-`, `_` and `.` in the names of nodes",
             )
         values = {
             "node": node,

@@ -25,8 +25,8 @@ def fill(
         # Such a value needs quotes, and each file format quotes differently.
         if not PLAIN.fullmatch(str(value)):
             raise BloomishError(
-                f"{value!r} cannot be written into {template}\n"
-                "  help: use names and folders without spaces and special characters"
+                f"{value!r} cannot be written into {template}",
+                cure="use names and folders without spaces and special characters",
             )
     lines = []
     for line in (

@@ -107,8 +107,8 @@ class _TableSink(Sink):
             found = database.execute(delete + "node, identity, number, since", [self._target])
             if {*found.fetchall()} != self._cursors:
                 raise Unreachable(
-                    f"another sink has written to the table {self._target}\n"
-                    "  help: run only one sink for an output"
+                    f"another sink has written to the table {self._target}",
+                    cure="run only one sink for an output",
                 )
             insert = f"INSERT INTO bloomish_cursors VALUES ({', '.join([mark] * 5)})"
             database.cursor().executemany(insert, [(self._target, *one) for one in cursors])
@@ -134,8 +134,8 @@ class _TableSink(Sink):
 
     def _refused(self, fault: Exception) -> BloomishError:
         return BloomishError(
-            f"the table {self._target} does not take the results: {fault}\n"
-            "  help: change the table, and start the sink again. The nodes keep the results"
+            f"the table {self._target} does not take the results: {fault}",
+            cure="change the table, and start the sink again. The nodes keep the results",
         )
 
 
@@ -162,7 +162,7 @@ class SqliteSink(_TableSink):
         if code in (sqlite3.SQLITE_BUSY, sqlite3.SQLITE_FULL):
             return Unreachable(f"{self._place}: {fault}")
         if code in (sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_NOTADB):
-            return BloomishError(f"{self._place}: {fault}\n  help: check the path")
+            return BloomishError(f"{self._place}: {fault}", cure="check the path")
         return self._refused(fault)
 
     def _converter(self, kind: str) -> Callable[[Any], Any] | None:
@@ -198,8 +198,8 @@ class PostgresqlSink(_TableSink):
             import psycopg
         except ImportError:
             raise BloomishError(
-                "a sink for PostgreSQL needs the package psycopg\n"
-                "  help: in the folder of bloomish, run `pip install '.[postgresql]'`"
+                "a sink for PostgreSQL needs the package psycopg",
+                cure="in the folder of bloomish, run `pip install '.[postgresql]'`",
             ) from None
         self._driver = psycopg
 
@@ -229,7 +229,7 @@ class PostgresqlSink(_TableSink):
         if isinstance(fault, self._driver.OperationalError):
             return Unreachable(f"PostgreSQL: {text}")
         if isinstance(fault, self._driver.Error) and fault.sqlstate is None:
-            return BloomishError(f"PostgreSQL: {text}\n  help: check the URL and the table")
+            return BloomishError(f"PostgreSQL: {text}", cure="check the URL and the table")
         return self._refused(fault) if isinstance(fault, self._driver.Error) else fault
 
     def _converter(self, kind: str) -> Callable[[Any], Any] | None:

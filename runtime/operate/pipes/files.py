@@ -43,8 +43,9 @@ class FileSource(Source):
     def __init__(self, path: str, is_whole: bool = False) -> None:
         if path.lower().endswith(".gz") or not os.path.isfile(path):
             raise BloomishError(
-                f"{path} is not a plain file\n  help: name a file of JSON lines or CSV, which may "
-                "be empty. `bloomish run --feed` also reads pipes and gzip"
+                f"{path} is not a plain file",
+                cure="name a file of JSON lines or CSV, which may "
+                "be empty. `bloomish run --feed` also reads pipes and gzip",
             )
         self.name, self._path, self._is_whole = os.path.basename(path), path, is_whole
         self._is_table, self._header = format_of(path) in ("csv", "tsv"), ""
@@ -57,9 +58,9 @@ class FileSource(Source):
         with open(self._path, "rb") as file:
             if _hash(_before(file, self._offset)) != self._hash:
                 raise BloomishError(
-                    f"{self._path} no longer begins with the {self._line:,} lines that were read\n"
-                    "  help: only append to the file. If it is a new file, give it another name, "
-                    "and declare the old source idle"
+                    f"{self._path} no longer begins with the {self._line:,} lines that were read",
+                    cure="only append to the file. If it is a new file, give it another name, "
+                    "and declare the old source idle",
                 )
             lines, end = self._next_lines(file)
             is_first, self._offset, self._hash = not self._line, end, _hash(_before(file, end))
@@ -69,8 +70,8 @@ class FileSource(Source):
                 self._header = file.readline(LONGEST).decode("utf-8-sig", "replace").strip("\r\n")
         if "\r" in self._header:  # all rows would count as a part of the header
             raise BloomishError(
-                f"the lines of {self._path} end in a carriage return alone\n"
-                "  help: save the file with the line breaks of Unix or Windows"
+                f"the lines of {self._path} end in a carriage return alone",
+                cure="save the file with the line breaks of Unix or Windows",
             )
         self._line += len(lines)
         if is_first and self._is_table:
@@ -137,7 +138,7 @@ class FileSink(Sink):
         except BlockingIOError:
             self._file.close()
             raise BloomishError(
-                f"another sink writes to {self._path}\n  help: stop it, or name another file"
+                f"another sink writes to {self._path}", cure="stop it, or name another file"
             ) from None
         try:
             cursors = self._stored_cursors()
@@ -166,8 +167,8 @@ class FileSink(Sink):
                 node, identity, number = map(json.loads(b"" if is_torn else line).__getitem__, OWN)
             except (ValueError, LookupError, TypeError, AttributeError):
                 raise BloomishError(
-                    f"{self._path} has a line that no sink has written, at byte {length:,}\n"
-                    "  help: name a new file, or remove that line"
+                    f"{self._path} has a line that no sink has written, at byte {length:,}",
+                    cure="name a new file, or remove that line",
                 ) from None
             cursors[node], length = Cursor(node, identity, number, since), length + len(line)
         return [*cursors.values()]

@@ -47,8 +47,8 @@ try:
     from confluent_kafka.admin import AdminClient, NewTopic  # type: ignore[attr-defined]
 except ImportError:
     raise BloomishError(
-        "Kafka needs the package confluent-kafka\n"
-        "  help: in the folder of bloomish, run `pip install '.[kafka]'`"
+        "Kafka needs the package confluent-kafka",
+        cure="in the folder of bloomish, run `pip install '.[kafka]'`",
     ) from None
 
 PATIENCE, WAIT, REFRESH = 30.0, 0.2, 2.0
@@ -78,7 +78,7 @@ class _Topic:
         self.name, self.settings = parts.path.strip("/"), dict[str, Any](parse_qsl(parts.query))
         if not (parts.netloc and self.name) or "@" in parts.netloc:
             raise BloomishError(
-                "this is no URL of a topic\n  help: write it like kafka://127.0.0.1:9092/clicks"
+                "this is no URL of a topic", cure="write it like kafka://127.0.0.1:9092/clicks"
             )
         if file := self.settings.pop("settings", ""):
             lines = (line.partition("=") for line in Path(file).read_text().splitlines())
@@ -111,10 +111,10 @@ class _Topic:
                 ) from None
             if error.code() in REFUSED:
                 raise BloomishError(
-                    f"{where} refuses: {error.str()}\n  help: change the topic or the settings"
+                    f"{where} refuses: {error.str()}", cure="change the topic or the settings"
                 ) from None
             if error.code() in UNKNOWN_TOPIC:
-                raise Unreachable(f"{where} has no topic {self.name}\n  help: create it") from None
+                raise Unreachable(f"{where} has no topic {self.name}", cure="create it") from None
             raise Unreachable(f"{where}: {error.str()}") from None
 
     def ask(self, admin: Any) -> Any:
@@ -134,7 +134,7 @@ class KafkaSource(Source):
         self._admin: Any = None
         self._consumer: Any = None
         if not all(map(str.isdecimal, topic.partitions.split(","))) and topic.partitions:
-            raise BloomishError("`partitions` are numbers\n  help: write ?partitions=0,2")
+            raise BloomishError("`partitions` are numbers", cure="write ?partitions=0,2")
 
     def open(self, positions: Mapping[str, Any]) -> None:
         stored = {int(name): one for name, one in positions.items() if one}
@@ -148,8 +148,9 @@ class KafkaSource(Source):
             if any(topic_id != self._id for _, topic_id in stored.values()):
                 raise BloomishError(
                     f"the topic {self._topic.name} was made anew, or is in another Kafka, so the "
-                    "stored offsets mean nothing\n  help: read it with another --name, and declare "
-                    "the partitions of the old source idle"
+                    "stored offsets mean nothing",
+                    cure="read it with another --name, and declare "
+                    "the partitions of the old source idle",
                 )
             wanted = {*map(int, filter(None, self._topic.partitions.split(",")))}
             if missing := wanted - {one.id for one in described.partitions}:
@@ -205,8 +206,8 @@ class KafkaSource(Source):
         elif error.code() == KafkaError._AUTO_OFFSET_RESET:
             raise BloomishError(
                 f"partition {partition} of the topic {self._topic.name} no longer has the offset "
-                f"{self._offsets.get(partition)}: Kafka has deleted records that were not read\n"
-                "  help: to go on without them, add `?auto.offset.reset=earliest` to the URL, once"
+                f"{self._offsets.get(partition)}: Kafka has deleted records that were not read",
+                cure="to go on without them, add `?auto.offset.reset=earliest` to the URL, once",
             )
         elif error.fatal() or error.code() in REFUSED:
             raise KafkaException(error)

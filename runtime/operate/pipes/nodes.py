@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, TypeVar
 
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, Message
 from bloomish.runtime.client.client import NodeUnavailable, RemoteNode, connect
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
@@ -33,7 +33,7 @@ class Notes:
 
     def waits(self, subject: object, why: object) -> None:
         """Say the first line of the reason why a subject waits, once."""
-        self.once(subject, f"waiting: {str(why).splitlines()[0]}")
+        self.once(subject, f"waiting: {Message.of(why).headline}")
 
     def goes_on(self, subject: object) -> None:
         """Note that a subject no longer waits."""
@@ -109,8 +109,8 @@ class Nodes:
         names = [name for name in self.names if who in ("", name, role_name(name))]
         if not names:
             raise BloomishError(
-                f"{who} is not a node or a role of this cluster\n"
-                f"  help: choose one of: {', '.join(self.names)}"
+                f"{who} is not a node or a role of this cluster",
+                cure=f"choose one of: {', '.join(self.names)}",
             )
 
         async def roles() -> list[str]:
@@ -120,7 +120,7 @@ class Nodes:
         found = await self.patiently(roles)
         if len(found) > 1:
             raise BloomishError(
-                f"several roles have {what}\n  help: put `{found[0]}:` or `{found[1]}:` before it"
+                f"several roles have {what}", cure=f"put `{found[0]}:` or `{found[1]}:` before it"
             )
         return [name for name in names if role_name(name) in found]
 

@@ -37,7 +37,7 @@ def sink_at(place: str, table: str) -> Sink:
     if "://" not in place and place.lower().endswith(SQLITE):
         return SqliteSink(place, table)
     if table:
-        raise BloomishError("--table is for SQLite and PostgreSQL\n  help: leave it out")
+        raise BloomishError("--table is for SQLite and PostgreSQL", cure="leave it out")
     if place.startswith("kafka://"):
         from bloomish.runtime.operate.pipes.kafka import KafkaSink  # it needs an extra
 
@@ -48,8 +48,9 @@ def sink_at(place: str, table: str) -> Sink:
     if "://" not in place and place.lower().endswith((".jsonl", ".ndjson")):
         return FileSink(place)
     raise BloomishError(
-        "no sink writes to such a place\n  help: name a file that ends in .jsonl or .sqlite, a URL "
-        "that begins with postgresql:// or kafka://, or a class of your own as FILE.py:NAME"
+        "no sink writes to such a place",
+        cure="name a file that ends in .jsonl or .sqlite, a URL "
+        "that begins with postgresql:// or kafka://, or a class of your own as FILE.py:NAME",
     )
 
 
@@ -58,7 +59,8 @@ def _own(file: str, name: str, kind: type[Any]) -> Any:
     make = getattr(run_file(Path(file)), name, None) if Path(file).is_file() else None
     if not callable(make) or not isinstance(made := make(), kind):
         raise BloomishError(
-            f"{file}:{name} makes no {kind.__name__}\n  help: name a subclass of "
-            f"`bloomish.pipes.{kind.__name__}`, or a function that returns an object of one"
+            f"{file}:{name} makes no {kind.__name__}",
+            cure="name a subclass of "
+            f"`bloomish.pipes.{kind.__name__}`, or a function that returns an object of one",
         )
     return made

@@ -85,7 +85,7 @@ async def run_sources(
             await reader.prepare(reading)
         if len({(one.node, one.name) for one in readers}) < len(readers):
             raise BloomishError(
-                "two sources of one input have the same name\n  help: rename one of the files"
+                "two sources of one input have the same name", cure="rename one of the files"
             )
         for reader in readers:  # no source may move the watermark before the node knows them all
             await nodes.patiently(reader.introduce)
@@ -127,13 +127,14 @@ class _Reader:
         found = await self._nodes.having(who, f"the input {name}", has_input)
         if not found:
             raise BloomishError(
-                f"{who or 'the cluster'} has no input {name!r}\n"
-                "  help: name an input of the program, as in `click=clicks.jsonl`"
+                f"{who or 'the cluster'} has no input {name!r}",
+                cure="name an input of the program, as in `click=clicks.jsonl`",
             )
         if len(found) > 1:
             raise BloomishError(
-                f"several nodes have the input {name}, and a source feeds one\n  help: write "
-                f"`{found[0]}:{name}=...`. Each of these nodes needs a source of its own"
+                f"several nodes have the input {name}, and a source feeds one",
+                cure="write "
+                f"`{found[0]}:{name}=...`. Each of these nodes needs a source of its own",
             )
         (self.node,) = found
         program = from_json(await self._nodes.patiently(program_text))
@@ -297,12 +298,12 @@ class _Reader:
 def _check(reading: Reading, input: ir.Collection, has_watermark: bool, stop: Stop) -> None:
     if has_watermark and reading.lateness is None and not stop.ends_input:
         raise BloomishError(
-            f"{input.name} has a watermark, so the source must know how late a row may be\n"
-            "  help: add `--lateness NUMBER`; 0 if the rows come in the order of their times"
+            f"{input.name} has a watermark, so the source must know how late a row may be",
+            cure="add `--lateness NUMBER`; 0 if the rows come in the order of their times",
         )
     numbers = [one.name for one in input.columns if one.type == ir.Plain("int")]
     if reading.id_column and reading.id_column not in numbers:
         raise BloomishError(
-            f"--id: {input.name} has no int column {reading.id_column!r}\n"
-            f"  help: give the input a column such as `{reading.id_column}=int`"
+            f"--id: {input.name} has no int column {reading.id_column!r}",
+            cure=f"give the input a column such as `{reading.id_column}=int`",
         )

@@ -78,8 +78,8 @@ class _Writer:
         self._names = await nodes.having(who, f"the output {output}", has_sink)
         if not self._names:
             raise BloomishError(
-                f"{who or 'the cluster'} has no output {output!r} for a sink\n"
-                f"  help: declare it as `{output} = output(..., sink=True)`"
+                f"{who or 'the cluster'} has no output {output!r} for a sink",
+                cure=f"declare it as `{output} = output(..., sink=True)`",
             )
         first = await nodes.patiently(lambda: nodes.get(self._names[0]))
         self._columns = first.collections[output].columns
@@ -121,10 +121,10 @@ class _Writer:
 
     def _refusal(self, why: str) -> Incomplete:
         return Incomplete(
-            f"the sink of {self._output} does not fit this cluster: {why}\n"
-            "  help: run only one sink for an output. After a restore or a replay, name the first "
+            f"the sink of {self._output} does not fit this cluster: {why}",
+            cure="run only one sink for an output. After a restore or a replay, name the first "
             "time whose results the sink lacks, as in `--from minute=120`. That must not be the "
-            "`--from` with which the sink has begun before"
+            "`--from` with which the sink has begun before",
         )
 
     async def _first_cursors(self, since: str) -> dict[str, Cursor]:
@@ -196,8 +196,8 @@ class _Writer:
             for name in (name for name in statuses if statuses[name].get("suspended")):
                 raise Incomplete(
                     f"results may be missing: a rule of {name} fails on the stored rows, so "
-                    f"{statuses[name]['suspended'][0]} is suspended\n  help: that node's log names "
-                    "the rule. Change it, and start the node again"
+                    f"{statuses[name]['suspended'][0]} is suspended",
+                    cure="that node's log names the rule. Change it, and start the node again",
                 )
             return True
         return False

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from bloomish.analysis.result import Counterexample, Fix, Harm, HarmKind, Schedule
+from bloomish.ir.errors import Message
 from bloomish.ir.limits import tick_limit
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.simulation.explore.fewest import fewest
@@ -69,10 +70,12 @@ def _harm(
     if run is None or not fails([run]):
         return None
     node, failure = next(one for one in run.failures if one[1].rule == rule)
-    what, _, cure = failure.message.partition("\n  help: ")
+    why = Message.of(failure.message)
     kind: HarmKind = "endless tick" if is_endless(failure) else "failing tick"
     outcome = "stops" if node in run.stopped else "rejects the row"
-    end = f"the rule fails, and {node} {outcome}: {what.splitlines()[0]}"
+    end = f"the rule fails, and {node} {outcome}: {why.headline}"
     shown = run.brief(schedule, keeps_idle=bool(run.hurried), timed=())
     evidence = Counterexample((Schedule(shown.texts, end),), inputs=shown.inputs(inserts))
-    return Harm(kind, rule, failure.span, evidence, fix=Fix("rewrite", cure) if cure else None)
+    return Harm(
+        kind, rule, failure.span, evidence, fix=Fix("rewrite", why.cure) if why.cure else None
+    )

@@ -420,8 +420,8 @@ class EveryRun:
             totals = {key: literal for key, literal in totals.items() if literal != FALSE}
             if len(totals) > MOST_TOTALS:
                 raise BloomishError(
-                    f"{name} can have more than {MOST_TOTALS:,} different values in one group\n"
-                    "  help: use smaller bounds"
+                    f"{name} can have more than {MOST_TOTALS:,} different values in one group",
+                    cure="use smaller bounds",
                 )
         return [
             (float(total / size) if name == "avg" else total, literal)

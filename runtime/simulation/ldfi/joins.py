@@ -22,7 +22,7 @@ from typing import Any, NamedTuple, Protocol, assert_never
 from bloomish import ir
 from bloomish.ir import limits
 from bloomish.ir.binding import Names, assigned, is_positive, order, ranges
-from bloomish.ir.errors import ProgramError
+from bloomish.ir.errors import Message, ProgramError
 from bloomish.ir.walk import variables_of
 from bloomish.lattices.values import INT_MAX, INT_MIN
 from bloomish.runtime.evaluate.reference.expressions import COMPARISONS
@@ -302,8 +302,8 @@ def most_matches() -> int:
 
 def beyond_limit(rule: ir.Rule, message: str) -> ProgramError:
     """Return the error for a rule that exceeds a limit of a tick."""
-    what, _, fix = message.partition("\n  help: ")
-    return ProgramError(rule.span, f"{rule.name}: {what}", fix)
+    why = Message.of(message)
+    return ProgramError(rule.span, f"{rule.name}: {why.what}", why.cure)
 
 
 def too_many_matches(rule: ir.Rule) -> ProgramError:

@@ -42,9 +42,9 @@ class Bodies:
         self.outputs = _for_clients(program, "output")
         if not self.inputs or not self.outputs:
             raise BloomishError(
-                f"{program.name} has no request that a client of Maelstrom could make\n"
-                "  help: declare one, such as `read = input(client=str, msg_id=int)`, and its "
-                "answer, `read_ok = output(client=str, msg_id=int, value=int)`"
+                f"{program.name} has no request that a client of Maelstrom could make",
+                cure="declare one, such as `read = input(client=str, msg_id=int)`, and its "
+                "answer, `read_ok = output(client=str, msg_id=int, value=int)`",
             )
 
     def row(self, client: str, body: Mapping[str, Any]) -> tuple[str, Row]:

@@ -94,8 +94,8 @@ def _message(line: bytes) -> Message:
         message["src"], message["body"]["type"]
     except (ValueError, LookupError, TypeError):
         raise BloomishError(
-            f"not a message of Maelstrom: {line.decode(errors='replace').strip()[:200]}\n"
-            '  help: write {"src": "c1", "dest": "n1", "body": {"type": "read", "msg_id": 1}}'
+            f"not a message of Maelstrom: {line.decode(errors='replace').strip()[:200]}",
+            cure='write {"src": "c1", "dest": "n1", "body": {"type": "read", "msg_id": 1}}',
         ) from None
     return message  # type: ignore[no-any-return]
 

@@ -61,7 +61,7 @@ def _only_program(target: Target) -> Compiled:
     if len(declared) > 1:
         names = " and ".join(role.name for role in declared)
         raise BloomishError(
-            f"{target.spec} has the roles {names}, but all nodes of Maelstrom are alike\n"
-            "  help: name one program, which may inherit from several"
+            f"{target.spec} has the roles {names}, but all nodes of Maelstrom are alike",
+            cure="name one program, which may inherit from several",
         )
     return Compiled(declared[0].program, declared[0].externals)

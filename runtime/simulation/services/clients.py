@@ -163,9 +163,7 @@ class Clients:
         id = made_up if signature.is_query else signature.id_of(key or made_up, arguments, caller)
         session = session or f"caller {next(self._numbers)}"
         if session in self._busy:
-            raise RequestFailed(
-                f"the session {session!r} has a call under way\n  help: use another"
-            )
+            raise RequestFailed(f"the session {session!r} has a call under way", cure="use another")
         token = self._tokens.get(session, NEW)
         sent = "" if signature.is_query else id
         attempts = Attempts(signature, arguments, token, sent, key is not None, latest, after)

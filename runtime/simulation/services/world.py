@@ -78,7 +78,7 @@ class ServiceWorld(World):
     def clients_of(self, node: str) -> Clients:
         """Return the clients of the service that a node runs."""
         if self.cluster.member(node).node not in self._clients:
-            raise BloomishError(f"{node} runs no service\n  help: give it rows with `insert`")
+            raise BloomishError(f"{node} runs no service", cure="give it rows with `insert`")
         return self._clients[node]
 
     def _ticked(self, node: SimulatedNode, tick: Tick, rejected: Sequence[RejectedRow]) -> None:

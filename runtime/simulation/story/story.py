@@ -117,8 +117,8 @@ def read_story(path: Path, cluster: SimulatedCluster) -> Story:
     story = parse_story(read_text(path), str(path), cluster)
     if not story.steps and not story.faults and story.rates == FaultRates():
         raise BloomishError(
-            f"{path}: nothing happens in this story\n"
-            '  help: write a line such as `0.1 client-0 put(1, "milk")`'
+            f"{path}: nothing happens in this story",
+            cure='write a line such as `0.1 client-0 put(1, "milk")`',
         )
     return story
 
@@ -145,9 +145,9 @@ def parse_story(text: str, name: str, cluster: SimulatedCluster) -> Story:
                 faults += map(str, parse_schedule(line, cluster.nodes))
             elif (timed := _TIMED.fullmatch(line)) is None:
                 raise BloomishError(
-                    f"{line!r} does not begin with a time\n"
-                    '  help: write `0.5 client-0 put(1, "milk")`, `0.5 crash server-0` or '
-                    "`end client-0 shows done(1)`"
+                    f"{line!r} does not begin with a time",
+                    cure='write `0.5 client-0 put(1, "milk")`, `0.5 crash server-0` or '
+                    "`end client-0 shows done(1)`",
                 )
             elif timed[2].split()[0] in _FAULTS:
                 words = timed[2].split()
@@ -166,19 +166,19 @@ def _step(line: int, time: str, text: str, cluster: SimulatedCluster) -> Step:
     found = _STEP.fullmatch(text)
     if found is None:
         raise BloomishError(
-            f"{text!r} is neither a fault nor what a node does\n"
-            '  help: write `client-0 put(1, "milk")` or `client-0 shows done(1)`'
+            f"{text!r} is neither a fault nor what a node does",
+            cure='write `client-0 put(1, "milk")` or `client-0 shows done(1)`',
         )
     who, verb, row = found.groups(default="")
     nodes = tuple(node for node in cluster.nodes if fnmatchcase(node, who))
     if not nodes:
         raise BloomishError(
-            f"there is no node {who}\n  help: the nodes are {', '.join(cluster.nodes)}"
+            f"there is no node {who}", cure=f"the nodes are {', '.join(cluster.nodes)}"
         )
     if not verb and time == "end":
-        raise BloomishError("rows cannot be inserted at the end\n  help: write a time in seconds")
+        raise BloomishError("rows cannot be inserted at the end", cure="write a time in seconds")
     if "-" in time:
-        raise BloomishError(f"{time} is a span of time\n  help: only faults last; write one time")
+        raise BloomishError(f"{time} is a span of time", cure="only faults last; write one time")
     at = END if time == "end" else round(float(time) * SECOND)
     name, values = parse_row(row)
     if not verb and _lacks_request(cluster.member(nodes[0]), name, values):
@@ -198,8 +198,8 @@ def parse_row(text: str) -> tuple[str, Sequence[Any]]:
         ]
     except (SyntaxError, ValueError, TypeError, AssertionError, RecursionError, MemoryError):
         raise BloomishError(
-            f"{text!r} is not a row\n  help: write its values as in Python, with texts in quotes: "
-            '`put(1, "milk")`'
+            f"{text!r} is not a row",
+            cure='write its values as in Python, with texts in quotes: `put(1, "milk")`',
         ) from None
     return ast.unparse(call.func), values
 
@@ -220,18 +220,18 @@ def _conform(member: ClusterMember, name: str, values: Sequence[Any], inserts: b
         names = ", ".join(inputs if inserts else [one for one in known if "." not in one])
         kind = "input" if inserts else "collection"
         raise BloomishError(
-            f"{member.node} has no {kind} {name}\n  help: its {kind}s are {names or 'none'}"
+            f"{member.node} has no {kind} {name}", cure=f"its {kind}s are {names or 'none'}"
         )
     columns = known[name].columns
     if len(values) != len(columns):
         wanted = ", ".join(column.name for column in columns)
         raise BloomishError(
-            f"{name} has {len(columns)} columns, not {len(values)}\n  help: write {name}({wanted})"
+            f"{name} has {len(columns)} columns, not {len(values)}", cure=f"write {name}({wanted})"
         )
     row = []
     for value, column, conform in zip(values, columns, column_types(member, name), strict=True):
         if value is ANYTHING and inserts:
-            raise BloomishError("`_` cannot be inserted\n  help: write a value")
+            raise BloomishError("`_` cannot be inserted", cure="write a value")
         try:
             row.append(value if value is ANYTHING else conform(value))
         except Misfit as wrong:

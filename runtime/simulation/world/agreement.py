@@ -74,8 +74,8 @@ def replicated(cluster: SimulatedCluster) -> tuple[Replicated, ...]:
         for name in stated:
             if name in ephemeral_collections(member.program):
                 raise BloomishError(
-                    f"converged({name}): `{name}` holds events, which are gone at rest\n"
-                    "  help: name a table, or a view of tables"
+                    f"converged({name}): `{name}` holds events, which are gone at rest",
+                    cure="name a table, or a view of tables",
                 )
             nodes.setdefault((roles.get(member.node, ""), name), []).append(member.node)
     return tuple(Replicated(name, tuple(where)) for (_, name), where in nodes.items())

@@ -35,8 +35,8 @@ def check_nodes(program: ir.Program, nodes: Sequence[str]) -> None:
     unknown = [node for node in nodes if node not in known]
     if unknown and program.facts:
         raise BloomishError(
-            f"--nodes: the program never mentions {', '.join(unknown)}\n"
-            f"  help: its facts are located at {', '.join(mentioned_nodes(program))}"
+            f"--nodes: the program never mentions {', '.join(unknown)}",
+            cure=f"its facts are located at {', '.join(mentioned_nodes(program))}",
         )
 
 

@@ -141,4 +141,4 @@ def _until(world: World, is_done: Callable[[], bool]) -> None:
         if is_done():
             return
         world.run(world.now + STEP)
-    raise BloomishError("a simulated group makes no progress\n  help: report this as a bug")
+    raise BloomishError("a simulated group makes no progress", cure="report this as a bug")

@@ -26,6 +26,7 @@ from hashlib import blake2b
 from heapq import heappop, heappush
 from typing import Any
 
+from bloomish.ir.errors import Message
 from bloomish.ir.text import row_text
 from bloomish.programs.log.interface import NEW_DISK, NEWEST, OFFERS, RUNS, SWITCH, session_of
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, RejectedRow, Row, Tick
@@ -275,7 +276,7 @@ class World:
         for name in node.invariants:
             is_known = any(one.property == ("suspended:", name) for one in self.violations)
             if not is_known and (why := node.core.suspended.why(name)):
-                self._violated("suspended:", node, name, None, why.partition("\n")[0])
+                self._violated("suspended:", node, name, None, Message.of(why).headline)
 
     def _tick_synchronously(self, node: SimulatedNode, incarnation: int) -> None:
         """Tick a Dedalus node, whether or not something has arrived."""

@@ -21,7 +21,7 @@ from starlette.responses import Response
 from starlette.routing import Router
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, Message
 from bloomish.ir.json import from_json
 from bloomish.lattices.values import shortened
 from bloomish.runtime.client.client import RemoteNode
@@ -104,8 +104,10 @@ class Api(Application):
             if self._reads_only and not call.is_query:
                 raise Problem(
                     "forbidden",
-                    f"{name} is an operation, and this console only reads\n"
-                    "  help: start `bloomish status` with `--web-writes`",
+                    Message(
+                        f"{name} is an operation, and this console only reads",
+                        "start `bloomish status` with `--web-writes`",
+                    ),
                 )
             return await self._call(request, node, call, caller)
         if call is not None and call.is_query and rest == "watch":
@@ -119,7 +121,7 @@ class Api(Application):
                 program = from_json(await node.program_text())
             return json_response(openapi(program, self._calls, root))
         routes = ", ".join(f"{root}/{one}" for one in (*self._calls, "openapi.json"))
-        raise Problem("not_found", f"there is no {shortened(f'/{path}')}\n  help: try {routes}")
+        raise Problem("not_found", Message(f"there is no {shortened(f'/{path}')}", f"try {routes}"))
 
     async def _node(self, request: StrictRequest) -> RemoteNode:
         """Return the connection for an admitted request.  Refresh the routes after an upgrade."""
@@ -231,7 +233,7 @@ async def _read(
     if texts:
         raise Problem(
             "bad_argument",
-            f"the URL has {shortened(min(texts))}\n  help: a POST has its arguments in the body",
+            Message(f"the URL has {shortened(min(texts))}", "a POST has its arguments in the body"),
         )
     for option in (call.cursor_option, call.limit_option):
         if option and isinstance(given, dict) and option in given:

@@ -8,6 +8,7 @@ from functools import cached_property
 from typing import Any
 
 from bloomish import ir
+from bloomish.ir.errors import Message
 from bloomish.lattices.structure import is_optional
 from bloomish.lattices.values import shortened
 from bloomish.runtime.client.collection import CollectionInfo
@@ -146,7 +147,7 @@ class Call:
 
     def _bad(self, what: str) -> Problem:
         names = ", ".join(self.parameters) or "no arguments"
-        return Problem("bad_argument", f"{what}\n  help: {self.name} takes {names}")
+        return Problem("bad_argument", Message(what, f"{self.name} takes {names}"))
 
     def answer(self, ok: Ok[Any]) -> dict[str, object]:
         """Return an answer as JSON."""

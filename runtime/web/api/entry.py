@@ -65,7 +65,7 @@ def require(*packages: str) -> None:
     """Raise BloomishError unless these packages of the extra `api` are installed."""
     if missing := [name for name in packages if find_spec(name) is None]:
         raise BloomishError(
-            f"the HTTP API and the console need {' and '.join(missing)}, from the extra `api`\n"
-            "  help: run `pip install '.[api]'` in the clone of bloomish, "
-            "or `pip install starlette uvicorn plotly`"
+            f"the HTTP API and the console need {' and '.join(missing)}, from the extra `api`",
+            cure="run `pip install '.[api]'` in the clone of bloomish, "
+            "or `pip install starlette uvicorn plotly`",
         )

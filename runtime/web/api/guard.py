@@ -21,7 +21,7 @@ from starlette.concurrency import run_in_threadpool
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, Message
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.web.api.problems import Problem
 
@@ -62,13 +62,13 @@ class Guard:
     ) -> None:
         if caller is not None and not callable(caller):
             raise BloomishError(
-                "`caller` is not a function\n"
-                "  help: pass one that takes a request, and returns the user's name or None"
+                "`caller` is not a function",
+                cure="pass one that takes a request, and returns the user's name or None",
             )
         if authorize is not None and not callable(authorize):
             raise BloomishError(
-                "`authorize` is not a function\n"
-                "  help: pass one that takes a request, and returns True or False"
+                "`authorize` is not a function",
+                cure="pass one that takes a request, and returns True or False",
             )
         self._authorize, self._identify = authorize, caller
         self.origins = checked_origins(origins)
@@ -83,8 +83,10 @@ class Guard:
         if authorize is None and identify is None and (outside := _why_outside(request)):
             raise Problem(
                 "forbidden",
-                f"{outside}, and the API does not check its callers\n  help: call it on loopback, "
-                f"or give it TLS and {_AUTHORIZE}",
+                Message(
+                    f"{outside}, and the API does not check its callers",
+                    f"call it on loopback, or give it TLS and {_AUTHORIZE}",
+                ),
             )
         check_tls(request)
         if authorize is None:
@@ -119,13 +121,14 @@ class Guard:
 def checked_origins(given: Iterable[str]) -> tuple[str, ...]:
     """Return origins as browsers write them, or raise BloomishError."""
     if isinstance(given, str):
-        raise BloomishError(f"`origins` is a text\n  help: write a list: [{given!r}]")
+        raise BloomishError("`origins` is a text", cure=f"write a list: [{given!r}]")
     origins = []
     for text in given:
         if (found := _ORIGIN.fullmatch(str(text).lower())) is None:
             raise BloomishError(
-                f"{text!r} is not an origin\n  help: list each origin with its scheme and host, "
-                "without a path or a wildcard: https://app.example or http://localhost:5173"
+                f"{text!r} is not an origin",
+                cure="list each origin with its scheme and host, "
+                "without a path or a wildcard: https://app.example or http://localhost:5173",
             )
         scheme, host, port = found.groups("")
         origins.append(f"{scheme}://{host}{'' if port == _USUAL_PORTS.get(scheme) else port}")
@@ -137,8 +140,11 @@ def check_tls(request: Request) -> None:
     if request.scope.get("scheme") != "https" and (outside := _why_outside(request)):
         raise Problem(
             "forbidden",
-            f"{outside}, and the request has not come over TLS\n  help: use https. A proxy "
-            "that ends TLS must send X-Forwarded-Proto, and the web server must trust it",
+            Message(
+                f"{outside}, and the request has not come over TLS",
+                "use https. A proxy "
+                "that ends TLS must send X-Forwarded-Proto, and the web server must trust it",
+            ),
         )
 
 
@@ -155,7 +161,7 @@ def check_site(request: Request, origins: Collection[str] = ()) -> None:
             ". For the site's own page, let the proxy pass Host on unchanged (in nginx: "
             "`proxy_set_header Host $http_host`), and send X-Forwarded-Proto"
         )
-    raise Problem("forbidden", f"{why}\n  help: {cure}")
+    raise Problem("forbidden", Message(why, cure))
 
 
 def _why_outside(request: Request) -> str:

@@ -68,8 +68,8 @@ def link_to(service: object, data: str | Path | None) -> Link:
     if isinstance(service, (Opening, RemoteNode)):
         if data is not None:
             raise BloomishError(
-                "asgi: `data` is for nodes that the application launches\n"
-                "  help: leave it out; `join` has a `data` of its own"
+                "asgi: `data` is for nodes that the application launches",
+                cure="leave it out; `join` has a `data` of its own",
             )
         opening = service if isinstance(service, Opening) else nullcontext(service)
         return Link(lambda: opening)
@@ -77,8 +77,8 @@ def link_to(service: object, data: str | Path | None) -> Link:
         service = f"{inspect.getfile(service)}:{service.__qualname__}"
     if not isinstance(service, (str, Path)):
         raise BloomishError(
-            f"asgi cannot serve a {type(service).__name__}\n"
-            '  help: write `asgi("shop.py")`, `asgi("cluster.toml")` or `asgi(connect(...))`'
+            f"asgi cannot serve a {type(service).__name__}",
+            cure='write `asgi("shop.py")`, `asgi("cluster.toml")` or `asgi(connect(...))`',
         )
     target = service
 
@@ -90,8 +90,9 @@ def link_to(service: object, data: str | Path | None) -> Link:
             role, *others = services
             if others:
                 raise BloomishError(
-                    f"{target} has several services\n  help: run the cluster, and write "
-                    f"`asgi(connect({role.name!r}, cluster=...))` for each"
+                    f"{target} has several services",
+                    cure="run the cluster, and write "
+                    f"`asgi(connect({role.name!r}, cluster=...))` for each",
                 )
             if data is None:
                 log.warning("%s keeps its tables in memory only; `data=` keeps them", target)
@@ -103,6 +104,6 @@ def link_to(service: object, data: str | Path | None) -> Link:
 
 def _no_service(name: str) -> BloomishError:
     return BloomishError(
-        f"{name} is no service, so it has no HTTP API\n"
-        "  help: derive the class from `Service`, and declare operations and queries"
+        f"{name} is no service, so it has no HTTP API",
+        cure="derive the class from `Service`, and declare operations and queries",
     )

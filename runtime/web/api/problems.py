@@ -8,7 +8,7 @@ from typing import Any
 
 from starlette.responses import Response
 
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, Message
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
 from bloomish.runtime.client.service.answers import Failed, Refused, SessionLost
 from bloomish.runtime.input.json_values import json_value
@@ -49,16 +49,16 @@ _KINDS = {
 
 
 class Problem(Exception):
-    """A request has no answer.  `text` says why, and may end with a line `help: ...`."""
+    """A request has no answer.  `text` says why, and may be a `Message` with a cure."""
 
     def __init__(self, error: str, text: str, headers: Mapping[str, str] | None = None) -> None:
         super().__init__(text)
-        reason, _, help = text.partition("\n  help: ")
+        message = Message.of(text)
         self.status = ERRORS[error][0]
         self.headers = dict(headers or {})
-        self.body: dict[str, Any] = {"error": error, "reason": reason}
-        if help:
-            self.body["help"] = help
+        self.body: dict[str, Any] = {"error": error, "reason": message.what}
+        if message.cure:
+            self.body["help"] = message.cure
         if error == "unavailable":
             self.headers["Retry-After"] = "1"
 
@@ -68,7 +68,7 @@ class Problem(Exception):
         if isinstance(fault, Problem):
             return fault
         error = next(error for kind, error in _KINDS.items() if isinstance(fault, kind))
-        problem = Problem(error, str(fault))
+        problem = Problem(error, Message.of(fault))
         if isinstance(fault, (Refused, Failed, SessionLost)):
             problem.headers[SESSION] = fault.token
         if isinstance(fault, Refused):

@@ -11,6 +11,7 @@ from urllib.parse import parse_qsl, quote
 from starlette.requests import Request
 from starlette.types import Receive, Scope
 
+from bloomish.ir.errors import Message
 from bloomish.lattices.values import shortened
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.client.service.answers import SessionLost
@@ -63,8 +64,10 @@ class StrictRequest(Request):
         if size > self._max_body:
             raise Problem(
                 "too_large",
-                f"the body has more than {self._max_body:,} bytes\n"
-                "  help: keep long data in a file or a database, and send its name",
+                Message(
+                    f"the body has more than {self._max_body:,} bytes",
+                    "keep long data in a file or a database, and send its name",
+                ),
             )
 
     async def json(self) -> Any:
@@ -80,8 +83,10 @@ class StrictRequest(Request):
         if kind != "application/json":
             raise Problem(
                 "not_json",
-                f"the Content-Type is {shortened(kind) if kind else 'missing'}\n"
-                "  help: send `Content-Type: application/json`, as `curl --json '{...}'` does",
+                Message(
+                    f"the Content-Type is {shortened(kind) if kind else 'missing'}",
+                    "send `Content-Type: application/json`, as `curl --json '{...}'` does",
+                ),
             )
         try:
             return parse_json((await self.body()).decode("utf-8-sig") or "{}")
@@ -99,7 +104,7 @@ class StrictRequest(Request):
             if name in found:
                 raise Problem(
                     "bad_argument",
-                    f"the URL has {shortened(name)} twice\n  help: write a list as JSON: [1,2]",
+                    Message(f"the URL has {shortened(name)} twice", "write a list as JSON: [1,2]"),
                 )
             found[name] = text
         return found

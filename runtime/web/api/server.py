@@ -52,9 +52,9 @@ class WebServer:
         if not is_loopback(host) and not (certificate and (authorize or caller)):
             raise BloomishError(
                 f"{option} {address}: other machines could call the service and read its tables, "
-                "so it needs TLS and a check of the caller\n"
-                f"  help: add `{option}-cert FILE` and `{option}-authorize FILE.py:FUNCTION`, or "
-                "listen on 127.0.0.1"
+                "so it needs TLS and a check of the caller",
+                cure=f"add `{option}-cert FILE` and `{option}-authorize FILE.py:FUNCTION`, or "
+                "listen on 127.0.0.1",
             )
         _check_certificate(option, certificate, key)
         self._certificate, self._key = certificate, key
@@ -113,8 +113,8 @@ def _listen(host: str, port: int, option: str = "--api") -> socket.socket:
         return listener
     except (OSError, ValueError) as fault:
         raise BloomishError(
-            f"{option} cannot listen on {host_port_text((host, port))}: {fault}\n"
-            f"  help: `{option} PORT` chooses another port, and `{option} 0` a free one"
+            f"{option} cannot listen on {host_port_text((host, port))}: {fault}",
+            cure=f"`{option} PORT` chooses another port, and `{option} 0` a free one",
         ) from None
 
 
@@ -129,9 +129,9 @@ def _check_certificate(option: str, certificate: str | None, key: str | None) ->
         ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(certificate, key, password="")
     except OSError as fault:
         raise BloomishError(
-            f"{option}-cert {certificate}: the certificate or its key cannot be used: {fault}\n"
-            f"  help: name a PEM file. If it lacks the key, add `{option}-cert-key FILE`; the key "
-            "must have no password"
+            f"{option}-cert {certificate}: the certificate or its key cannot be used: {fault}",
+            cure=f"name a PEM file. If it lacks the key, add `{option}-cert-key FILE`; the key "
+            "must have no password",
         ) from None
 
 
@@ -145,7 +145,7 @@ def _function(option: str, text: str) -> Any:
         found = getattr(import_module(where), name, None)
     if not callable(found):
         raise BloomishError(
-            f"{option} {text}: there is no such function\n"
-            "  help: write path/to/file.py:function or package.module:function"
+            f"{option} {text}: there is no such function",
+            cure="write path/to/file.py:function or package.module:function",
         )
     return found

@@ -9,6 +9,7 @@ from contextlib import aclosing, contextmanager
 from hashlib import blake2b
 from typing import Any
 
+from bloomish.ir.errors import Message
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.web.api.calls import Call
 from bloomish.runtime.web.api.events import Emit, event
@@ -113,6 +114,8 @@ def _part(request: StrictRequest, watch: object) -> StrictRequest:
 def _malformed() -> Problem:
     return Problem(
         "bad_request",
-        "the body is no list of watches\n"
-        '  help: write {"watches": [{"query": "history", "arguments": {"user": "ada"}}]}',
+        Message(
+            "the body is no list of watches",
+            'write {"watches": [{"query": "history", "arguments": {"user": "ada"}}]}',
+        ),
     )

@@ -27,7 +27,7 @@ from typing import Any
 from starlette.responses import FileResponse, Response
 from starlette.types import Receive, Scope
 
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, Message
 from bloomish.lattices.values import shortened
 from bloomish.runtime.client.dialing import declared_roles
 from bloomish.runtime.client.errors import NodeUnavailable
@@ -112,7 +112,7 @@ class Console(Application):
             # This request may have just revealed that the service has callers.
             self._guard.confirm(request)
         if reply is None:
-            raise Problem("not_found", f"there is no {shortened(f'/{path}')}\n  help: try /")
+            raise Problem("not_found", Message(f"there is no {shortened(f'/{path}')}", "try /"))
         return reply if isinstance(reply, Response) else partial(self._guarded, request, reply)
 
     async def _guarded(self, request: StrictRequest, stream: Stream, emit: Emit) -> None:
@@ -189,7 +189,7 @@ def _plotly() -> Response:
     """Return the browser library in the package plotly.  Importing that package is not needed."""
     spec = find_spec("plotly")
     if spec is None or spec.origin is None:
-        raise Problem("not_found", "the charts need plotly\n  help: run `pip install plotly`")
+        raise Problem("not_found", Message("the charts need plotly", "run `pip install plotly`"))
     headers = HEADERS | {"Cache-Control": "private, max-age=86400"}
     file = Path(spec.origin).parent / "package_data" / "plotly.min.js"
     return FileResponse(file, 200, headers, "text/javascript")

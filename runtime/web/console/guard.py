@@ -14,6 +14,7 @@ from collections.abc import Callable, Mapping
 from starlette.requests import Request
 from starlette.responses import Response
 
+from bloomish.ir.errors import Message
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.service.wire import has_callers
 from bloomish.runtime.node.reloading import same_at_each_reload
@@ -81,9 +82,11 @@ class ConsoleGuard(Guard):
         if not any(hmac.compare_digest(one.encode(), self._secret.encode()) for one in given):
             raise Problem(
                 "forbidden",
-                "the console shows all rows, so it needs a secret of its own\n"
-                "  help: open the address that the command has printed, or start the command "
-                "with `--web-authorize FILE.py:FUNCTION`",
+                Message(
+                    "the console shows all rows, so it needs a secret of its own",
+                    "open the address that the command has printed, or start the command "
+                    "with `--web-authorize FILE.py:FUNCTION`",
+                ),
             )
 
     def remember(self, request: Request, response: Response) -> None:

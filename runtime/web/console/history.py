@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict, deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Literal
 
 from bloomish.runtime.client.dialing import declared_roles
 from bloomish.runtime.network.directory import role_name
-from bloomish.runtime.node.status.health import Status, Statuses
+from bloomish.runtime.network.node_status import CallCounts, Status, Statuses, TrafficStatus
 from bloomish.runtime.node.status.latencies import BOUNDS
 from bloomish.runtime.node.status.traffic import LEASE
 from bloomish.runtime.operate.cluster.statuses import state_of
@@ -46,7 +46,7 @@ class Interval:
     work: dict[tuple[str, str], tuple[int, float]] = field(default_factory=dict)
     """For each node and kind of work (`tick` or `commit`): the count, and the total seconds."""
 
-    def add(self, node: str, role: str, before: Status, now: Status) -> None:
+    def add(self, node: str, role: str, before: TrafficStatus, now: TrafficStatus) -> None:
         """Add what a node has counted between two reports."""
         for name, counts in now["calls"].items():
             earlier = before["calls"].get(name, {"outcomes": {}, "durations": ()})
@@ -82,7 +82,7 @@ class History:
         """The newest first."""
         self._time = 0.0
         self._statuses: Statuses = {}
-        self._counts: dict[str, Status] = {}
+        self._counts: dict[str, TrafficStatus] = {}
         """The last counts of each node.  A node that is inside a long call misses some polls."""
 
     def add(self, time: float, statuses: Statuses) -> None:
@@ -112,9 +112,9 @@ class History:
         return _together(self._time, self.after(self._time - RECENT))
 
 
-def traffic_in(status: Status | str) -> Status:
+def traffic_in(status: Status | str) -> TrafficStatus | None:
     """Return the counts in a status.  A node that is down has none, nor has an older release."""
-    return {} if isinstance(status, str) else status.get("traffic", {})
+    return None if isinstance(status, str) else status.get("traffic")
 
 
 def quantile(buckets: Counter[int], share: float) -> float | None:
@@ -131,7 +131,7 @@ def quantile(buckets: Counter[int], share: float) -> float | None:
     return None
 
 
-def _buckets(counts: Status) -> Counter[int]:
+def _buckets(counts: CallCounts) -> Counter[int]:
     return Counter(dict(enumerate(counts["durations"])))
 
 
@@ -159,7 +159,6 @@ def _changes(before: Status | str, now: Status | str) -> Iterator[str]:
         yield "leads no more" if (was, state) == ("leads", "up") else _BECAME[state]
 
 
-def versions_in(status: Status, key: str = "version") -> list[str]:
+def versions_in(status: Status, key: Literal["version", "newest"] = "version") -> list[str]:
     """Return the program versions that a node's logs report under `key`."""
-    logs: Iterable[Status] = status["logs"]
-    return sorted({log[key] for log in logs} - {""})
+    return sorted({log[key] for log in status["logs"]} - {""})

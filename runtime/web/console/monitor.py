@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Any
 
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.status.health import Statuses
+from bloomish.runtime.network.node_status import Statuses
 from bloomish.runtime.operate.cluster.statuses import Notice, statuses_of
 from bloomish.runtime.web.console.history import History
 from bloomish.runtime.web.console.overview import overview

@@ -8,14 +8,13 @@ from typing import Any, cast
 from bloomish.ir.errors import counted
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import host_port_text, role_name
+from bloomish.runtime.network.node_status import Status, Statuses
 from bloomish.runtime.node.status.clocks import NOTICED
 from bloomish.runtime.node.status.groups import hosted_nodes, primaries
 from bloomish.runtime.node.status.health import (
     BEHIND,
     DISK_FREE,
     Finding,
-    Status,
-    Statuses,
     health,
     logs_in,
     lost_groups,
@@ -44,6 +43,7 @@ def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
     for node, primary in primaries(statuses).items():  # each is listed after the members
         places[node] = places[primary]
         statuses[node] = {**cast(Status, statuses[primary]), **hosted[node], "group": None}
+    up = {name: status for name, status in statuses.items() if not isinstance(status, str)}
     return {
         "problems": [_finding(one) for one in found if not one.is_warning],
         "warnings": [_finding(one) for one in found if one.is_warning],
@@ -56,14 +56,9 @@ def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
         ],
         "groups": list(_groups(statuses)),
         "rights": list(escrow_rights(statuses)),
-        **{
-            key: [
-                {"node": name, **one}
-                for name, status in statuses.items()
-                for one in (() if isinstance(status, str) else status.get(key, ()))
-            ]
-            for key in ("frontiers", "sources", "sinks")
-        },
+        "frontiers": [{"node": n, **one} for n in up for one in up[n].get("frontiers", ())],
+        "sources": [{"node": n, **one} for n in up for one in up[n].get("sources", ())],
+        "sinks": [{"node": n, **one} for n in up for one in up[n].get("sinks", ())],
         "scheduled": [
             {"name": name, "node": node, **state}
             for node, service in services.items()
@@ -92,8 +87,9 @@ def _finding(finding: Finding) -> Json:
 def _node(name: str, status: Status, recent: Interval) -> Json:
     logs, free = status["logs"], status["disk_free_bytes"]
     behind = max((log["behind"] for log in logs), default=None)
-    clock = status.get("clock", {}).get("ahead_of_client")
-    seconds = {"answer": status["seconds"]}
+    clock = status["clock"].get("ahead_of_client") if "clock" in status else None
+    traffic = traffic_in(status)
+    seconds: dict[str, float | None] = {"answer": status["seconds"]}
     for kind in ("tick", "commit"):
         times, total = recent.work.get((name, kind), (0, 0.0))
         seconds[kind] = total / times if times else None
@@ -111,7 +107,7 @@ def _node(name: str, status: Status, recent: Interval) -> Json:
         "behind": behind,
         "version": ", ".join(versions_in(status)),
         "newest": ", ".join(versions_in(status, "newest")),
-        "release": traffic_in(status).get("release"),
+        "release": traffic.get("release") if traffic else None,
         "differs": sorted({one for all_ in status.get("differences", {}).values() for one in all_}),
         "clock": clock,
         **seconds,
@@ -135,7 +131,7 @@ def _groups(statuses: Statuses) -> Iterator[Json]:
             "leader": leader,
             "members": len(members),
             "voters": sum(name in states and states[name].get("votes", True) for name in members),
-            "commits": services.get(leader or "", {}).get("commits"),
+            "commits": services[leader].get("commits") if leader in services else None,
         }
     for group, nodes in lost_groups(statuses).items():
         yield {"name": group, "leader": None, "members": len(nodes), "voters": 0, "commits": None}

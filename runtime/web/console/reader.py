@@ -83,8 +83,8 @@ class Reader:
         declared = (*program.functions, *program.lattices)
         if self._loaded_for.setdefault(program.name, declared) != declared:
             raise BloomishError(
-                "the functions of the program have changed since the console has loaded them\n"
-                "  help: start the console again"
+                "the functions of the program have changed since the console has loaded them",
+                cure="start the console again",
             )
         return externals_in(load(self._file().spec.text), program.name)
 
@@ -102,7 +102,7 @@ class Reader:
     ) -> dict[str, Any]:
         """Return some rows of a table.  A filter is a value, or a comparison such as `>= 10`."""
         if start + ROWS >= LIMIT:
-            raise BloomishError(f"only the first {LIMIT:,} rows are shown\n  help: filter them")
+            raise BloomishError(f"only the first {LIMIT:,} rows are shown", cure="filter them")
         async with self.source(node) as source:
             columns = source.collection(table).columns
             tests = tuple(

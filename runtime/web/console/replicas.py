@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, Message
 from bloomish.runtime.evaluate.selection import Selection
 from bloomish.runtime.web.api.events import Emit, event
 from bloomish.runtime.web.console.reader import Reader, cells_of
@@ -31,7 +31,7 @@ async def _event(reader: Reader, replica: str) -> bytes:
             tables = [one for one in source.listed() if one.kind == "table"]
             found = await source.rows([Selection(one.name, (), ROWS + 1) for one in tables])
     except BloomishError as fault:
-        return event({"replica": replica, "problem": str(fault).partition("\n")[0]})
+        return event({"replica": replica, "problem": Message.of(fault).headline})
     shown = {
         one.name: {
             "rows": [cells_of(row, one.columns) for row in rows[:ROWS]],

@@ -9,13 +9,13 @@ from bloomish import ir
 from bloomish.checks.ephemeral import ephemeral_collections
 from bloomish.ir.text import type_text, value_text
 from bloomish.runtime.inspect.query.source import Source
-from bloomish.runtime.node.status.health import Status
+from bloomish.runtime.network.node_status import TrafficStatus
 from bloomish.runtime.web.api.calls import Call, Parameter, calls_of
 
 Json = dict[str, Any]
 
 
-def described(source: Source, traffic: Status) -> Json:
+def described(source: Source, traffic: TrafficStatus | None) -> Json:
     """Return the program of a running node.  Its `traffic` has the classes of its operations."""
     assert source.remote is not None
     program, service = source.program, source.program.service
@@ -48,13 +48,15 @@ def _table(collection: ir.Collection) -> Json:
     }
 
 
-def _class_of(operation: ir.Operation, traffic: Status) -> str | None:
+def _class_of(operation: ir.Operation, traffic: TrafficStatus | None) -> str | None:
     """Return the class with which the node runs an operation; None if its release does not say."""
     if operation.kind == "query":
         return "query"
     if not traffic:
         return None
-    return next((word for word in ("escrow", "free") if operation.name in traffic[word]), "ordered")
+    if operation.name in traffic["escrow"]:
+        return "escrow"
+    return "free" if operation.name in traffic["free"] else "ordered"
 
 
 def _parameters(call: Call | None) -> list[Json] | None:

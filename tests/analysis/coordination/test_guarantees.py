@@ -355,7 +355,7 @@ def test_a_full_outbox_drops_messages_and_the_receiver_sees_the_gap(text, last):
     world = with_a_limit_of_four(coordinate(cluster(text)).deployed)
 
     def status(node):
-        return voice_status(world.nodes[node].member.program, world.nodes[node].evaluator)["voice"]
+        return voice_status(world.nodes[node].member.program, world.nodes[node].evaluator)
 
     world.run(SECOND)
     put(world, range(10))

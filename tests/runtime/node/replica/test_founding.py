@@ -15,7 +15,8 @@ import pytest
 from benchmarks.embedded import free_ports
 from bloomish.cli.main import run
 from bloomish.cli.node import WAY_BACK
-from bloomish.runtime.node.status.health import HELP, health
+from bloomish.ir.errors import HELP
+from bloomish.runtime.node.status.health import health
 from bloomish.runtime.node.status.rollouts import Rollout
 from bloomish.runtime.operate import beginning
 from bloomish.runtime.operate.export.companions import TOKEN

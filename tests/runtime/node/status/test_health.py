@@ -13,9 +13,10 @@ from types import SimpleNamespace
 import pytest
 
 from bloomish.cli.main import run
+from bloomish.ir.errors import HELP
 from bloomish.runtime.evaluate.evaluator import LeftOut
 from bloomish.runtime.node.replica.logs import LogState
-from bloomish.runtime.node.status.health import HELP, NoAnswer, believed, health
+from bloomish.runtime.node.status.health import NoAnswer, believed, health
 from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.operate.cluster import time_limits
 from bloomish.runtime.operate.cluster.statuses import state_of

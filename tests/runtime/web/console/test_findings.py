@@ -8,9 +8,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from bloomish.ir.errors import HELP
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.status import clocks
-from bloomish.runtime.node.status.health import HELP, NoAnswer, health
+from bloomish.runtime.node.status.health import NoAnswer, health
 from bloomish.runtime.node.status.latencies import BOUNDS, Histogram
 from bloomish.runtime.operate.cluster import statuses
 from bloomish.runtime.web.console.history import History, quantile

@@ -1,0 +1,353 @@
+"""The status of a node, as `status()` returns it and `bloomish status --format json` prints it.
+
+A status may come from a node of an earlier release.  So a key that some release lacks is
+`NotRequired`.  That also marks the keys that a node sends only if it has something to report.
+
+The module has no `from __future__ import annotations`, which would hide `NotRequired` at run time.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import NotRequired, TypedDict
+
+# -- logs
+
+
+class StallStatus(TypedDict):
+    """A command that a replica cannot finish."""
+
+    position: int
+    command: str
+    reason: str
+    missing: Sequence[str]
+
+
+class LogStatus(TypedDict):
+    """A log, as one replica sees it.  `LogState` in `node/replica/logs.py` explains each key."""
+
+    path: str
+    slot: int
+    behind: int
+    leader: str
+    leads: bool
+    members: Sequence[str]
+    quorum: bool
+    silent: Sequence[str]
+    version: str
+    newest: str
+    demanded: str
+    votes: NotRequired[bool]
+    epoch: NotRequired[int]
+    proposed: NotRequired[int]
+    unconfirmed: NotRequired[bool]
+    stale: NotRequired[Sequence[str]]
+    voted_stale: NotRequired[Sequence[tuple[str, str]]]
+    stalls: NotRequired[Sequence[StallStatus]]
+    repair_from: NotRequired[str]
+    kept_for: NotRequired[Sequence[str]]
+    kept_commands: NotRequired[int]
+    own_tables: NotRequired[Sequence[str]]
+    copied_tables: NotRequired[Sequence[str]]
+
+
+class SnapshotStatus(TypedDict):
+    """How much of a snapshot a replica has received, in the `unit` "bytes" or "rows"."""
+
+    giver: str
+    done: int
+    total: int
+    unit: str
+
+
+class RepairStatus(TypedDict):
+    """A file with the rows that a repair has replaced."""
+
+    file: str
+    tables: str
+    seconds_ago: float
+
+
+class BackupStatus(TypedDict):
+    """The age of a continuous backup, and whether that is older than its follower allows."""
+
+    age_seconds: float
+    late: bool
+
+
+class VoiceStatus(TypedDict):
+    """The messages that the replicas of a log send to other nodes."""
+
+    outboxes: Mapping[str, Sequence[int]]
+    """For each receiver: how many messages wait for it, and the limit."""
+    missed: int
+    """How many messages this node has missed for good."""
+
+
+class GroupStatus(TypedDict):
+    """What a member of a group knows of the replicated `node`."""
+
+    node: str
+    reign: int
+    primary: str
+    hosted: "Status | None"
+    """At the primary: the status of the replicated node."""
+    has_seed: bool
+
+
+# -- services
+
+
+class ScheduledStatus(TypedDict):
+    """A timer or a task.  `due`, `running` and `failing` count its rows."""
+
+    kind: str
+    due: int
+    running: int
+    failing: int
+    oldest_row: str | None
+    oldest_seconds: float | None
+    last_error: str | None
+
+
+class RightsStatus(TypedDict):
+    """The escrow rights of one replica to one counter."""
+
+    counter: str
+    replica: str
+    keys: int
+    amount: int
+    largest: Sequence[tuple[str, int]]
+    """The keys with the largest amounts."""
+
+
+class CommitsStatus(TypedDict):
+    """The unfinished commits between the groups of a partitioned service."""
+
+    locked: int
+    queued: int
+    owed: Mapping[str, int]
+    """For each other group: how many decisions it has yet to log."""
+
+
+class HiddenStatus(TypedDict):
+    """The part of a table that a rollback has hidden."""
+
+    table: str
+    what: str
+    rows: int
+
+
+class ServiceStatus(TypedDict):
+    """What is unfinished or stuck in a service."""
+
+    pending: int
+    """How many free calls are not in the log yet."""
+    still_due: Mapping[str, tuple[int, int]]
+    """For each operation: how many rows stay due, and the most calls made for one row."""
+    lost: NotRequired[Sequence[str]]
+    """The ids of the free calls that were answered, and that the log cannot take."""
+    last_errors: NotRequired[Mapping[str, str]]
+    scheduled: NotRequired[Mapping[str, ScheduledStatus]]
+    failing: NotRequired[Mapping[str, str]]
+    """For each operation: why its `due` rule fails."""
+    rights: NotRequired[Sequence[RightsStatus]]
+    commits: NotRequired[CommitsStatus | None]
+    migrating: NotRequired[bool]
+    missing_migrations: NotRequired[Sequence[str]]
+    hidden: NotRequired[Sequence[HiddenStatus]]
+    offered_mark: NotRequired[str]
+    migration_problem: NotRequired[str | None]
+
+
+# -- streams
+
+
+class FrontierStatus(TypedDict):
+    """How far a stream is closed, as text and as a number, and who holds it back."""
+
+    stream: str
+    time: str | None
+    number: float | None
+    held_by: Sequence[str]
+    has_ended: NotRequired[bool]
+
+
+class SourceStatus(TypedDict):
+    """One partition of a source.  docs/reference/pipes.md explains the counts."""
+
+    name: str
+    source: str
+    watermark: str | None
+    input: str
+    records: int
+    time: str | None
+    lag: int | None
+    lag_unit: str
+    silent_seconds: float | None
+    state: str
+    held: int
+    late: int
+    implausible: int
+    unreadable: int
+    holds_back: bool
+
+
+class SinkStatus(TypedDict):
+    """How many results of an output its sink has stored, and how many wait."""
+
+    output: str
+    stored: int
+    lag: int
+    silent_seconds: float | None
+
+
+# -- the machine
+
+
+class ClockStatus(TypedDict):
+    """The node's clock, the agreed time of its log, and how far an operator has set that back."""
+
+    time: float
+    agreed: float | None
+    set_back: float
+    ahead_of_client: NotRequired[float]
+    """`bloomish status` adds this."""
+
+
+class MemoryStatus(TypedDict):
+    """The bytes that the process uses, their limit, and who sets that limit."""
+
+    used: int
+    limit: int
+    source: str
+
+
+class LoadingStatus(TypedDict):
+    """A notice of another node, which is silent while it loads a store or a snapshot."""
+
+    what: str
+    bytes: int
+    seconds: float
+
+
+class GuardsStatus(TypedDict):
+    """What shows a lost disk or another cluster file: see `node/guards/greetings.py`."""
+
+    disk: str
+    replaces: Sequence[str]
+    guarded: bool
+    rosters: dict[str, list[str]]
+    history: NotRequired[str | None]
+    witnesses: Sequence[str]
+    known: Mapping[str, str]
+
+
+# -- traffic
+
+
+class CallCounts(TypedDict):
+    """The calls of one operation, by outcome and by the buckets of their durations."""
+
+    outcomes: Mapping[str, int]
+    durations: Sequence[int]
+    last_failure: NotRequired[str]
+
+
+class HistogramCounts(TypedDict):
+    """How many durations fell into each bucket, and their sum."""
+
+    counts: Sequence[int]
+    seconds: float
+
+
+class TrafficStatus(TypedDict):
+    """The counts of `traffic()`.  They start from zero whenever the `id` changes."""
+
+    id: str
+    release: str
+    calls: Mapping[str, CallCounts]
+    channels: Mapping[str, int]
+    latencies: Mapping[str, HistogramCounts]
+    free: Sequence[str]
+    escrow: Sequence[str]
+
+
+class Status(TypedDict):
+    """The status of one node."""
+
+    address: str
+    program: str
+    evaluator: str
+    incarnation: int
+    tick: int
+    counters: dict[str, int]
+    """`Counters` in `counters.py` explains each one."""
+    clients: int
+    why_not_ready: str
+    identity: NotRequired[str | None]
+    adopted: NotRequired[bool]
+    kept_plan: NotRequired[str]
+    guards: NotRequired[GuardsStatus | None]
+
+    # Messages, by peer.
+    queues: Mapping[str, Sequence[int]]
+    """The frames that wait, and their bytes."""
+    unreachable: Sequence[str]
+    outstanding: Mapping[str, int]
+    received: Mapping[str, Sequence[int]]
+    """The peer's incarnation, and the number of its last frame."""
+    unacknowledged: Sequence[str]
+    voice: NotRequired[VoiceStatus]
+
+    # Work that is left, or that has failed.
+    pending: bool
+    idle_seconds: float
+    settled: NotRequired[int]
+    unanswered_inserts: NotRequired[int]
+    rejected_rows: int
+    rejected_log_rows: NotRequired[int]
+    suspended: NotRequired[Sequence[str]]
+    service: NotRequired[ServiceStatus | None]
+
+    # Replication.
+    logs: Sequence[LogStatus]
+    undecided_seconds: NotRequired[float]
+    snapshot: NotRequired[SnapshotStatus | None]
+    loading: NotRequired[Mapping[str, LoadingStatus]]
+    checksums: NotRequired[Mapping[str, Mapping[str, str]]]
+    checksum_seconds: NotRequired[float]
+    differences: NotRequired[Mapping[str, Sequence[str]]]
+    """For each other replica: the tables in which it differs from this one."""
+    outvoted: NotRequired[bool]
+    repairs: NotRequired[Sequence[RepairStatus]]
+    backup: NotRequired[BackupStatus | None]
+    group: NotRequired[GroupStatus | None]
+
+    # Streams.
+    frontiers: NotRequired[Sequence[FrontierStatus]]
+    late_rows: NotRequired[Mapping[str, int]]
+    sources: NotRequired[Sequence[SourceStatus]]
+    sinks: NotRequired[Sequence[SinkStatus]]
+
+    # The machine.
+    clock: NotRequired[ClockStatus]
+    certificate_days: NotRequired[float | None]
+    memory_bytes: int
+    memory_usage: NotRequired[MemoryStatus | None]
+    memory_refusal: NotRequired[str]
+    store_bytes: int
+    disk_free_bytes: int | None
+    erasure_bytes: NotRequired[int]
+    overdue_erasure: NotRequired[str]
+
+    # The console adds the counts of `traffic()`, and how long the node took to answer.
+    traffic: NotRequired[TrafficStatus]
+    seconds: NotRequired[float]
+
+    # Earlier names of `idle_seconds`, `rejected_rows` and `received`.
+    quiet: NotRequired[float]
+    set_aside: NotRequired[int]
+    taken: NotRequired[Mapping[str, Sequence[int]]]
+
+
+Statuses = Mapping[str, Status | str]
+"""For each node: its status, or the reason why it does not answer."""

@@ -1,0 +1,69 @@
+"""Prints which share of a rollback's processor time goes into the checks of its invariants.
+
+Run it with `python -m tests.runtime.store.cost_of_invariants`.
+"""
+
+import time
+from contextlib import closing
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from random import Random
+from tempfile import TemporaryDirectory
+
+from bloomish.ir.hidden import HIDDEN_ROWS, HIDDEN_SHAPES
+from bloomish.ir.migrations import PAST, rules_mark
+from bloomish.runtime.store import hidden, lazy_rows
+from bloomish.runtime.store.rewriting import RewritableDatabase
+from bloomish.runtime.store.shapes import durable_tables
+from bloomish.runtime.store.store import Store
+from bloomish.runtime.store.upgrade import replace_store, upgraded
+from tests.runtime.store.test_hidden_rows import HEAD, OWN, VALUES, evaluator_of, running
+from tests.runtime.store.test_invariants import NOTED, PLAIN
+from tests.services.test_upgraded_calls import as_stored
+
+ROWS = 100_000
+CHECKS = (
+    (hidden, "_check_moves"),
+    (lazy_rows, "_check_hand_over"),
+    (RewritableDatabase, "check_rows"),
+)
+
+
+def timed(check, seconds):
+    def run(*arguments):
+        began = time.thread_time()
+        check(*arguments)
+        seconds.append(time.thread_time() - began)
+
+    return run
+
+
+def main(folder):
+    old, new = (
+        replace(program, collections=(*program.collections, *OWN))
+        for name, table in (("old.py", NOTED), ("new.py", PLAIN))
+        for program in [as_stored(f"{HEAD}    {table}\n", folder / name)]
+    )
+    items = [(n, f"item {n}", "" if n % 100 else "noted") for n in range(ROWS)]
+    tables = {"items": items, PAST: [(rules_mark(new),)], HIDDEN_SHAPES: [], HIDDEN_ROWS: []}
+    path, checking = folder / "shop.sqlite", []
+    replace_store(path, "shop-0", old, VALUES, (), tables, 0, {})
+    (evaluator, _), following = running(old, tables, "auto", Random(0)), evaluator_of(new, "auto")
+    for owner, name in CHECKS:
+        setattr(owner, name, timed(getattr(owner, name), checking))
+    convert = partial(upgraded, old, new, values=VALUES, path=path)
+    held = partial(lazy_rows.from_memory, evaluator, durable_tables(old), convert)
+    with closing(Store(path, "shop-0", old, VALUES)) as store:
+        began = time.process_time()
+        store.rewrite(new, VALUES, (), held, {}, later=True)
+        following.load(store.rows())
+        store.empty_journals()
+        whole = time.process_time() - began
+    checks = sum(checking)
+    print(f"{checks * 1000:.2f} ms of {whole * 1000:.0f} ms: {checks / whole:.2%}")
+
+
+if __name__ == "__main__":
+    with TemporaryDirectory() as temporary:
+        main(Path(temporary))
