@@ -7,6 +7,7 @@ A test holds the page to this.
 
 from __future__ import annotations
 
+import builtins
 import inspect
 import math
 import re
@@ -97,8 +98,10 @@ def _is_exception(thing: Any) -> bool:
 
 
 def _exception(name: str, thing: type[Exception]) -> str:
-    """Return the item of an exception, with its base class."""
-    return _item(f"{name}({thing.__mro__[1].__name__})", _text(thing, name))
+    """Return the item of an exception, with its nearest public base class."""
+    public = (*bloomish.__all__, *vars(builtins))
+    base = next(one.__name__ for one in thing.__mro__[1:] if one.__name__ in public)
+    return _item(f"{name}({base})", _text(thing, name))
 
 
 def _word(name: str, thing: Any) -> str:

@@ -163,7 +163,7 @@ def _of_all_nodes(file: ClusterFile, declared: Roles, target: Path, chosen: Sequ
     if any(role.program.service for role in declared.roles):
         raise BloomishError(
             "a service is backed up from its log, and so needs a cluster with no other log or "
-"group",
+            "group",
             cure="leave out `--all-nodes`, and run each service in a cluster of its own",
         )
     taken = _write(target, partial(take_whole_backup, file, declared, target))

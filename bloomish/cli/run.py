@@ -598,7 +598,7 @@ def _refused_as_late(before: Mapping[str, Status], after: Mapping[str, Status]) 
     """Return how many rows of each input the nodes have refused between two sets of statuses."""
     found = Counter[str]()
     for name, status in after.items():
-        earlier = before.get(name, {}).get("late_rows", {})
+        earlier = before[name].get("late_rows", {}) if name in before else {}
         found += Counter(status.get("late_rows", {})) - Counter(earlier)
     return found
 

@@ -69,7 +69,10 @@ class CurableError(Exception):
 
 
 class BloomishError(CurableError):
-    """Wrong input: a program, a target, a file.  The command line exits with 2."""
+    """Wrong input: a program, a target, a file.  The command line exits with 2.
+
+    `what` says what is wrong, and `cure` how to fix it.  The text of the error has both.
+    """
 
     def _render_traceback_(self) -> list[str]:
         """Return what a notebook shows instead of a traceback, which would be mostly ours."""

@@ -105,7 +105,7 @@ def _certain(text: str, moment: datetime) -> datetime:
         raise ValueError(
             Message(
                 f"{shortened(text)} is skipped or repeated when the clocks of {moment.tzinfo} "
-"change",
+                "change",
                 "add the offset to this time, such as +02:00",
             )
         )

@@ -98,7 +98,7 @@ class Replicas:
                 cure="`bloomish backup FILE` copies all its nodes, and `restore` takes only "
                 "such a file; `--follow` is not offered. If their stores have a "
                 'log that a new cluster would not get, write `with = "paxos"` into the cluster '
-"file",
+                "file",
             )
         if empty := [role.name for role in keeping if not role.nodes]:
             raise BloomishError(

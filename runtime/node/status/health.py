@@ -267,7 +267,9 @@ def _of_identities(statuses: Statuses) -> Iterator[Finding]:
     side is blamed.
     """
     origins = {
-        name: Origin("", one["identity"] or "") if one.get("adopted") else Origin(one.get("identity"))
+        name: Origin("", one["identity"] or "")
+        if one.get("adopted")
+        else Origin(one.get("identity"))
         for name, one in statuses.items()
         if not isinstance(one, str)
     }
