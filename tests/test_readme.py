@@ -82,5 +82,14 @@ def test_every_name_of_the_language_is_in_the_reference() -> None:
     assert not [name for name in language if not name.startswith("__") and f"`{name}" not in api]
 
 
+def test_a_release_says_what_to_do_and_then_its_gains_in_a_dozen_lines() -> None:
+    _, *releases, _first = (ROOT / "CHANGELOG.md").read_text().split("\n## ")
+    assert releases
+    for release in releases:
+        steps, gains = release.split("### What you get")
+        assert "### What you must do" in steps
+        assert 0 < len(gains.strip().splitlines()) <= 12, release.partition("\n")[0]
+
+
 def test_the_changelog_knows_the_version() -> None:
     assert f"## {__version__}" in (ROOT / "CHANGELOG.md").read_text()

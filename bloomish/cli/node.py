@@ -99,7 +99,7 @@ FOLDER = click.Path(file_okay=False, path_type=Path)
 @click.option(
     "--log-rows",
     is_flag=True,
-    help="Show rows in the log. By default, it holds none of their values.",
+    help="Show rows in the node's output. By default, it has none of their values.",
 )
 @click.option("--trace", metavar="FILE", help="Append a trace of all ticks to this file.")
 @EVALUATOR

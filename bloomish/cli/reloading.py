@@ -221,7 +221,7 @@ def _main(question: str) -> None:
             compiled.add(str(details[1]))
 
     sys.addaudithook(note)
-    sys.setrecursionlimit(3_000)  # as in `main.py`
+    sys.setrecursionlimit(3_000)  # walking an expression takes several frames per level
     found = _problem(target, data, cluster_file)
     imported = (getattr(one, "__file__", None) or "" for one in list(sys.modules.values()))
     Path(report).write_text(json.dumps([_sources(target, {*compiled, *imported}), *found]))

@@ -116,7 +116,7 @@ async def leased(
         while answer is None and (left := first_end - loop.time()) > 0:
             answer = await attempt(ask_once, min(pause, left))
         if answer is None and not timeout:
-            raise silence  # nobody knows whether the thing is free
+            raise silence  # nobody knows whether the lock, job or permit is free
     while answer is None or (thing := answer[0]) is None:
         if (left := end - loop.time()) <= 0:
             why = f", because {said}" if said else ""

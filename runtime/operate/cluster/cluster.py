@@ -601,7 +601,7 @@ class launch:
     - `report`: takes each message for the user; by default a warning is logged.
     - `check`: warn of outputs that need coordination, unless `coordinate` has inserted it.
     - `limits`: values that replace those of `network.context.Limits`.
-    - `log_rows`: show rows in the log. They may hold secrets.
+    - `log_rows`: show rows in the output of the nodes. They may hold secrets.
     - `routes`: changes the addresses under which nodes reach each other, to put a proxy in between.
     """
 
