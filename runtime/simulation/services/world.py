@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.evaluate.evaluator import RejectedRow, Tick
+from bloomish.runtime.simulation.services.edits import Operator
 from bloomish.runtime.simulation.services.history import Finding
 from bloomish.runtime.simulation.services.judge import Verdict, judge
 from bloomish.runtime.simulation.services.machine import Machine
@@ -70,8 +71,6 @@ class ServiceWorld(World):
         Meanwhile, an operator makes `edits` edits.
         """
         for clients in self.services:
-            from bloomish.runtime.simulation.services.edits import Operator  # as above
-
             clients.invent(each * max(len(clients.names), FEWEST), seconds)
             Operator(clients).invent(edits, seconds)
 
