@@ -11,7 +11,7 @@ the node has refused it.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -123,19 +123,39 @@ class Effects:
         """Yield each guarded effect with an effect on another table that may hold without it.
 
         A node votes yes if any effect holds, so the guard of the first rule stops no transaction.
+        Neither does an unknown key, beside an effect that holds for every key.
         """
         by_table: dict[str, list[ir.Rule]] = {}
         for rule in self.by_entry(entry):
             if rule.head not in self.stated:
                 by_table.setdefault(rule.head, []).append(rule)
+        certain = [rules[0] for rules in by_table.values() if self._takes_any_key(rules)]
         for table, rules in by_table.items():
-            # An update and an insertion for a missing key together take every message.
-            if all(map(self.is_guarded, rules)):
+            if not all(map(self.is_guarded, rules)):
+                if certain and not self._takes_any_key(rules):
+                    yield rules[0], certain[0]
+            else:
                 others = (one for name in by_table if name != table for one in by_table[name])
                 for other in others:
                     if not any(self._guards(rule) <= self._guards(other) for rule in rules):
                         yield rules[0], other
                         break
+
+    def _takes_any_key(self, rules: Sequence[ir.Rule]) -> bool:
+        """Return whether one of a table's rules holds for every message.
+
+        An update and an insertion for a missing key do so together.
+        """
+        atoms = (part for rule in rules for part in rule.body if isinstance(part, ir.Atom))
+        inserts = any(atom.negated and atom.collection == rules[0].head for atom in atoms)
+        return any(
+            not self.is_guarded(rule)
+            and (inserts or not self.rewrites_its_row(rule) or self._has_a_fixed_key(rule))
+            for rule in rules
+        )
+
+    def _has_a_fixed_key(self, rule: ir.Rule) -> bool:
+        return all(isinstance(key, ir.Const) for key in self.keys(rule))
 
     def _guards(self, rule: ir.Rule) -> set[ir.Literal]:
         """Return the tests of a rule, and of the views behind it, that the state can fail."""

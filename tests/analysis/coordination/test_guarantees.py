@@ -464,6 +464,15 @@ def test_a_plan_asks_nothing_if_the_effects_share_a_guard_or_are_stated(more):
 
 
 @pytest.mark.slow
+def test_a_plan_asks_if_a_counter_hides_a_credit_to_an_unknown_key():
+    counting = TRANSFERS.format("other(0, m + 1) <+- b(_, _, _) & other(0, m)")
+    assert not coordinate(cluster(counting)).plan.guesses
+    text = counting.replace("value(k, v) <+ b(_, k, v) & notin(value(k, _))", "pass")
+    (guess,) = coordinate(cluster(text)).plan.guesses
+    assert guess.other.line == 'assume("decides", value)'
+
+
+@pytest.mark.slow
 def test_a_plan_fails_if_a_refused_part_changes_copies():
     text = """  server * 2:
     assume("copies", value, other)
