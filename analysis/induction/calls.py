@@ -32,7 +32,7 @@ class Calls:
         self._values = relations.values
         self._names = {called.python: name for name, called in shown.items()}
         self.relations: dict[str, SymbolicRows] = {}
-        for name, (declared, _) in shown.items():
+        for name, (declared, *_) in shown.items():
             layout = []
             for place, type_ in enumerate((*declared.params, declared.result)):
                 shape = relations.theory.sorts.of_argument(("calls", name, place), type_)

@@ -13,7 +13,8 @@ from collections.abc import Iterator
 from bloomish.analysis.induction.prover import ATTEMPTS, MILLION, Attempt, Prover, Stage
 from bloomish.analysis.induction.result import InvariantResult, Proof, Step
 from bloomish.analysis.induction.sketches import sketch
-from bloomish.analysis.logic.formulas import not_
+from bloomish.analysis.induction.steps import Transition
+from bloomish.analysis.logic.formulas import Term, not_
 from bloomish.notation.guidance import Premises
 
 LEMMA_ATTEMPTS = (
@@ -27,6 +28,12 @@ FOR_STEPS = Stage(LEMMA_ATTEMPTS, (), 0)
 FOR_STATES = Stage(sorted(LEMMA_ATTEMPTS, key=lambda one: one.focused), (), 0)
 """The stage for a lemma that follows from others in the same state.  Such a lemma uses laws that
 steps seldom need, such as the law that any two quorums intersect."""
+
+
+def known_in(transition: Transition, name: str, premises: Premises) -> list[Term]:
+    """Return the formulas from which a step must be shown to keep the lemma `name`."""
+    before = transition.premises(list(dict.fromkeys((name, *premises.before))))
+    return [*before, *(transition.holds_after[one] for one in premises.after)]
 
 
 class LemmaProver(Prover):
@@ -81,8 +88,7 @@ class LemmaProver(Prover):
             return InvariantResult(name, "unknown", rule=self._system.judge.collections[name].span)
         for question in self._questions([name]):
             transition = self._transition(question.step)
-            known = transition.premises(list(dict.fromkeys((name, *premises.before))))
-            known += [transition.holds_after[one] for one in premises.after]
+            known = known_in(transition, name, premises)
             if not self._refutes(transition, question.goal.violated, known, FOR_STEPS):
                 return self._broken(question, 0) or self._unknown(
                     question.step, question.goal, known

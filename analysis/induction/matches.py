@@ -16,7 +16,8 @@ from bloomish.analysis.induction.expressions import Expressions
 from bloomish.analysis.induction.quantifiers import every, some, uses_in
 from bloomish.analysis.induction.relations import Relations, Rows, SymbolicRows, hidden
 from bloomish.analysis.induction.result import Gap
-from bloomish.analysis.induction.sorts import Column, Layout, Shape, Untranslatable, sorts_in
+from bloomish.analysis.induction.sorts import ANY, Column, Layout, Shape, Untranslatable, sorts_in
+from bloomish.analysis.induction.theory import Case
 from bloomish.analysis.induction.values import (
     NUMERIC,
     Hidden,
@@ -27,7 +28,7 @@ from bloomish.analysis.induction.values import (
     shaped,
     terms_in,
 )
-from bloomish.analysis.logic.formulas import Sort, Term, and_, equal, implies, not_
+from bloomish.analysis.logic.formulas import TRUE, Sort, Term, and_, equal, implies, not_
 from bloomish.ir.binding import Names, assigned, order, ranged
 from bloomish.notation.elaborate import Compiled
 
@@ -346,16 +347,45 @@ class Matches:
             else (replace(column, form="plain"), group[place])
             for place, (arg, column) in enumerate(heads)
         ]
+        collected = [self._collected(arg, column, key) for arg, column in heads]
         matches = self._done([value for _, value in merging])
         grouped = self._relations.union(tuple(column for column, _ in merging), [matches])
         groups = self._relations.rows(grouped)
         self._variables, self._tests = list(groups.variables), [groups.test]
-        return self._done(
+        rows = self._done(
             [
                 self._result(arg, value, column) if isinstance(arg, ir.Aggregate) else value
                 for (arg, column), value in zip(heads, groups.values, strict=True)
             ]
         )
+        for place, items in enumerate(collected):
+            self._limit_items(rows, place, terms_in([groups.values[at] for at in group]), items)
+        return rows
+
+    def _collected(self, arg: ir.HeadArg, column: Column, group: Sequence[Term]) -> Case | None:
+        """Return each match's group and the item that it gives to `collect`, if that is known."""
+        if not (isinstance(arg, ir.Aggregate) and arg.name == "collect") or arg.value is None:
+            return None
+        if column.form != "plain" or column.declared.type != ANY:
+            return None
+        try:
+            value = self._expressions.maybe().value(arg.value, self._bound)
+            item = terms_in(self._values.fit(value, column.shape))
+        except Untranslatable:
+            return None
+        return Case(self._variables, and_(*self._tests), [*group, *item])
+
+    def _limit_items(
+        self, rows: Rows, place: int, group: Sequence[Term], items: Case | None
+    ) -> None:
+        """State that the result of `collect` at `place` has only the items of its group."""
+        if items is None or self._theory.bounds is not None:  # it has too few tuples: see `opaque`
+            return
+        (whole,) = terms_in(rows.values[place])
+        item = self._theory.variable(whole.sort)
+        is_inside = and_(rows.test, self._values.opaque.has(whole, [item]))
+        law = every([*rows.variables, item], implies(is_inside, items.gives([*group, item])))
+        self._theory.know(law, (whole.text.lstrip("(").split()[0], True))
 
     def _listed_roster(self, layout: Layout) -> Rows | None:
         """Translate a rule that only applies `collect` to a roster; return None for other rules.
@@ -363,11 +393,14 @@ class Matches:
         The result is a constant, because it is the same at all nodes and at all times.
         """
         match self._rule.args, self._rule.body:
-            case [ir.Aggregate("collect", value)], [ir.Atom(name, [ir.Var() as node])]:
+            case [ir.Aggregate("collect", value) as arg], [ir.Atom(name, [ir.Var() as node])]:
                 sorts, shape = self._theory.sorts, layout[0].shape
                 if name in self._rosters and not isinstance(shape, list) and sorts.is_any(shape):
                     key = "collect", self._rosters[name], _pattern(value, node)
-                    return self._done([self._theory.unknown(key, (), shape)])
+                    items = self._collected(arg, layout[0], ())
+                    rows = self._done([self._theory.unknown(key, (), shape)])
+                    self._limit_items(Rows((), TRUE, rows.values), 0, (), items)
+                    return rows
         return None
 
     def _merging(

@@ -94,7 +94,11 @@ class Opaque:
     def tuple_(self, items: Sequence[Term]) -> Term:
         """Return the tuple of `items` as a value of type `Any`."""
         parts = [self._item_symbol(place) for place in range(len(items))]
-        return self._constructed(len(items), items, parts, self._sorts.any)
+        made = self._constructed(len(items), items, parts, self._sorts.any)
+        if not items and self._theory.first_time(("opaque", "empty")):
+            item = self._theory.variable(made.sort)
+            self._theory.know(every([item], not_(self.has(made, [item]))), (made.text, True))
+        return made
 
     def _reader(self, sort: Sort) -> Function:
         return self._symbol("read", [self._sorts.any], sort)

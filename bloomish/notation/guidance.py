@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from graphlib import CycleError, TopologicalSorter
+from random import Random
 from typing import Any, NamedTuple, Self
 
 from bloomish import ir
@@ -22,6 +23,9 @@ from bloomish.notation.declarations import invariant
 from bloomish.notation.functions import Function
 from bloomish.notation.program import Program
 from bloomish.notation.source import comment_at, fail, span_at, user_frame
+
+Examples = Callable[[Random], Sequence[Any]]
+"""Returns random arguments for one call of a function."""
 
 
 class Claims(Program):
@@ -95,7 +99,8 @@ class Contract(Collection):
 class Calls(Collection):
     """A collection of the claims with the arguments and the results of a function."""
 
-    __slots__ = ("_function",)
+    __slots__ = ("_examples", "_function")
+    _examples: Examples | None
     _function: Function
 
 
@@ -120,20 +125,30 @@ def contract(*args: Any, **columns: Any) -> Collection:
     return Contract(declared._data, lattices=declared._lattices)
 
 
-def calls(function: Any) -> Collection:
+def calls(function: Any, *, examples: Examples | None = None) -> Collection:
     """Show the calls of a function to contracts: a column for each argument, then the result.
 
     The prover then knows of the function only its contracts, and that it is deterministic.
+
+    The contracts are tested on arguments of the declared types.  If these types say too little,
+    give `examples`: a Python function that takes a `random.Random`, and returns the arguments of
+    one call.
     """
     inside_claims("`calls`")
     if not isinstance(function, Function):
         fail("CLA07", f"`calls` takes a `@function`, not {function!r}", "write `calls(majority)`")
+    if not (examples is None or callable(examples)):
+        fail(
+            "CLA07",
+            f"`examples` takes a function, not {examples!r}",
+            "write `examples=lambda chance: (chance.randrange(9),)`",
+        )
     declared, frame = function._decl, user_frame()
     names = (*(f"argument_{place}" for place in range(len(declared.params))), "result")
     types = map(unmerged, (*declared.params, declared.result))
     columns = tuple(map(ir.Column, names, types))
     shown = Calls(ir.Collection("", "input", columns, doc=comment_at(frame), span=span_at(frame)))
-    shown._function = function
+    shown._function, shown._examples = function, examples
     return shown
 
 
@@ -169,6 +184,7 @@ class Called(NamedTuple):
 
     declared: ir.FunctionDecl
     python: Callable[..., Any]
+    examples: Examples | None = None
 
 
 @dataclass(frozen=True)
@@ -194,7 +210,7 @@ def guidance_of(
         {one.name: one._premises for one in declared if isinstance(one, Lemma)},
         tuple(one.name for one in declared if isinstance(one, Contract)),
         {
-            one.name: Called(one._function._decl, one._function.__wrapped__)
+            one.name: Called(one._function._decl, one._function.__wrapped__, one._examples)
             for one in declared
             if isinstance(one, Calls)
         },

@@ -1,12 +1,16 @@
 """The proof of the log: `bloomish prove bloomish.programs.log`.
 
-- `replica.py`: the rules of the log, unchanged, and outputs that record what they have done.
+- `embedding.py`: a program around the unchanged log, which records what it gives and gets.
+- `replica.py`: outputs that record what happens inside the log.
 - `history.py`: what the claims see, and what they assume.
 - `ballots.py`: a ballot has one leader, and one proposal for each slot.
 - `promises.py`: a leader has heard of all earlier votes of its quorum.
 - `decisions.py`: one batch is chosen for each slot, whichever members its epoch has.
 - `positions.py`: all replicas count the rounds of the batches alike.
 - `reads.py`: a read waits for every decision that was made before it began.
+- `members.py`: each member was added, so a new disk has no vote in an old epoch.
+- `commands.py`: each command in a batch was submitted.
+- `delivery.py`: what the program around the log gets follows the log's cursor.
 - `claims.py`: what is proved.
 
 Each row of a lemma is a violation, so a lemma is named after what never happens. The comment above

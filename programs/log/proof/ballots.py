@@ -63,7 +63,7 @@ class Replicas(Assumed):
     )
 
     # A new disk has no vote in the epochs that the lost disk had reached.
-    lost_ballot = lemma(node=Address).using("row_missing")
+    lost_ballot = lemma(node=Address).using("row_missing disk_votes_again")
     lost_ballot(node) <= (
         held(node, ballot) & Seen.lost(node, epoch) & (ballot.epoch > 0) & (ballot.epoch <= epoch)
     )

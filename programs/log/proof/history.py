@@ -4,13 +4,14 @@ from typing import NamedTuple
 
 from bloomish import (
     Address, Any, Claims, Key, Max, SetUnion, _, across, arbitrary, as_record, assumption, calls,
-    collect, contract, each, field, opaque, roster, scratch, size, variables,
+    collect, contract, each, field, notin, opaque, roster, scratch, size, table, variables,
 )
 from bloomish.programs.log.functions import Ballot, Batch, above, after, gaps, majority
 from bloomish.programs.log.interface import Configuration, Member
 from bloomish.programs.log.packing import end_of_vote_page
 from bloomish.programs.log.paxos import Log, Reads
-from bloomish.programs.log.proof.replica import RecordingReplica, is_inserted
+from bloomish.programs.log.proof.embedding import Embedding, is_inserted
+from bloomish.programs.log.proof.replica import RecordingReplica
 
 ballot, batch, empty, end, epoch, first, higher, least, members, name, node, now, one = variables(
     "ballot batch empty end epoch first higher least members name node now one"
@@ -31,22 +32,45 @@ def typed(value: Any, type_: Any) -> Any:
 
 
 class Seen(Claims):
-    """The state of all replicas, all messages so far, and the records of `replica.py`."""
+    """The state of all replicas, all messages so far, and the records of their past."""
 
     opaque(Ballot, Batch, Configuration, SetUnion(Address))
 
-    # Safety does not depend on who leads, which commands and members are proposed, what is
-    # truncated, or when a replica pauses. So these collections may hold any rows.
+    # Safety does not depend on who leads, which keys a command has, what is truncated, or when a
+    # replica pauses. So these collections may hold any rows.
     arbitrary(
-        Log.offered, Log.abstains, Log.detector.suspect, Log.detector.passed_over, Log.closed,
-        Log.proposed, Log.stable, Log.helped, Log.busy, Log.damaged_state, Log.whole, Log.ended,
-        Log.outdated, Log.demanded, Log.known_as, Log.shunned_giver, Log.made_by, Log.counted,
-        Log.step, Log.round_hold, RecordingReplica.repair, Reads.ask,
+        Log.offered, Log.abstains, Log.detector.suspect, Log.detector.passed_over, Log.stable,
+        Log.helped, Log.busy, Log.damaged_state, Log.whole, Log.ended, Log.outdated, Log.known_as,
+        Log.shunned_giver, Log.made_by, Log.counted, Log.lacking, Log.step, Log.round_hold,
+        Embedding.repair, Embedding.command_keys, Embedding.next_version,
     )
 
     replicas = roster("replica")
 
+    # --- outside the log: see `embedding.py`
+
+    add = across(Log.add)
+    submit = across(Embedding.submit)
+    disk_names = across(Embedding.disk_names)
+    lost_disk_names = across(Embedding.disk_names, lost=True)
+    next_position = across(Embedding.next_position)
+    synced_next_position = across(Embedding.next_position, synced=True)
+    just_delivered = across(Embedding.just_delivered, staged=True)
+    just_handed = across(Embedding.just_handed, staged=True)
+    has_delivered = across(Embedding.has_delivered)
+    has_handed = across(Embedding.has_handed)
+    has_jumped = across(Embedding.has_jumped)
+    has_intruded = across(Embedding.has_intruded)
+    has_copied = across(Embedding.has_copied)
+    has_installed = across(Embedding.has_installed)
+    has_asked = across(Embedding.has_asked)
+    has_answered = across(Embedding.has_answered)
+
+    # --- inside the log
+
     disk = across(Log.disk)
+    wishes = across(Log.wishes)
+    queue = across(Log.queue)
     configuration = across(Log.configuration)
     promised = across(Log.promised)
     vote = across(Log.vote)
@@ -86,10 +110,12 @@ class Seen(Claims):
     decide = across(Log.decide)
     entry = across(Log.entry)
     offer = across(Log.offer)
+    wished = across(Log.wished)
     confirm = across(Reads.confirm)
     confirmed = across(Reads.confirmed)
 
-    has_ignored = across(RecordingReplica.has_ignored)
+    unbatched = across(RecordingReplica.unbatched)
+    has_repeated = across(RecordingReplica.has_repeated)
     has_proposed = across(RecordingReplica.has_proposed)
     has_voted = across(RecordingReplica.has_voted)
     has_won = across(RecordingReplica.has_won)
@@ -97,14 +123,13 @@ class Seen(Claims):
     has_settled = across(RecordingReplica.has_settled)
     has_applied = across(RecordingReplica.has_applied)
     has_reached = across(RecordingReplica.has_reached)
-    has_delivered = across(RecordingReplica.has_delivered)
-    has_handed = across(RecordingReplica.has_handed)
     has_taken = across(RecordingReplica.has_taken)
+    has_misapplied = across(RecordingReplica.has_misapplied)
     has_moved = across(RecordingReplica.has_moved)
-    has_asked = across(RecordingReplica.has_asked)
     has_polled = across(RecordingReplica.has_polled)
     has_read = across(RecordingReplica.has_read)
     has_read_in = across(RecordingReplica.has_read_in)
+    has_read_at = across(RecordingReplica.has_read_at)
 
     founders = scratch(members=Any)
     in_epoch = scratch(slot=int, epoch=int, members=Any)    # the slot belongs to this epoch
@@ -130,12 +155,16 @@ class Seen(Claims):
 class Assumed(Seen):
     """Assumptions: what the runtime guarantees, and what the log's Python functions return."""
 
-    # A new disk gets a name that no earlier configuration has. So it has no vote in an old epoch.
+    # The names that an operator had added for a node before the first tick of its present disk.
+    added_early = table(node=Address, name=str)
+    added_early(node, name) <= Seen.add(_, node, name) & notin(Seen.disk_names(node, _))
+
+    # After the loss of a disk, the next disk gets a name before its first tick. That name is new:
+    # it is not the empty name of the founders, and no operator has added it yet.
     disk_name_reused = assumption(node=Address)
+    disk_name_reused(node) <= Seen.lost_disk_names(node, _) & Seen.disk_names(node, "")
     disk_name_reused(node) <= (
-        Seen.configuration(node, now) & each(one, now.members) & Seen.disk(node, name)
-        & (one == Member(node, name)) & Seen.lost(node, epoch) & (now.epoch <= epoch)
-        & (epoch > 0)
+        Seen.lost_disk_names(node, _) & Seen.disk_names(node, name) & added_early(node, name)
     )
 
     majority_calls = calls(majority)

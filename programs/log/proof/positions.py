@@ -7,8 +7,8 @@ from bloomish import (
     Address, Any, _, as_record, each, either, lemma, not_, notin, scratch, variables, when,
 )
 from bloomish.programs.log.proof.decisions import Epochs
+from bloomish.programs.log.proof.embedding import is_inserted
 from bloomish.programs.log.proof.history import Seen
-from bloomish.programs.log.proof.replica import is_inserted
 from bloomish.programs.log.rounds import Round
 
 base, batch, command, commands, node, number, one, other, reached, slot = variables(

@@ -1,26 +1,19 @@
 """A replica of the log that records its past. No rule of the log reads these records."""
 
 from bloomish import (
-    Address, Any, Key, SetUnion, _, as_record, each, either, function, input, not_, notin,
-    output, scratch, size, variables,
+    Address, Any, Key, SetUnion, _, as_record, each, either, not_, notin, output, scratch, size,
+    table, variables,
 )
 from bloomish.programs.log.functions import Ballot, Batch, gaps
 from bloomish.programs.log.paxos import ADOPTED, NO_OP, Log, Reads, Special
-from bloomish.programs.log.stalls import Stalls
+from bloomish.programs.log.proof.embedding import Embedding
+from bloomish.programs.log.proof.embedding import is_inserted as is_inserted
+from bloomish.programs.log.rounds import Arranged, Round
 
 ballot, base, batch, cast, commands, end, first, now, number, quorum, slot, votes = variables(
     "ballot base batch cast commands end first now number quorum slot votes"
 )
-command, least, name, question, stored = variables("command least name question stored")
-
-
-@function
-def is_inserted(position: int) -> bool:
-    """Stand for any program that inserts the same rounds at all replicas.
-
-    The proof does not look inside. Only simulations use this body.
-    """
-    return position % 7 == 0
+command, least, made, one, question, version = variables("command least made one question version")
 
 
 def new_members(of: Any) -> Any:
@@ -33,23 +26,22 @@ def is_ordinary(of: Any) -> Any:
     return either(of.size != 0, of.content == (), new_members(of) == ADOPTED)
 
 
-class RecordingReplica(Stalls, Reads):
-    """All rules that a service or an inserted log runs to decide, apply and read."""
+class RecordingReplica(Embedding):
+    """Records what happens inside the log, for the lemmas."""
 
-    submit = input(command=Any)
-    read = input(question=Any)
+    # --- the commands that a leader puts into a new batch
 
-    Log.propose(commands, ()) <= submit(commands)
-    Reads.ask(question) <= read(question)
-    Log.inserted_round(True) <= Log.applied(number) & is_inserted(number)
+    unbatched = table(command=Any)      # submitted since this replica has last put it into a batch
+    in_new_batch = scratch(command=Any)
+    has_repeated = output(command=Any)
 
-    # --- the name of a new disk, if the replica has not stored it
-
-    has_ignored = output(disk=str)
-
-    has_ignored(name) <= (
-        Log.new_disk(name) & notin(Log.configuration(_)) & Log.disk(stored) & (stored < name)
+    in_new_batch(command) <= (
+        Log.arranged(made) & each(one, as_record(made, Arranged).rounds)
+        & each(command, as_record(one, Round).commands)
     )
+    unbatched(command) <= Embedding.submit(command)
+    unbatched(command) <- in_new_batch(command)
+    has_repeated(command) <= in_new_batch(command) & notin(unbatched(command))
 
     # --- Paxos. The proposals of a new leader are recorded in the tick in which it wins
 
@@ -91,10 +83,8 @@ class RecordingReplica(Stalls, Reads):
         has_applied(slot, batch) & not_(is_ordinary(batch))
     )
 
-    # --- the rounds that it delivers, their batches, and each move of its cursor
+    # --- the batches of the rounds that it delivers, and each move of its cursor
 
-    has_delivered = output(position=int, commands=Any)
-    has_handed = output(position=int, command=Any)
     has_taken = output(position=int, slot=int, base=int, batch=Batch)
     has_moved = output(
         position=int, slot=int, base=int, next_position=int, next_slot=int, next_base=int
@@ -105,8 +95,6 @@ class RecordingReplica(Stalls, Reads):
     )
 
     has_moved <= move
-    has_delivered(number, commands) <= Log.current_round(number, commands)
-    has_handed(number, command) <= Log.apply(number, command)
     has_taken(number, slot, base, batch) <= (
         Log.current_round(number, _) & Log.due(slot, base, _) & Log.log(slot, batch)
     )
@@ -123,17 +111,26 @@ class RecordingReplica(Stalls, Reads):
         Log.applied(number) & Log.due(slot, end, end)
     )
 
-    # --- reads: their beginning, the majority that has confirmed them, and the slot of their answer
+    # --- commands that it applies with another version of the program than their epoch has
 
-    has_asked = output(question=Any)
+    has_misapplied = output(position=int)
+
+    has_misapplied(number) <= (
+        Log.apply(number, _) & Log.configuration(now) & Log.running(_, version)
+        & (version != now.version)
+    )
+    has_misapplied(number) <= Log.apply(number, _) & Log.runs(_)
+
+    # --- reads: the majority that has confirmed them, and the slot of their answer
+
     has_polled = output(
         question=Key(Any), ballot=Key(Ballot), slot=Key(int), members=Key(Any),
         quorum=SetUnion(Address),
     )
     has_read = output(question=Any, slot=int)
     has_read_in = output(question=Any, slot=int, epoch=int)
+    has_read_at = output(question=Any, position=int, slot=int, base=int)
 
-    has_asked(question) <= Reads.ask(question)
     has_polled(question, ballot, slot, now.members, quorum) <= (
         Reads.of_round(question) & Reads.round_(ballot, number, slot)
         & Reads.backing(ballot, number, quorum) & Log.configuration(now)
@@ -141,3 +138,6 @@ class RecordingReplica(Stalls, Reads):
     )
     has_read(question, slot) <= Reads.granted(question) & Log.current(slot, _)
     has_read_in(question, slot, now.epoch) <= has_read(question, slot) & Log.configuration(now)
+    has_read_at(question, number, slot, base) <= (
+        Reads.granted(question) & Log.applied(number) & Log.current(slot, base)
+    )

@@ -56,7 +56,7 @@ def check_contracts(claims: CompiledClaims) -> None:
     fresh, values = evaluator.snapshot(), Values(program.lattices, claims.source.externals.lattices)
     shown = {name: called for name, called in guidance.calls.items() if name in needed}
     spans = {one.name: one.span for one in program.collections}
-    untested, pools = set(shown), _pools(list(shown.values()))
+    untested, pools = set(shown), _pools([one for one in shown.values() if not one.examples])
     for seed in range(ROUNDS):
         made = {name: _calls(called, values, pools, seed) for name, called in shown.items()}
         untested -= {name for name, rows in made.items() if rows}
@@ -75,7 +75,8 @@ def check_contracts(claims: CompiledClaims) -> None:
             raise ProgramError(spans[name], what, "correct it, or the function", code="CLA07")
     for name in sorted(untested):
         what = f"no generated call of `{shown[name].declared.name}` returned, so nothing was tested"
-        raise ProgramError(spans[name], what, "give its parameters exact types", code="CLA07")
+        fix = "give its parameters exact types, or give `calls` valid `examples`"
+        raise ProgramError(spans[name], what, fix, code="CLA07")
 
 
 def _text(called: Called, row: Row) -> str:
@@ -111,9 +112,12 @@ def _calls(called: Called, values: Values, pools: Pools, seed: int) -> list[Row]
     function = with_records(called.python, declared.params, values.declared)
     for _ in range(min(seed, max(1, seed * 10 // ROUNDS - 4))):
         try:
-            arguments = [
-                values.lift(_value(one, chance, values, pools), one) for one in declared.params
-            ]
+            drawn = (
+                (_value(one, chance, values, pools) for one in declared.params)
+                if called.examples is None
+                else called.examples(chance)
+            )
+            arguments = [values.lift(*pair) for pair in zip(drawn, declared.params, strict=True)]
             rows.append((*arguments, values.lift(function(*arguments), declared.result)))
         except Exception:  # a failed call stops its tick, so contracts ignore it
             continue

@@ -59,6 +59,82 @@ ONLY_UNPROVED = {
     "a replica forgets its new disk": Mistake(
         "disk_ignored", "membership", "disk(name) <= new_disk(name)", 'disk("") <= new_disk(name)'
     ),
+    "a replica with a new disk is a founder": Mistake(
+        "disk_ignored",
+        "membership",
+        "disk(name) <= new_disk(name) & notin(",
+        "disk(name) <= new_disk(name) & (",
+    ),
+    "a round is applied again": Mistake(
+        "out_of_step",
+        "paxos",
+        "applied(number + 1) <+ current_round(number, _)",
+        "applied(number + 1) <+ current_round(number, _) & notin(learned(_, _))",
+    ),
+    "apply gets an earlier round": Mistake(
+        "out_of_turn",
+        "paxos",
+        "    applied(number + 1) <+ current_round(number, _)\n",
+        "    applied(number + 1) <+ current_round(number, _)\n"
+        "    apply(number - 1, command) <= current_round(number, commands) & each(command, commands)\n",
+    ),
+    "a round is applied while the program is busy": Mistake(
+        "out_of_turn",
+        "paxos",
+        "commands)\n        & notin(Snapshots.copying(_)) & notin(installed(_, _)) & notin(busy(_))",
+        "commands)\n        & notin(Snapshots.copying(_)) & notin(installed(_, _))",
+    ),
+    "the keys of a command are proposed": Mistake(
+        "queued_again",
+        "paxos",
+        "pending(command, keys) <= propose(",
+        "pending(keys, keys) <= propose(",
+    ),
+    "a leader makes up a command": Mistake(
+        "foreign_command",
+        "paxos",
+        "gathered(collect(Waiting(command, keys)))",
+        "gathered(collect(Waiting((command, 0), keys)))",
+    ),
+    "a gap gets a command": Mistake(
+        "foreign_command", "paxos", "NO_OP = (0, ())", 'NO_OP = (1, ((0, ("x",)),))'
+    ),
+    "a command stays in the queue": Mistake(
+        "queued_again", "paxos", "queue(command, keys) <- queue(command, keys) & opened(_, _)", ""
+    ),
+    "a command is both in a batch and left over": Mistake(
+        "wrong_batch", "rounds", "commands[fitting:]", "commands[fitting - 1 :]"
+    ),
+    "commands with a common key share a round": Mistake(
+        "crowded_round", "rounds", "fromkeys(keys, number + 1)", "fromkeys(keys, number)"
+    ),
+    "a removed replica is added": Mistake(
+        "wish_invented", "membership", 'Wish(False, replica, "")', 'Wish(True, replica, "")'
+    ),
+    "a leader makes up a member": Mistake(
+        "stranger_proposed",
+        "membership",
+        "proposed(after, now.version) <=",
+        'proposed((Member(here, "new"),), now.version) <=',
+    ),
+    "a replica joins with the disk of a founder": Mistake(
+        "wrong_step", "functions", "(*replicas, (node, disk))", '(*replicas, (node, ""))'
+    ),
+    "an older snapshot is installed": Mistake(
+        "wrong_snapshot",
+        "paxos",
+        "either(reached.position > number,",
+        "either(reached.position != number,",
+    ),
+    "a read is granted that nobody asked": Mistake(
+        "never_asked",
+        "paxos",
+        "asked(question) <= ask(question)",
+        "asked(question) <= Log.propose(question, _)",
+    ),
+    "a replica with another version applies": Mistake(
+        "wrong_version", "versions", "halted(True) <= demanded(_)", ""
+    ),
     "an acceptor votes below its promise": Mistake(
         "vote_ahead",
         "paxos",

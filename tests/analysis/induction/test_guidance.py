@@ -136,7 +136,34 @@ def test_a_contract_is_tested_on_the_numbers_that_its_function_names(tmp_path) -
         words(subject(tmp_path, KEEPS_FIRST, with_contract("(n < 0)"), rare))
 
 
+def test_a_contract_is_tested_on_its_examples(tmp_path) -> None:
+    rare = FIRST.replace("abs(item)", "-1 if len(items) > 20 else abs(item)")
+    claims = with_contract("(n < 0)")
+    assert words(subject(tmp_path, KEEPS_FIRST, claims, rare))["negative"] == "proved"
+    for examples, message in (
+        ("lambda chance: ([1] * chance.randrange(40),)", "`wrong` is violated"),
+        ("lambda chance: ([1], 2)", "no generated call of `first` returned"),
+        ("[[1]]", "`examples` takes a function"),
+    ):
+        given = claims.replace("calls(first)", f"calls(first, examples={examples})")
+        with pytest.raises(ProgramError, match=message):
+            words(subject(tmp_path, KEEPS_FIRST, given, rare))
+
+
 CASES = {
+    "collected items": (
+        """
+        put = input(k=int, a=Any)
+        heap = output(k=int, items=Any)
+        heap(k, collect(a)) <= put(k, a)
+        """,
+        """
+        put = across(Node.put)
+        heap = across(Node.heap)
+        true(0) <= heap(n, k, s) & each(a, s) & notin(put(n, k, a))
+        false(0) <= heap(n, k, s) & each(a, s) & notin(put(n, 0, a))
+        """,
+    ),
     "fields of Any": (
         """
         put = input(n=int, k=str)

@@ -6,6 +6,7 @@ import json
 import re
 import subprocess
 import sys
+from collections.abc import Iterable, Set
 from dataclasses import replace
 from functools import cache
 
@@ -15,6 +16,7 @@ from bloomish import coordinate, ir
 from bloomish.analysis.induction.system import System
 from bloomish.checks.regained import regained_tables
 from bloomish.ir.text import rule_text
+from bloomish.ir.walk import atoms_of
 from bloomish.notation.elaborate import compiled
 from bloomish.programs.log.paxos import Reads
 from bloomish.programs.log.stalls import Stalls
@@ -25,11 +27,21 @@ from tests.analysis.induction.log_mistakes import HARMFUL, LEMMAS, ONLY_UNPROVED
 from tests.analysis.induction.subjects import PROGRAMS
 
 PROOF = "bloomish.programs.log.proof"
-CLAIMS = ("two_commands", "decision_undone", "stale_read", "undecided_command")
+AT_THE_BOUNDARY = (
+    "two_commands", "decision_undone", "stale_read", "invented_command", "out_of_turn",
+    "wrong_snapshot",
+)  # fmt: skip
+CLAIMS = ("two_commands", "decision_undone", "stale_read", "undecided_command", "invented_command")
+"""The claims that each short run tests."""
+INTERFACE = {"apply", "current_round", "granted", "imaged", "installed", "busy", "round_hold"}
+"""What the docstrings of `Log` and `Reads` let an embedding program read, and its two brakes."""
 MARK = "vote_pages_end"
 """A table that each log has."""
-ASSUMED = {"inserted_round"}
-"""The proof takes these rows for a function of the position, whatever derives them."""
+ASSUMED = {"inserted_round", "propose", "ask"}
+"""A program derives these.  The proof takes the first for a function of the position, and lets the
+others have any rows."""
+SAME_MEMBERS = re.compile(r"proposed\(field\(current, 1, Any\), .*\.configuration\(current\)")
+"""The rules of `port.py` that begin an epoch.  The proof has a more general rule for them."""
 OF_SNAPSHOTS = {"imaged", "giving", "finished"}
 """A node derives these from what its runtime has copied or fetched, which no proof reads."""
 
@@ -44,8 +56,45 @@ def test_the_log_is_proved() -> None:
     done = run("bloomish", "prove", "bloomish.programs.log", "--format", "json")
     report = json.loads(done.stdout)
     assert [one for one in report["invariants"] if one["answer"] != "proved"] == []
-    assert set(CLAIMS) <= {one["name"] for one in report["invariants"]}
+    assert {*CLAIMS, *AT_THE_BOUNDARY} <= {one["name"] for one in report["invariants"]}
     assert done.returncode == 0 and "only nodes of replica lose disks" in str(report["assumed"])
+
+
+def of_the_log() -> set[str]:
+    return {one.name for log in (Stalls, Reads) for one in compiled(log).program.collections}
+
+
+def read_of_the_log(statement: str) -> set[str]:
+    """Return the log's collections that a statement reads, directly or through the records."""
+    cluster = load(PROOF).cluster
+    (role,), claims = cluster.deployment.roles, cluster.claims
+
+    def behind(names: Iterable[str], program: ir.Program, ends: Set[str]) -> set[str]:
+        found = list(names)
+        for name in found:
+            rules = [one for one in program.rules if one.head == name and name not in ends]
+            found += {atom.collection for one in rules for atom in atoms_of(one)} - set(found)
+        return set(found)
+
+    read = behind([statement], claims.source.program, set())
+    seen = [one.sources[role.name] for one in claims.observed if one.name in read]
+    return behind(seen, role.program, of_the_log()) & of_the_log()
+
+
+@pytest.mark.slow
+def test_no_assumption_reads_what_the_log_writes() -> None:
+    written = {one.head for log in (Stalls, Reads) for one in compiled(log).program.rules}
+    read = set().union(*map(read_of_the_log, load(PROOF).cluster.claims.assumptions))
+    assert "new_disk" in read and not read & written
+    assert {"disk", "roll"} <= read_of_the_log("disk_votes_again") & written
+
+
+@pytest.mark.slow
+def test_the_claims_read_only_what_an_embedding_program_reads() -> None:
+    read = {name: read_of_the_log(name) for name in AT_THE_BOUNDARY}
+    assert set().union(*read.values()) == INTERFACE
+    assert all("apply" in read[name] for name in ("two_commands", "decision_undone", "stale_read"))
+    assert "log" in read_of_the_log("undecided_command")
 
 
 @pytest.mark.campaign
@@ -100,7 +149,8 @@ def test_a_simulated_run_keeps_the_lemmas() -> None:
 @cache
 def read_by_the_proof() -> set[str]:
     cluster = load(PROOF).cluster
-    return System(cluster, cluster.claims).roles["replica"].read_by_proofs() - ASSUMED
+    read = System(cluster, cluster.claims).roles["replica"].read_by_proofs()
+    return (read & of_the_log()) - ASSUMED
 
 
 def texts(program: ir.Program, prefix: str) -> set[str]:
@@ -114,7 +164,11 @@ def texts(program: ir.Program, prefix: str) -> set[str]:
     ]
     found += [f"{one.collection} {one.rows}" for one in program.facts if one.collection in names]
     found += [f"{name} is regained" for name in regained_tables(program) & names]
-    return {text.replace(prefix, "") for text in found}
+    return {
+        text.replace(prefix, "")
+        for text in found
+        if not SAME_MEMBERS.match(text.removeprefix(prefix))
+    }
 
 
 def differences(program: ir.Program) -> list[set[str]]:
@@ -149,8 +203,7 @@ def as_nodes_run_it(program: ir.Program) -> ir.Program:
 
     The records of the proof stay as they are, too.  No node has them, so none can suspend them.
     """
-    of_logs = {one.name for log in (Stalls, Reads) for one in compiled(log).program.collections}
-    kept = OF_SNAPSHOTS | ({one.name for one in program.collections} - of_logs)
+    kept = OF_SNAPSHOTS | ({one.name for one in program.collections} - of_the_log())
     added = rules_of_node(program)[0]
     rules = [one for one in added.rules if one.head not in kept]
     return replace(added, rules=(*rules, *(one for one in program.rules if one.head in kept)))

@@ -35,6 +35,7 @@ class Node(Program):
     later = scratch(n=int, a=Any)
     ignored = scratch(n=int)
     listed = scratch(a=Any)
+    heap = scratch(n=int, a=Any)
     bag = table(a=Any)
     best = table(p=Max(Tag), durable=True)
     boxed = table(n=Key(int), c=Max(Box))
@@ -49,6 +50,8 @@ class Node(Program):
     listed(collect((w, ""))) <= nodes(w)
     holds(-1, size(s), b) <= listed(b) & each(e, b) & group(_, s) & s.contains(field(e, 0, Address))
     holds(-2, size(b), b) <= listed(b)
+    heap(n, collect((w, a))) <= put(n, w, a)
+    holds(-3, n, e) <= heap(n, b) & each(e, b)
 """
 CLAIMS = """
     later = across(Node.later, staged=True)
