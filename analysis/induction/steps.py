@@ -120,7 +120,9 @@ class Transition:
         """For each invariant and assumption: the formula that it has no row before the step."""
         self.given = [*self._roles(), *_hold(later, system.claims.assumptions).values()]
         """The formulas that hold of the step even if no invariant is assumed."""
-        self.given += _hold(earlier, system.claims.guidance.contracts).values()
+        for name, holds in _hold(earlier, system.claims.guidance.contracts).items():
+            for one in (one for one in called if one in judge.behind([name])):
+                self.theory.know(holds, true(called[one].has))  # only for questions with a call
         lemmas = system.claims.guidance.lemmas.values()
         used = dict.fromkeys(name for one in lemmas if not one.is_implied for name in one.after)
         self.holds_after = _hold(later, used)
