@@ -195,7 +195,7 @@ class Assumed(Seen):
     # A gap has no vote, and lies between the first slot and the first free one.
     wrong_gap = contract(first=int)
     wrong_gap(first) <= gaps_calls(_, first, empty) & each(slot, empty) & (slot < first)
-    wrong_gap(first) <= gaps_calls(votes, first, empty) & each(slot, empty) & each(slot, _, votes)
+    wrong_gap(first) <= gaps_calls(votes, first, empty) & each(slot, _, votes) & each(slot, empty)
     wrong_gap(first) <= (
         gaps_calls(votes, first, empty) & after_calls(votes, first, end) & each(slot, empty)
         & (slot >= end)
