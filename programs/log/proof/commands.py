@@ -14,7 +14,8 @@ from bloomish.programs.log.rounds import LARGEST, Arranged, Round, Waiting, batc
 ballot, batch, command, key, made, node, one, other, queue, rank, result, rounds = variables(
     "ballot batch command key made node one other queue rank result rounds"
 )
-arranged, round_, waiting = as_record(made, Arranged), as_record(one, Round), as_record(one, Waiting)
+arranged = as_record(made, Arranged)
+round_, waiting = as_record(one, Round), as_record(one, Waiting)
 
 _COMMANDS = (0, 1, "a", "b", (), (1, "a"), (2, frozenset("ab")))
 

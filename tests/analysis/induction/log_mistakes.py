@@ -76,13 +76,13 @@ ONLY_UNPROVED = {
         "paxos",
         "    applied(number + 1) <+ current_round(number, _)\n",
         "    applied(number + 1) <+ current_round(number, _)\n"
-        "    apply(number - 1, command) <= current_round(number, commands) & each(command, commands)\n",
+        "    apply(number - 1, row) <= current_round(number, commands) & each(row, commands)\n",
     ),
     "a round is applied while the program is busy": Mistake(
         "out_of_turn",
         "paxos",
-        "commands)\n        & notin(Snapshots.copying(_)) & notin(installed(_, _)) & notin(busy(_))",
-        "commands)\n        & notin(Snapshots.copying(_)) & notin(installed(_, _))",
+        "notin(busy(_))\n        & notin(round_hold(_))\n    )\n    apply",
+        "notin(round_hold(_))\n    )\n    apply",
     ),
     "the keys of a command are proposed": Mistake(
         "queued_again",
