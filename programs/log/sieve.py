@@ -149,7 +149,7 @@ class SievingEar(Sieve):
     oldest = scratch(slot=int)
     due = scratch(slot=int, times=int)
 
-    waiting(slot, times, row) <+ Sieve.first(slot, times, row)
+    waiting(slot, times, row) <+ Sieve.first(slot, times, row) & (row != NO_ROW)
     oldest(min_(slot)) <= waiting(slot, _, _)
     due(slot, min_(times)) <= oldest(slot) & waiting(slot, times, _)
     take(slot, row) <= due(slot, times) & waiting(slot, times, row)

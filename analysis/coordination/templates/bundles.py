@@ -8,7 +8,6 @@ from typing import NamedTuple
 from bloomish import (
     Address, Any, Program, _, as_record, channel, field, here, index, scratch, variables,
 )
-from bloomish.programs.log.sieve import NO_ROW
 
 item, node, parts, rank, row, slot, tag = variables("item node parts rank row slot tag")
 
@@ -76,7 +75,7 @@ class Resubmitted(Commit):
     """The coordinator submits the transactions of the replicas."""
 
     Commit.submit(as_record(item, Proposal).rank, as_record(item, Proposal).parts) <= (
-        Bundle.take(_, item) & (item != NO_ROW)
+        Bundle.take(_, item)
     )
 
 

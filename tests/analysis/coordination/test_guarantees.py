@@ -9,6 +9,7 @@ from bloomish.analysis.coordination.attempt import analysed
 from bloomish.analysis.coordination.splice import role_of, with_role
 from bloomish.cli.show import printed
 from bloomish.programs.log.sieve import BEAT
+from bloomish.runtime.node.replica.logs import Logs
 from bloomish.runtime.node.status.health import health
 from bloomish.runtime.node.status.voices import accept_gaps, voice_status
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
@@ -297,6 +298,9 @@ def test_a_receiver_forgets_the_slots_that_all_replicas_have_passed():
     world.run(world.now + SECOND)
     assert world.rows("worker-0", "other") == [(0, 3 * BEAT)]
     assert len(world.rows("worker-0", "voice_server_to_worker.seen")) <= BEAT + 2
+    server = world.nodes["server-0"]
+    (log,) = Logs(server.member.program, server.evaluator).states()
+    assert log.own_tables == ("value",)  # `members replace` does not ask for the stamps
 
 
 @pytest.mark.slow
@@ -524,11 +528,12 @@ def test_a_transaction_that_three_replicas_start_takes_effect_once():
     assert not (made.status or made.plan.warnings)
     outages = [NodeFault("restart", "server-0", 1, 12 * SECOND)]
     world = World(simulated(made.deployed), 1, parse_rates(FAULTS), outages)
-    put(world, (1, 1, 20, 1, 2))
+    put(world, (1, 1, 20, 1, 2, *[0] * BEAT))  # one message is only a beat
     for moment in (12 * SECOND - 1, 18 * SECOND):
         world.run(moment)
         assert (0, 5) in world.rows("worker-0", "value")
         assert (1, 5) in world.rows("worker-1", "value")
+    assert not world.violations
 
 
 @pytest.mark.slow
