@@ -25,6 +25,8 @@ from bloomish import (
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.elaborate import compiled
 from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.plan.chains import PART_OF
+from bloomish.runtime.evaluate.plan.planner import plan
 from bloomish.runtime.inspect.why import patterns
 from bloomish.runtime.inspect.why.explain import Explainer
 from bloomish.runtime.inspect.why.matching import Rules
@@ -49,6 +51,7 @@ class Roads(Program):
     long_total = scratch(start=int, length=int)
     closest = scratch(start=int, end=int)
     slope = scratch(start=int, slope=float)
+    zigzag = scratch(start=int, end=int)
 
     road(a, b, n) <+ build(a, b, n) & (a != b)
     open_road(a, b) <= road(a, b, _) & notin(closed(b))
@@ -61,6 +64,8 @@ class Roads(Program):
     long_total(a, sum_(n)) <= road(a, _, n) & (n > 1)
     closest(a, argmin(b, by=n)) <= road(a, b, n)
     slope(a, 1 / (n - 1)) <= road(a, _, n)
+    zigzag(a, b) <= open_road(a, b)
+    zigzag(a, d) <= open_road(a, b) & zigzag(b, c) & zigzag(c, d)
 # fmt: on
 
 
@@ -91,6 +96,20 @@ def test_a_recursion_in_a_graph_with_circles_ends_at_stored_rows() -> None:
         "way(1, 1)",
         *("way(1, 2)", "open_road(1, 2)", "road(1, 2, 1) [stored]", "notin(closed(2))"),
         *("way(2, 1)", "open_road(2, 1)", "road(2, 1, 1) [stored]", "notin(closed(1))"),
+    ]
+
+
+def test_a_rule_that_the_engine_splits_is_explained_as_it_was_written() -> None:
+    made = compiled(Roads)
+    planned = plan(made.program, made.externals, {})[0]
+    assert any(rule.name.startswith(PART_OF) for rule in planned.rules)
+    found = tree("zigzag(2, 4)")
+    assert "zigzag(a, d) <= open_road(a, b) & zigzag(b, c) & zigzag(c, d)" in found[1].text
+    assert not any(PART_OF in line.text for line in found)
+    assert [one for one in rows("zigzag(2, 4)") if one.startswith("zigzag")] == [
+        "zigzag(2, 4)",
+        "zigzag(1, 3)",
+        "zigzag(3, 4)",
     ]
 
 
