@@ -89,7 +89,17 @@ class _Violations:
                     rest = rule.body[:place] + rule.body[place + 1 :]
                     yield replace(rule, body=rest), changes.rows(CALL, *literal.args)
             else:
-                yield from ((rule, seed) for seed in self._seeds(literal, gains != literal.negated))
+                named = literal if literal.negated else self._with_named_key(literal)
+                whole = replace(rule, body=(*rule.body[:place], named, *rule.body[place + 1 :]))
+                yield from ((whole, seed) for seed in self._seeds(named, gains != literal.negated))
+
+    def _with_named_key(self, atom: ir.Atom) -> ir.Atom:
+        """Give each `_` in the key of a table a name, so that a changed key finds its row."""
+        if self._views.is_view(atom.collection):
+            return atom
+        names = fresh("key__", self._service.key_size(atom.collection))
+        key = (name if arg == WILD else arg for name, arg in zip(names, atom.args, strict=False))
+        return replace(atom, args=(*key, *atom.args[len(names) :]))
 
     def _seeds(self, literal: ir.Atom, gains: bool) -> Iterator[ir.Atom]:
         """Yield atoms that match each row which the collection of `literal` gains.

@@ -69,6 +69,16 @@ def _within_a_call(arg: ir.HeadArg) -> ir.HeadArg:
     return replace(arg, by=ir.TupleExpr((CALL, *per)))
 
 
+def _with_named_quotients(rule: ir.Rule, places: Sequence[int]) -> ir.Rule:
+    """Move the computation of some head columns into the body, so that calls can bind them."""
+    args, tests = [*rule.args], []
+    for place in places:
+        if isinstance(arg := args[place], ir.Binary):
+            args[place] = name = ir.Var(f"group__{place}")
+            tests.append(ir.Condition(ir.Binary("==", name, arg)))
+    return replace(rule, args=tuple(args), body=(*rule.body, *tests)) if tests else rule
+
+
 def of_call(rows: Scratch, literal: ir.Atom) -> ir.Atom:
     """Return an atom that reads the rows of the current call in a scratch."""
     return replace(rows(CALL, *literal.args), negated=literal.negated)
@@ -216,6 +226,7 @@ class Reader:
             for rule in self.views.rules(name):
                 if not places and name.endswith(f".{DUE}"):
                     rule = for_due(self.service, rule)
+                rule = _with_named_quotients(rule, places)
                 demand = self._demand(wanted, [rule.args[place] for place in places])
                 rule = for_call(self.service, self.views, rule, variables_of(demand) - {CALL.name})
                 body = self.body(rule, demand, own=own)

@@ -160,7 +160,15 @@ class Views:
         if isinstance(arg, ir.TupleExpr) and isinstance(type_, ir.TupleOf):
             items = zip(arg.items, type_.items, strict=True)
             return all(one in _EXACT and self._copies(rule, item, one) for item, one in items)
+        if isinstance(arg, ir.Binary):
+            return not self.cycle(rule.head) and self._divides(rule, arg, type_)
         return self._copies(rule, arg, type_)
+
+    def _divides(self, rule: ir.Rule, arg: ir.Binary, type_: ir.Type) -> bool:
+        """Return whether `arg` divides an int column, as in `at // 60`.  That cannot fail."""
+        size = arg.right.value if isinstance(arg.right, ir.Const) else None
+        is_whole = arg.op == "//" and type_ == ir.Plain("int") and type(size) is int and size > 0
+        return is_whole and isinstance(arg.left, ir.Var) and self._copies(rule, arg.left, type_)
 
     def _copies(self, rule: ir.Rule, arg: ir.HeadArg, type_: ir.Type) -> bool:
         """Return whether `arg` is a constant, or a variable read from a column of type `type_`."""
