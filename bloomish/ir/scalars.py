@@ -298,6 +298,18 @@ _OPERATORS: dict[str, tuple[Callable[[Any, Any], Any], Callable[[Any, Any], Any]
 thread's decimal context."""
 
 
+OVERFLOW, DIVISION_BY_ZERO = "an overflow", "a division by zero"
+"""The causes of failures that can be named without any value."""
+
+
+class Incomputable(ValueError):
+    """Arithmetic has failed for one of these causes."""
+
+    def __init__(self, message: str, cause: str) -> None:
+        super().__init__(message)
+        self.cause = cause
+
+
 def computed(op: str, operands: Sequence[Any]) -> Any:
     """Return `a op b`, or `-a`; raise ValueError.  The engine calls this, too."""
     if len(operands) == 1:
@@ -309,12 +321,12 @@ def computed(op: str, operands: Sequence[Any]) -> Any:
     if result is None:
         raise ValueError(f"{a!r} {op} {b!r}: not two numbers")
     if op in ("/", "//", "%") and not b:
-        raise ValueError(f"{a!r} {op} {b!r}: division by zero")
+        raise Incomputable(f"{a!r} {op} {b!r}: division by zero", DIVISION_BY_ZERO)
     try:
         value = _OPERATORS[op][result == "Decimal"](a, b)
         return BY_NAME[result].normal(value) if result in BY_NAME else value
     except (ArithmeticError, ValueError):
-        raise ValueError(f"{a!r} {op} {b!r}: overflow") from None
+        raise Incomputable(f"{a!r} {op} {b!r}: overflow", OVERFLOW) from None
 
 
 def total(name: str, values: Sequence[Any]) -> Any:
@@ -330,7 +342,7 @@ def total(name: str, values: Sequence[Any]) -> Any:
         else:
             whole = scalar.of_number(sum(numbers))
     except OverflowError:
-        raise ValueError(f"{name}: overflow") from None
+        raise Incomputable(f"{name}: overflow", OVERFLOW) from None
     return computed("/", (whole, len(values))) if name == "avg" else whole
 
 

@@ -11,7 +11,6 @@ come out (`frames`).
 
 from __future__ import annotations
 
-import re
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
@@ -98,13 +97,6 @@ class RejectedRow:
     """For a record of a source: its line or offset in the `partition`."""
 
 
-_CAUSES = {
-    "an overflow": re.compile(r"\Aint overflow: |\Asum: .*overflow|: overflow\Z"),
-    "a division by zero": re.compile(r": (\w+ )?division (or modulo )?by zero\Z"),
-}
-"""How both evaluators word these failures.  The engine reports a failure only as a text."""
-
-
 class TickFailed(Exception):
     """A tick could not be taken.  The node's state and its arrived rows are unchanged.
 
@@ -118,13 +110,14 @@ class TickFailed(Exception):
         rows: Sequence[Arrival] = (),
         message: str = "",
         span: Span | None = None,
+        cause: str = "",
     ) -> None:
-        super().__init__(rule, rows, message, span)
+        super().__init__(rule, rows, message, span, cause)
         self.rule = rule
         self.rows: tuple[Arrival, ...] = tuple(rows)
         self.message = message
         self.span = span or Span()
-        self.cause = next((name for name, form in _CAUSES.items() if form.search(message)), "")
+        self.cause = cause
 
     @property
     def place(self) -> str:

@@ -82,16 +82,19 @@ class Hooks:
             engine.insert_conformed(collection, (row,))
         return Received(len(taken), tuple(refused), sender)
 
-    def failed(self, rule: str, rows: Sequence[Arrival], message: str) -> TickFailed:
+    def failed(self, rule: str, rows: Sequence[Arrival], message: str, cause: str) -> TickFailed:
         """Return the exception for a failed tick, with the source line of its rule."""
         rule = rule.removeprefix(PART_OF)
+        rows = [one for one in rows if not one[0].startswith(PART_OF)]
         named = [self._spans[name] for name in rule.split(", ") if name in self._spans]
-        return TickFailed(rule, rows, message, named[-1] if named else None)
+        return TickFailed(rule, rows, message, named[-1] if named else None, cause)
 
-    def leave_out(self, plan: Plan, rule: int, rows: Sequence[tuple[int, Row]], why: str) -> None:
+    def leave_out(
+        self, plan: Plan, rule: int, rows: Sequence[tuple[int, Row]], why: str, cause: str
+    ) -> None:
         """Note a match that a lenient rule could not compute."""
         named = [(plan.relations[relation].name, row) for relation, row in rows]
-        self.left_out.note(self.failed(plan.rules[rule].name, named, why))
+        self.left_out.note(self.failed(plan.rules[rule].name, named, why, cause))
 
 
 class NativeEvaluator:

@@ -227,6 +227,8 @@ SWITCHES = {
     "lookups by equations": [(joins, "sought", _none), (order, "sought", _none)],
     "offsets": [(joins, "solved", _none), (order, "solved", _none)],
     "short ranges": [(joins, "short_range", _none)],
+    "open ranges": [(joins, "open_range", _none)],
+    "twins": [(planner, "twin_plan", _none)],
     "split recursions": [(planner, "split_chain", lambda rule, *_: [rule])],
     "first ranks": [(planner, "cuts_of", lambda *_: {})],
     "ordered indexes": [(indexes, "_advised", _none), (pages, "by_several", lambda *_: [])],

@@ -66,6 +66,7 @@ mod execution {
     pub mod batch;
     pub mod columns;
     pub mod env;
+    pub mod error;
     pub mod eval;
     pub mod exec;
     pub mod gil;
@@ -92,6 +93,7 @@ mod maintenance {
     pub mod summary;
     pub mod tick;
     pub mod totals;
+    pub mod twins;
 }
 
 /// The work that `runtime/store` does for each row. The store also has Python code for all of it.

@@ -14,12 +14,12 @@ from bloomish.checks.ephemeral import SOURCES, ephemeral_collections
 from bloomish.ir.binding import is_positive
 from bloomish.ir.externals import Externals
 from bloomish.ir.service import ANSWER, DUE_ROWS, METERED, SCANNING, TIMED, Written, is_source
-from bloomish.ir.walk import atoms_of
+from bloomish.ir.walk import atoms_of, mentions
 from bloomish.notation.elaborate import Compiled
-from bloomish.runtime.evaluate.cost.sizes import Sizes, Tables, tables_of
+from bloomish.runtime.evaluate.cost.sizes import Sizes, Tables, cells, tables_of
 from bloomish.runtime.evaluate.cost.sources import written_names
 from bloomish.runtime.evaluate.cost.waste import Waste, wastes
-from bloomish.runtime.evaluate.plan.data import AtomStep
+from bloomish.runtime.evaluate.plan.data import AtomStep, RulePlan
 from bloomish.runtime.evaluate.plan.planner import plan
 from bloomish.targets.externals import find_externals
 
@@ -52,6 +52,14 @@ READS = {
     "aggregate": (
         "to aggregate them",
         "aggregate {table} alone in a scratch, by the columns that are looked up, and read that",
+    ),
+    "invariant": (
+        "to aggregate them for an invariant",
+        "test the total in a `refuse` rule of the operation, where it is one lookup",
+    ),
+    "nearest": (
+        "although only the row at one end counts",
+        "in a query, return the rows themselves, and add `.first(1, by=...)` with that column",
     ),
     "repeats": (
         "although many may give the same row",
@@ -196,7 +204,8 @@ class _Notes:
         found = [*wastes(self._sizes, self._is_result, self._is_demanded)]
         needed = {self._identity(one) for one in found if one.is_needed}
         notes: dict[object, list[CostNote]] = {}
-        for waste in (one for one in found if self._identity(one) not in needed):
+        wasted = (one for one in found if self._identity(one) not in needed)
+        for waste in sorted(wasted, key=self._rank):
             if (rule := self._own.get(place := _place(self._rule_of(waste)))) is not None:
                 notes.setdefault(place, []).append(self._note(waste, rule))
         best = (
@@ -207,6 +216,13 @@ class _Notes:
             for some in notes.values()
         )
         return likely_first(sorted(best, key=lambda one: (one.span.file, one.span.line)))
+
+    def _rank(self, waste: Waste) -> tuple[object, ...]:
+        """Rank the wastes of a statement.  Its note is about the first likely one, or the first.
+
+        A search is the clearest cause.  The names make the rank independent of the literals' order.
+        """
+        return waste.why not in _SEARCHES, self._name(waste.relation), self._when(waste)
 
     def _identity(self, waste: Waste) -> object:
         """Return what is equal for reads of the same rows.  If one is needed, none is waste."""
@@ -317,6 +333,18 @@ def _place(rule: ir.Rule) -> object:
     return rule.span if rule.span.line else rule.name
 
 
+def _seeks_an_end(rule: RulePlan, step: AtomStep) -> bool:
+    """Return whether a rule only takes extremes by the column in whose order a step reads."""
+    if rule.aggregate is None or step.order is None:
+        return False
+    ordered = [value for column, value in cells(step) if column == step.order.column]
+    return all(
+        one.name in ("min", "max", "argmin", "argmax")
+        and rule.args[one.by if one.name.startswith("arg") else one.value].value in ordered
+        for one in rule.aggregate.columns
+    )
+
+
 class _OfService(_Notes):
     """Words the waste of the rules that a replica runs for a service."""
 
@@ -404,6 +432,10 @@ class _OfService(_Notes):
             return "range"
         if waste.step is None or not waste.rule.each_tick:
             return waste.why
+        if self._is_for_a_total(waste):
+            return "invariant"
+        if waste.why == "aggregate" and _seeks_an_end(waste.rule, waste.step):
+            return "nearest"
         literal = rule.body[waste.step.literal] if waste.step.literal < len(rule.body) else None
         is_ordered = isinstance(literal, ir.Atom) and literal.order is not None
         if is_ordered and rule.span in self._stopping and rule.stop_after is None:
@@ -420,6 +452,12 @@ class _OfService(_Notes):
                     return "first"
         return waste.why
 
+    def _is_for_a_total(self, waste: Waste) -> bool:
+        """Return whether rows are read to aggregate them as they will be after a call's writes."""
+        rule = self._own.get(_place(self._rule_of(waste)))
+        is_after = self._split(self._rule_of(waste).head)[1].startswith("after.")
+        return is_after and rule is not None and mentions(rule, ir.Aggregate)
+
     def _fix(self, waste: Waste, reason: str) -> str:
         if reason == "aggregate" and waste.rule.each_tick:
             return "keep the result in a `counter` or a table, which the writes update"
@@ -429,6 +467,8 @@ class _OfService(_Notes):
 
     def _is_likely(self, waste: Waste, step: AtomStep, reason: str) -> bool:
         rule = self._rule_of(waste)
-        if reason == "unstopped" or (reason == "first" and rule.span not in self._stopping):
+        if reason == "first" and rule.span not in self._stopping:
+            return True
+        if reason in ("unstopped", "invariant", "nearest"):
             return True
         return ".before__." not in rule.head and super()._is_likely(waste, step, reason)

@@ -162,23 +162,32 @@ def _of_change(sizes: Sizes, rule: RulePlan, delta: DeltaPlan, aggregates: set[s
     counts = aggregates & {"count", "sum", "avg", "index"}
     changes_results = rule.aggregate is None or (bool(counts) and not rule.aggregate.cut)
     # Another row of the changed relation may have the same matches, or replace this one.
-    has_twin = rule.aggregate is None and start not in places
+    is_covered = rule.aggregate is None and start not in places and not delta.negated
     for many in join.open:
         if not changes_results or many.place not in places:
             many.drop("aggregate" if aggregates else "repeats")
-        elif has_twin or _may_cancel(sizes, rule, change, delta.steps[many.place]):
+        elif is_covered or _may_cancel(sizes, rule, delta, change, delta.steps[many.place]):
             many.drop("unchanged", delta.relation)
     return join
 
 
-def _may_cancel(sizes: Sizes, rule: RulePlan, change: AtomStep, step: Step) -> bool:
-    """Return whether a row may be replaced by one that differs neither for a step nor the head."""
+def _may_cancel(
+    sizes: Sizes, rule: RulePlan, delta: DeltaPlan, change: AtomStep, step: Step
+) -> bool:
+    """Return whether a row may be replaced by one that differs neither for a step nor the head.
+
+    The engine notices that by itself if the rows are twins, or block the same matches.
+    """
     assert isinstance(step, AtomStep)
     values = [*(arg.value for arg in rule.args), *step.key]
     shown = set[int]().union(*(revealed(value, set()) for value in values))
     seen = {column for column, value in cells(change) if registers(value) <= shown}
-    hides_a_column = len(seen) < sizes.plan.relations[change.relation].arity
-    return hides_a_column and sizes.is_updated(change.relation)
+    needed = {*range(sizes.plan.relations[change.relation].arity)}
+    if delta.negated:
+        needed = {column for column, _ in cells(change)}
+    elif delta.twins:
+        needed = {*delta.twins.columns}
+    return not needed <= seen and sizes.is_updated(change.relation)
 
 
 class _Events:
@@ -221,7 +230,8 @@ class _Events:
             if _atoms(reading.full) <= sizes.determined(reading.full, plain).places:
                 steps, given = reading.full, plain
                 keeping = sizes.plan.rules[rule.totals.keeping]
-                if len(keeping.full) > 1:  # it tests rows, and the engine keeps no empty totals
+                # The engine keeps no empty totals.
+                if any(step.kind != "let" for step in keeping.full[1:]):
                     self.wastes.append(Waste(rule, keeping.reads[0], why="nothing"))
         if rule.aggregate is not None and steps is rule.full:
             lists = (one.value for one in rule.aggregate.columns if one.name == "collect")
@@ -277,6 +287,8 @@ class _Join:
             match step:
                 case AtomStep():
                     self._atom(place, step)
+                case TestStep() | ValueStep() if self._is_solved(step.literal, place):
+                    self._has_filtered = True
                 case TestStep():
                     self._test(step.test)
                 case ValueStep(kind="same"):
@@ -287,6 +299,11 @@ class _Join:
                     self._derive({register for _, register in step.binds}, {*step.uses})
                     if step.same or step.equal:
                         self._test(("each", step.source, step.same))
+
+    def _is_solved(self, literal: int | None, place: int) -> bool:
+        """Return whether an earlier step has read only the range in which a literal holds."""
+        orders = (one.order for one in self._steps[:place] if isinstance(one, AtomStep))
+        return any(order and literal in order.solves for order in orders)
 
     def _derive(self, made: set[int], used: set[int]) -> None:
         for many in self.open:

@@ -21,7 +21,7 @@ from bloomish.runtime.evaluate.plan.callbacks import CallbackTable
 from bloomish.runtime.evaluate.plan.data import RelationPlan, RelationRule
 
 PART_OF = "part of "
-"""The prefix of the name of the rule, and of the view, for two atoms."""
+"""The prefix of the name of the rule, and of the view, for a part of a rule."""
 LONG = 3
 """A rule with fewer atoms than this is not split."""
 

@@ -33,6 +33,18 @@ a large change of a view, it takes branches from an eighth of this size on."""
 # ------------------------------------------------------------------------ steps
 
 
+class Shift(NamedTuple):
+    """Constants that are added to the bounds of an `Order`: see `offsets.py`.
+
+    Only between `lowest` and `highest`, the comparisons cannot fail.  All other rows are read.
+    """
+
+    least: float
+    most: float
+    lowest: float
+    highest: float
+
+
 class Order(NamedTuple):
     """Read an index in the order of a column: see `ir.InOrder` and `ir.StopAfter`."""
 
@@ -42,6 +54,8 @@ class Order(NamedTuple):
     least: Data | None  # a register or constant: later steps drop the rows below it
     most: Data | None
     start: Data | None
+    shift: Shift | None = None
+    solves: tuple[int, ...] = ()  # the literals that were solved for the column
 
 
 class AtomStep(NamedTuple):
@@ -80,6 +94,7 @@ class TestStep(NamedTuple):
     kind: Literal["test"]
     test: Data
     uses: list[int]
+    literal: int
 
 
 class ValueStep(NamedTuple):
@@ -90,10 +105,11 @@ class ValueStep(NamedTuple):
     value: Data
     type: Data | None  # convert the value to this type first
     uses: list[int]
+    literal: int | None = None  # the atom whose argument is compared
 
 
 class OffsetStep(NamedTuple):
-    """Put the int `value + by` into a register, by which a later step finds its rows.
+    """Put the int `value * times + by` into a register, by which a later step finds its rows.
 
     Those rows are still tested.  So the engine may leave the register unknown, and read all rows.
     """
@@ -101,6 +117,7 @@ class OffsetStep(NamedTuple):
     kind: Literal["offset"]
     register: int
     value: Data  # a register or constant
+    times: int
     by: int
 
 
@@ -136,6 +153,14 @@ class AggregateColumn(NamedTuple):
 
 
 @dataclass
+class TwinPlan:
+    """How to find the changed rows of a literal that cancel each other: see `twins.rs`."""
+
+    columns: list[int]  # the columns that the rest of the rule needs
+    tests: list[Step]  # they read a changed row, and apply the tests that concern only that row
+
+
+@dataclass
 class DeltaPlan:
     """The plan that follows the changes of one literal's relation."""
 
@@ -144,6 +169,7 @@ class DeltaPlan:
     negated: bool
     same: bool  # the relation belongs to the stratum of the rule's head
     steps: list[Step]
+    twins: TwinPlan | None
 
 
 @dataclass

@@ -13,9 +13,10 @@ from itertools import islice
 from typing import Literal, NamedTuple
 
 from bloomish import ir
-from bloomish.ir.binding import assigned, is_positive, order
-from bloomish.ir.walk import mentions, variables_of
+from bloomish.ir.binding import assigned, is_positive, order, ranged
+from bloomish.ir.walk import LEAVES, mentions, variables_of
 from bloomish.lattices.structure import leaves, takes_none
+from bloomish.runtime.evaluate.plan.cuts import MOMENTARY
 from bloomish.runtime.evaluate.plan.data import (
     DELTA,
     PRIMARY,
@@ -31,12 +32,13 @@ from bloomish.runtime.evaluate.plan.data import (
     RelationPlan,
     Step,
     TestStep,
+    TwinPlan,
     ValueStep,
 )
 from bloomish.runtime.evaluate.plan.expressions import ANY, equals_exactly, usable
-from bloomish.runtime.evaluate.plan.offsets import Offset, short_range, solved
+from bloomish.runtime.evaluate.plan.offsets import Offset, open_range, shift_of, short_range, solved
 from bloomish.runtime.evaluate.plan.order import bounds, prefer, rivals, sought
-from bloomish.runtime.evaluate.plan.rule import PlannedRule, column_name
+from bloomish.runtime.evaluate.plan.rule import PlannedRule, column_name, head_name
 
 WIDEST = 16
 """The most columns that an index may have."""
@@ -54,6 +56,29 @@ def delta_steps(planned: PlannedRule, driver: int) -> list[Step]:
     return _Steps(planned).run(driver)
 
 
+def twin_plan(planned: PlannedRule, driver: int, steps: Sequence[Step]) -> TwinPlan | None:
+    """Return how to find the changes of a literal that cancel, if its `steps` read many rows."""
+    atom, source = planned.literals[driver], planned.rule.source
+    reads = (one.access for one in steps if isinstance(one, AtomStep) and one.kind == "rows")
+    if not is_positive(atom) or all(access in (DELTA, PRIMARY) for access in reads):
+        return None
+    is_plain = all(isinstance(arg, (ir.Wild, *LEAVES)) for arg in atom.args)
+    if not is_plain or (source and mentions(source, *MOMENTARY)):
+        return None
+    others = {place: one for place, one in enumerate(planned.literals) if place != driver}
+    tests = [
+        place
+        for place, one in others.items()
+        if isinstance(one, ir.Condition) and variables_of(one) <= variables_of(atom)
+    ]
+    rest = (*planned.rule.args, *(one for place, one in others.items() if place not in tests))
+    needed = frozenset[str]().union(*map(variables_of, rest))
+    columns = [column for column, arg in enumerate(atom.args) if variables_of(arg) & needed]
+    if all(column in columns or isinstance(arg, ir.Const) for column, arg in enumerate(atom.args)):
+        return None
+    return TwinPlan(columns, _Steps(planned).only(driver, tests))
+
+
 def bound_plan(planned: PlannedRule, width: int) -> BoundPlan:
     """Return the plan that asks whether a head row is derived, given its first columns."""
     rule = planned.rule
@@ -68,6 +93,8 @@ def bound_plan(planned: PlannedRule, width: int) -> BoundPlan:
         ):
             steps.given(arg, start + place)
         else:
+            if place in planned.solved_columns:
+                steps.given(ir.Var(head_name(place)), start + place)
             steps.compare_later(start + place, arg, None if rule.raw else rule.head_types[place])
     return BoundPlan(width, start, steps.run())
 
@@ -184,8 +211,8 @@ class _Steps:
         self._has_read_many = False
         """Whether an earlier step may have read many stored rows."""
         self._reads_ranges = not planned.is_recursive
-        """Whether an atom whose column is bounded from both sides reads an ordered index."""
-        self._later: list[tuple[int, ir.Expr, ir.Type | None]] = []
+        """Whether an atom whose column is bounded reads an ordered index."""
+        self._later: list[tuple[int, ir.Expr, ir.Type | None, int | None]] = []
 
     def run(self, driver: int | None = None) -> list[Step]:
         """Return the steps of the whole body; `driver` is the literal whose changes it follows."""
@@ -200,6 +227,15 @@ class _Steps:
             done = () if atom.negated else (driver,)
         is_advised = any(isinstance(one, ir.Atom) and one.order for one in planned.literals)
         return self._finish(done, () if is_advised else BRANCHES)
+
+    def only(self, driver: int, tests: Sequence[int]) -> list[Step]:
+        """Return the steps that apply some conditions to the changed rows of a literal."""
+        atom, relation = self._planned.rule.body[driver]
+        assert isinstance(atom, ir.Atom)
+        self._rows(driver, atom, relation, driven=True)
+        for place in tests:
+            self._literal(place)
+        return self._steps
 
     def _finish(self, done: Sequence[int], widths: Sequence[int]) -> list[Step]:
         """Add the literals that are not `done`.  `widths` limits the forks: see `BRANCHES`."""
@@ -280,24 +316,28 @@ class _Steps:
         else:
             self._let(variable.name, ("reg", register), [])
 
-    def compare_later(self, register: int, expr: ir.Expr, type_: ir.Type | None) -> None:
+    def compare_later(
+        self, register: int, expr: ir.Expr, type_: ir.Type | None, literal: int | None = None
+    ) -> None:
         """Compare a register with an expression as soon as the expression's variables are bound."""
-        self._later.append((register, expr, type_))
+        self._later.append((register, expr, type_, literal))
 
     def _compare(self, all_rows: bool = False) -> None:
         waiting = []
-        for register, expr, type_ in self._later:
+        for register, expr, type_, literal in self._later:
             if variables_of(expr) <= self._bound and (all_rows or not mentions(expr, ir.Random)):
-                self._same(register, expr, type_)
+                self._same(register, expr, type_, literal)
             else:
-                waiting.append((register, expr, type_))
+                waiting.append((register, expr, type_, literal))
         self._later = waiting
 
-    def _same(self, register: int, expr: ir.Expr, type_: ir.Type | None) -> None:
+    def _same(
+        self, register: int, expr: ir.Expr, type_: ir.Type | None, literal: int | None = None
+    ) -> None:
         planned = self._planned
         form = None if type_ is None else planned.type_data(type_)
         value = planned.compile(expr)
-        self._steps.append(ValueStep("same", register, value, form, planned.uses(expr)))
+        self._steps.append(ValueStep("same", register, value, form, planned.uses(expr), literal))
 
     def _let(self, name: str, value: Data, uses: list[int]) -> None:
         self._steps.append(ValueStep("let", self._planned.register(name), value, None, uses))
@@ -320,7 +360,7 @@ class _Steps:
             self._let(name, planned.compile(value), planned.uses(value))
         else:
             test = planned.compile(literal.test)
-            self._steps.append(TestStep("test", test, planned.uses(literal.test)))
+            self._steps.append(TestStep("test", test, planned.uses(literal.test), place))
 
     def _rows(self, place: int, atom: ir.Atom, relation: int, driven: bool = False) -> None:
         planned = self._planned
@@ -352,7 +392,7 @@ class _Steps:
                 first[column_name(place, column)] = column
                 register = planned.register(column_name(place, column))
                 binds.append((column, register))
-                self.compare_later(register, arg, types[column])
+                self.compare_later(register, arg, types[column], place)
         in_order = None
         if not driven:
             in_order = self._order(atom, spec, known) or self._range(atom, relation, known)
@@ -390,18 +430,22 @@ class _Steps:
         return Order(advice.column, advice.descending, stop.rows if stop else 0, least, most, start)
 
     def _range(self, atom: ir.Atom, relation: int, known: dict[int, Data]) -> Order | None:
-        """Return how to read only a range of an atom's rows, if other rows bound a column."""
+        """Return how to read only a range of an atom's rows, if comparisons bound a column."""
         planned, spec = self._planned, self._planned.relations[relation]
         by_key = known.keys() >= set(range(spec.key))
         if not self._reads_ranges or spec.ephemeral or by_key or len(known) > WIDEST:
             return None
         types = planned.column_types(atom, relation)
-        for column, arg in enumerate(atom.args):
-            if column not in known and (
-                ends := short_range(planned, arg, types[column], self._bound)
-            ):
-                least, most = map(self._offset, ends)
-                return Order(column, False, 0, least, most, None)
+        # A range takes the place of a fork, and one bound may leave most rows.
+        waiting = (one for one in planned.literals if is_positive(one) and one is not atom)
+        has_rivals = bool(known) and any(ranged(one) - self._bound for one in waiting)
+        for find in (short_range,) if has_rivals else (short_range, open_range):
+            for column, arg in enumerate(atom.args):
+                if column not in known and (ends := find(planned, arg, types[column], self._bound)):
+                    least, most = (end and self._offset(end) for end in ends)
+                    shift = shift_of(ends, types[column])
+                    solves = (end.place for end in ends if end and (shift or end.times > 1))
+                    return Order(column, False, 0, least, most, None, shift, tuple(solves))
         return None
 
     def _offset(self, offset: Offset) -> Data:
@@ -410,7 +454,7 @@ class _Steps:
         if offset.by is None:
             return value
         register = self._planned.fresh()
-        self._steps.append(OffsetStep("offset", register, value, offset.by))
+        self._steps.append(OffsetStep("offset", register, value, offset.times, offset.by))
         return ("reg", register)
 
     def _absent(self, place: int, atom: ir.Atom, relation: int) -> None:

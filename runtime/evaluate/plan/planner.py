@@ -61,8 +61,10 @@ from bloomish.runtime.evaluate.plan.joins import (
     derives_once,
     full_steps,
     head_values,
+    twin_plan,
 )
 from bloomish.runtime.evaluate.plan.rule import PlannedRule
+from bloomish.runtime.evaluate.plan.spellings import with_spellings
 from bloomish.runtime.evaluate.plan.totals import TOTALS_OF, totals_rules
 from bloomish.runtime.evaluate.plan.types import type_data
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
@@ -146,7 +148,7 @@ class _Planner:
         self._meter()
         for relation_rule in self._rules:
             self._track(relation_rule)
-        self._split_chains()
+        self._add_parts()
         self._add_totals()
         self._stratify()
         self._link_totals()
@@ -490,16 +492,14 @@ class _Planner:
         nodes = [str(relation) for relation in range(len(self._plan.relations))]
         return [sorted(map(int, group)) for group in components(nodes, reads)]
 
-    def _split_chains(self) -> None:
-        """Give the partial results of long recursive joins views of their own."""
+    def _add_parts(self) -> None:
+        """Add views for the partial results of long recursive joins, and for normalised texts."""
         group_of = {relation: group for group in self._groups() for relation in group}
-        self._rules = [
-            part
-            for rule in self._rules
-            for part in split_chain(
-                rule, group_of[rule.head], self._plan.relations, self._callbacks
-            )
-        ]
+        relations, callbacks, rules = self._plan.relations, self._callbacks, self._rules
+        self._rules = []
+        for rule in rules:
+            *parts, rest = split_chain(rule, group_of[rule.head], relations, callbacks)
+            self._rules += parts + with_spellings(rest, group_of[rule.head], relations, callbacks)
 
     def _add_totals(self) -> None:
         """Add the rules that keep totals for the aggregates over events."""
@@ -568,7 +568,8 @@ class _Planner:
             same = relation in stratum
             if same and not atom.negated or not rule.each_tick:
                 steps = delta_steps(planned, literal)
-                deltas.append(DeltaPlan(literal, relation, atom.negated, same, steps))
+                twins = None if same else twin_plan(planned, literal, steps)
+                deltas.append(DeltaPlan(literal, relation, atom.negated, same, steps, twins))
         head = self._plan.relations[rule.head]
         is_plain_view = head.kind == "view" and not head.merges and rule.grouping is None
         bound = None

@@ -21,6 +21,11 @@ def column_name(literal: int, column: int) -> str:
     return f"${literal}.{column}"
 
 
+def head_name(column: int) -> str:
+    """Return the variable for the value in a column of the head, in a backward query."""
+    return f"$head.{column}"
+
+
 class PlannedRule:
     """The state of one rule while it is being planned.
 
@@ -72,20 +77,48 @@ class PlannedRule:
         return frozenset(found)
 
     @cached_property
-    def comparisons(self) -> list[tuple[str, ir.Expr, ir.Expr]]:
-        """The operator and the sides of each comparison that every match passes.
+    def comparisons(self) -> list[tuple[int, str, ir.Expr, ir.Expr]]:
+        """The literal, the operator and the sides of each comparison that every match passes.
 
-        An argument such as `at + 1` counts as equal to the variable that `column_name` names.
+        An argument such as `at + 1` counts as equal to the variable that `column_name` names, or
+        `head_name`.  The head has the place -1.
         """
-        found: list[tuple[str, ir.Expr, ir.Expr]] = []
+        found: list[tuple[int, str, ir.Expr, ir.Expr]] = [
+            (-1, "==", ir.Var(head_name(n)), arg) for n, arg in self.solved_columns.items()
+        ]
         for place, literal in enumerate(self.literals):
             match literal:
                 case ir.Condition(ir.Binary("==" | "<" | "<=" | ">" | ">=" as op, left, right)):
-                    found.append((op, left, right))
+                    found.append((place, op, left, right))
                 case ir.Atom(args=args):
                     sums = ((n, arg) for n, arg in enumerate(args) if isinstance(arg, ir.Binary))
-                    found += (("==", ir.Var(column_name(place, n)), arg) for n, arg in sums)
+                    found += ((place, "==", ir.Var(column_name(place, n)), arg) for n, arg in sums)
         return found
+
+    @cached_property
+    def computed_columns(self) -> dict[str, ir.Type]:
+        """The types of the variables that `column_name` names."""
+        return {
+            column_name(place, column): type_
+            for place, (atom, relation) in enumerate(self.rule.body)
+            if isinstance(atom, ir.Atom)
+            for column, type_ in enumerate(self.column_types(atom, relation))
+        }
+
+    @cached_property
+    def solved_columns(self) -> dict[int, ir.Binary]:
+        """The sums in the head by which a backward query may look rows up.
+
+        Only a recursion needs that.  For any other rule, the engine can keep the matches.
+        """
+        if self.rule.raw or not self.is_recursive:
+            return {}
+        columns = enumerate(zip(self.rule.args, self.rule.head_types, strict=True))
+        return {
+            column: arg
+            for column, (arg, type_) in columns
+            if isinstance(arg, ir.Binary) and arg.op in ("+", "-") and type_ == ir.Plain("int")
+        }
 
     @cached_property
     def is_recursive(self) -> bool:

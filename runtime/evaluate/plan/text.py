@@ -184,7 +184,8 @@ class _Text:
             case ValueStep():
                 return f"test {self._register(step.register)} is {self._expr(step.value)}"
             case OffsetStep():
-                total = f"({self._expr(step.value)} + {step.by})"
+                factor = "" if step.times == 1 else f" * {step.times}"
+                total = f"({self._expr(step.value)}{factor} + {step.by})"
                 return f"let {self._register(step.register)} = {total}"
             case _:
                 assert_never(step)
@@ -211,16 +212,18 @@ class _Text:
                 verb, by = "find", f" by {_columns(step.columns)}"
         if (order := step.order) is not None:
             by += f", with {_columns([order.column])}"
-            by += f" from {self._expr(order.least)}" if order.least else ""
-            by += (
-                f" {'to' if order.least else 'up to'} {self._expr(order.most)}"
-                if order.most
-                else ""
-            )
+            down, up = order.shift[:2] if order.shift else (0, 0)
+            if order.least:
+                by += f" from {self._bound(order.least, down)}"
+            if order.most:
+                by += f" {'to' if order.least else 'up to'} {self._bound(order.most, up)}"
             if order.first:
                 direction = "descending" if order.descending else "ascending"
                 by += f" {direction}, until the rule has {counted(order.first, 'row')}"
         return f"{'no' if step.kind == 'absent' else verb} {atom}{by}"
+
+    def _bound(self, value: Data, shift: float) -> str:
+        return f"({self._expr(value)} + {shift:.15g})" if shift else self._expr(value)
 
     # ---------------------------------------------------------- expressions
 

@@ -9,6 +9,9 @@ Two more rules give the same rows with one lookup:
 The engine uses them only once calls have read many rows, and only while each group of the result
 comes from one row of the totals: see `maintenance/totals.rs`.  Otherwise it runs the rule itself.
 
+The totals may cover further atoms that each row finds by their keys, such as the price of an item.
+So they never have more matches than one table has rows.
+
 The first ranks of an `index` are kept in the same way, if the ranking has a cut: see `cuts.py`.
 """
 
@@ -19,12 +22,13 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.ir.binding import is_positive, ranged
+from bloomish.ir.binding import Names, assigned, assignments, is_positive, ranged
 from bloomish.ir.walk import LEAVES, mentions, variables_of
 from bloomish.runtime.evaluate.plan.aggregates import grouping_of
 from bloomish.runtime.evaluate.plan.callbacks import CallbackTable
 from bloomish.runtime.evaluate.plan.cuts import MOMENTARY, per_of
 from bloomish.runtime.evaluate.plan.data import NO_RELATION, RelationPlan, RelationRule
+from bloomish.runtime.evaluate.plan.expressions import equals_exactly
 
 TOTALS_OF = "totals of "
 """The prefix of the name of the rule, and of the view, that keep the totals."""
@@ -40,6 +44,10 @@ class _Split(NamedTuple):
     kept: Body
     rest: Body
     shared: tuple[ir.Var, ...]
+    own: Names
+    """The variables that the kept literals bind."""
+    computed: tuple[ir.Expr, ...]
+    """The groups of the head that the kept literals compute, such as `at // 60`."""
 
 
 def totals_rules(
@@ -59,22 +67,29 @@ def totals_rules(
         return None
     if any(isinstance(literal, ir.Atom) and literal.order for literal, _ in rule.body):
         return None  # an ordered index serves this rule
-    splits = (_split(rule, place, relations) for place in reversed(range(len(rule.body))))
-    if (split := next(filter(None, splits), None)) is None:
+    if (split := _best_split(rule, relations, callbacks)) is None:
         return None
     if cut:
         return _first_ranks(rule, split, relations, callbacks)
     name, view = TOTALS_OF + rule.name, len(relations)
-    args: tuple[ir.HeadArg, ...] = (*split.shared, *aggregates, ir.Aggregate("count"))
+    args: tuple[ir.HeadArg, ...] = (
+        *split.shared,
+        *split.computed,
+        *aggregates,
+        ir.Aggregate("count"),
+    )
     keeping = RelationRule(
         name, view, args, split.kept, rule.types, False, source=replace(source, args=args), raw=True
     )
     grouping = grouping_of(keeping)
     arity = len(args) + grouping.running
-    relations.append(RelationPlan(name, arity, len(split.shared), "view", [("any",)] * arity))
+    relations.append(RelationPlan(name, arity, grouping.group, "view", [("any",)] * arity))
     callbacks.untyped.add(view)
     results = tuple(ir.Var(f"$total {n}") for n in range(len(aggregates) + 1))
-    atom = ir.Atom(name, (*split.shared, *results, *[ir.Wild()] * grouping.running))
+    groups = {one: ir.Var(f"$group {n}") for n, one in enumerate(split.computed)}
+    unread = [ir.Wild()] * grouping.running
+    atom = ir.Atom(name, (*split.shared, *groups.values(), *results, *unread))
+    plain = tuple(groups.get(one, one) for one in plain)
     reading = replace(
         rule, args=(*plain, *results), body=(*split.rest, (atom, view)), grouping=None
     )
@@ -90,8 +105,7 @@ def _first_ranks(
     per = per_of(index)
     if not all(isinstance(one, LEAVES) for one in (*plain, *per)) or {*split.shared} - {*per}:
         return None
-    own = ranged(split.kept[0][0])
-    others = (one for one in plain if isinstance(one, ir.Var) and one.name in own)
+    others = (one for one in plain if isinstance(one, ir.Var) and one.name in split.own)
     columns = tuple(dict.fromkeys((*split.shared, *others)))
     by = split.shared[0] if len(split.shared) == 1 else ir.TupleExpr(split.shared)
     args: tuple[ir.HeadArg, ...] = (*columns, replace(index, by=by))
@@ -116,41 +130,112 @@ def _first_ranks(
     return replace(keeping, grouping=grouping_of(keeping)._replace(cut=rule.grouping.cut)), reading
 
 
-def _split(rule: RelationRule, place: int, relations: Sequence[RelationPlan]) -> _Split | None:
-    """Split a body, if totals over the atom at `place` would spare reading its rows."""
-    atom, relation = rule.body[place]
-    if not is_positive(atom) or relations[relation].ephemeral:
-        return None
-    own = ranged(atom)
+def _best_split(
+    rule: RelationRule, relations: Sequence[RelationPlan], callbacks: CallbackTable
+) -> _Split | None:
+    """Return the split whose totals cover the most literals.
 
-    def is_filter(literal: ir.Literal, read: int) -> bool:
-        is_stored = read == NO_RELATION or not relations[read].ephemeral
-        only_tests = not is_positive(literal) and not isinstance(literal, ir.Each)
-        names = variables_of(literal)
-        return is_stored and only_tests and bool(names) and names <= own
+    The first attempt leaves out what each group reads only once.  The second one covers only one
+    atom and its tests, and the last one all that it can.
+    """
+    events = (one for one, read in rule.body if is_positive(one) and relations[read].ephemeral)
+    named = (arg.name for arg in rule.args if isinstance(arg, ir.Var))
+    given = frozenset(named).union(*map(ranged, events))
+    every = frozenset[str]().union(*(variables_of(one) for one, _ in rule.body))
+    tables = [
+        place
+        for place, (literal, read) in reversed([*enumerate(rule.body)])
+        if is_positive(literal) and not relations[read].ephemeral
+    ]
+    for outside in (given, every, None):
+        covers = (_covered(rule, place, outside, relations, callbacks) for place in tables)
+        if splits := [*filter(None, (_split(rule, *one, relations) for one in covers))]:
+            return max(splits, key=lambda one: len(one.kept))
+    return None
 
-    kept, rest = [rule.body[place]], list[tuple[ir.Literal, int]]()
-    for literal, read in (*rule.body[:place], *rule.body[place + 1 :]):
-        (kept if is_filter(literal, read) else rest).append((literal, read))
+
+def _covered(
+    rule: RelationRule,
+    first: int,
+    outside: Names | None,
+    relations: Sequence[RelationPlan],
+    callbacks: CallbackTable,
+) -> tuple[list[int], Names]:
+    """Return the places of an atom and of literals that match at most once for each of its rows.
+
+    Also return the variables that they bind.  A lookup or an assignment is left out if it needs
+    only variables from `outside`.
+    """
+
+    def is_inside(needed: Names) -> bool:
+        return needed <= own and (outside is None or not needed <= outside)
+
+    def binds(place: int) -> Names | None:
+        """Return the variables that a literal binds, or None if it is not covered."""
+        literal, read = rule.body[place]
+        if isinstance(literal, ir.Each) or (read != NO_RELATION and relations[read].ephemeral):
+            return None
+        if is_positive(literal):
+            key = literal.args[: relations[read].key]
+            is_found = ir.Wild() not in key and is_inside(variables_of(ir.TupleExpr(key)))
+            is_ready = variables_of(literal) <= own | ranged(literal)
+            return ranged(literal) if is_found and is_ready else None
+        if (pair := assigned(literal, own)) and is_inside(variables_of(pair[1])):
+            return frozenset(pair[:1]) if _assigns_exactly(rule, *pair, callbacks) else None
+        return frozenset() if frozenset() < variables_of(literal) <= own else None
+
+    places, own = [first], ranged(rule.body[first][0])
+    while True:
+        waiting = (place for place in range(len(rule.body)) if place not in places)
+        found = next(((one, new) for one in waiting if (new := binds(one)) is not None), None)
+        if found is None:
+            return places, own
+        places.append(found[0])
+        own |= found[1]
+
+
+def _assigns_exactly(
+    rule: RelationRule, name: str, value: ir.Expr, callbacks: CallbackTable
+) -> bool:
+    """Return whether a variable is identical with a value in each match, and not just equal."""
+    tests = (one.test for one, _ in rule.body if isinstance(one, ir.Condition))
+    sources = sum(other == name for test in tests for other, _ in assignments(test))
+    if sources == 1 and all(name not in ranged(one) for one, _ in rule.body):
+        return True
+    type_ = callbacks.expressions.type(value, rule.types)
+    return equals_exactly(type_) and rule.types.get(name) == type_
+
+
+def _split(
+    rule: RelationRule, places: Sequence[int], own: Names, relations: Sequence[RelationPlan]
+) -> _Split | None:
+    """Split a body, if totals over the literals at `places` would spare reading rows."""
+    kept = tuple(rule.body[place] for place in places)
+    rest = tuple(one for place, one in enumerate(rule.body) if place not in places)
     joined = frozenset[str]().union(*(ranged(literal) for literal, _ in rest))
-    grouped = {name for arg in rule.args if _is_plain(arg) for name in variables_of(arg)}
-    summed = {name for arg in rule.args if not _is_plain(arg) for name in variables_of(arg)}
+    plain = [arg for arg in rule.args if not isinstance(arg, ir.Aggregate)]
+    computed = [
+        arg
+        for arg in dict.fromkeys(plain)
+        if not isinstance(arg, ir.Var) and not mentions(arg, *MOMENTARY)
+        if variables_of(arg) <= own and variables_of(arg) - joined
+    ]
+    grouped = {name for arg in plain if arg not in computed for name in variables_of(arg)}
+    summed = {name for arg in rule.args if arg not in plain for name in variables_of(arg)}
     if isinstance(index := rule.args[-1], ir.Aggregate) and index.name == "index" and index.value:
         grouped = {name for arg in per_of(index) for name in variables_of(arg)}
         summed = {*variables_of(index.value)}
     tested = frozenset[str]().union(*(variables_of(literal) for literal, _ in rest))
     shared = own & (joined | grouped)
+    atom, relation = kept[0]
+    assert isinstance(atom, ir.Atom)
     key = atom.args[: relations[relation].key]
     if (
         not summed <= own
-        or not variables_of(atom) <= own
+        or not variables_of(atom) <= ranged(atom)
         or not tested & own <= shared
         or all(arg != ir.Wild() and variables_of(arg) <= shared for arg in key)
         or any(mentions(literal, *MOMENTARY) for literal, _ in kept)
     ):
         return None
-    return _Split(tuple(kept), tuple(rest), tuple(map(ir.Var, sorted(shared))))
-
-
-def _is_plain(arg: ir.HeadArg) -> bool:
-    return not isinstance(arg, ir.Aggregate)
+    return _Split(kept, rest, tuple(map(ir.Var, sorted(shared))), own, tuple(computed))

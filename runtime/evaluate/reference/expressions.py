@@ -38,10 +38,17 @@ Compiled = Callable[[Match], Any]
 
 
 class Failure(Exception):
-    """The reason why a tick fails, as text.  The evaluator adds the rule and the rows."""
+    """The reason why a tick fails, as text.  The evaluator adds the rule and the rows.
+
+    `cause` becomes that of the `TickFailed`.
+    """
 
     is_fault = False
     """Whether this machine is to blame.  The engine then looks for no other failure of the rule."""
+
+    def __init__(self, message: str, cause: str = "") -> None:
+        super().__init__(message)
+        self.cause = cause
 
 
 class MachineFailure(Failure):
@@ -365,7 +372,18 @@ def _call(name: str, function: Callable[..., Any], *args: Any) -> Any:
             watch.note(name, args, Cause.ERROR, how)
         shown = ", ".join(map(repr, args))
         failure = MachineFailure if isinstance(error, ERRORS) else Failure
-        raise failure(f"{name}({shown}) {how}") from error
+        raise failure(f"{name}({shown}) {how}", _cause_of(error)) from error
+
+
+def _cause_of(error: Exception) -> str:
+    match error:
+        case scalars.Incomputable():
+            return error.cause
+        case ZeroDivisionError():
+            return scalars.DIVISION_BY_ZERO
+        case OverflowError():
+            return scalars.OVERFLOW
+    return ""
 
 
 def _revealed(name: str, conform: Callable[[object], Any], value: Any) -> Any:
@@ -388,7 +406,7 @@ def whole(value: int) -> int:
     """Return the int if it fits into 64 bits.  Otherwise raise Failure."""
     if INT_MIN <= value <= INT_MAX:
         return value
-    raise Failure(f"int overflow: {value} does not fit 64 bits")
+    raise Failure(f"int overflow: {value} does not fit 64 bits", scalars.OVERFLOW)
 
 
 def number(value: Any) -> Any:
@@ -404,7 +422,7 @@ def _of_scalars(function: Callable[[str, Sequence[Any]], Any], name: str, *value
     try:
         result = function(name, values)
     except ValueError as fault:
-        raise Failure(str(fault)) from None
+        raise Failure(str(fault), _cause_of(fault)) from None
     return number(result) if is_number(result) else result
 
 
@@ -417,9 +435,11 @@ def _arithmetic(name: str, function: Callable[[Any, Any], Any]) -> Callable[[Any
         try:
             return number(function(a, b))
         except ZeroDivisionError:
-            raise Failure(f"{a!r} {name} {b!r}: division by zero") from None
+            raise Failure(
+                f"{a!r} {name} {b!r}: division by zero", scalars.DIVISION_BY_ZERO
+            ) from None
         except OverflowError:
-            raise Failure(f"{a!r} {name} {b!r}: overflow") from None
+            raise Failure(f"{a!r} {name} {b!r}: overflow", scalars.OVERFLOW) from None
 
     return apply
 
@@ -562,4 +582,4 @@ def _sum(values: list[Any], exact: bool = False) -> Any:
     try:
         return number(math.fsum(sorted(values)))
     except (OverflowError, ValueError) as error:
-        raise Failure(f"sum: {error}") from None
+        raise Failure(f"sum: {error}", _cause_of(error)) from None

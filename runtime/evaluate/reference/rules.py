@@ -121,7 +121,7 @@ class RuleEvaluator:
             matches = plan.matches(lookup)
             for match in matches:
                 if match[0] is not None:
-                    raise self.failed(str(match[0]), plan, match) from match[0]
+                    raise self.failed(match[0], plan, match) from match[0]
         if self.aggregates:
             self.aggregated = len(matches)
             return self._grouped(plan, matches)
@@ -139,7 +139,7 @@ class RuleEvaluator:
                 try:
                     return compiled(at)
                 except Failure as failure:
-                    raise self.failed(str(failure), plan, match) from failure
+                    raise self.failed(failure, plan, match) from failure
 
             yield guarded
 
@@ -151,7 +151,7 @@ class RuleEvaluator:
         try:
             return self.head.row(values)
         except Misfit as misfit:
-            raise self.failed(str(misfit), plan, match) from None
+            raise self.failed(Failure(str(misfit)), plan, match) from None
 
     def _grouped(self, plan: BodyPlan, matches: list[Match]) -> list[Row]:
         """Return head rows with aggregates: one per group, or with `index` one per match."""
@@ -194,7 +194,7 @@ class RuleEvaluator:
         try:
             return aggregate(arg.name, pairs, priority)
         except Failure as failure:
-            raise self.failed(str(failure), plan, match) from failure
+            raise self.failed(failure, plan, match) from failure
 
     def _ranks(self, rows: Sequence[list[Any]]) -> dict[int, Callable[[list[Any]], int]]:
         """For each `index(v, per=g)`, return a function that maps a row to the rank of its `v`.
@@ -223,8 +223,9 @@ class RuleEvaluator:
             ranks[place] = rank
         return ranks
 
-    def failed(self, message: str, plan: BodyPlan, match: Match) -> TickFailed:
+    def failed(self, failure: Failure, plan: BodyPlan, match: Match) -> TickFailed:
         """Return the failure of the tick, with the body rows of the match."""
+        message = str(failure)
         if message.startswith(limits.TOO_MANY_ROWS):
             return TickFailed(self.rule.name, (), message, self.rule.span)
         rows = []
@@ -232,7 +233,7 @@ class RuleEvaluator:
             atom = self.rule.body[literal]
             if isinstance(atom, ir.Atom):
                 rows.append((atom.collection, match[start:end]))
-        return TickFailed(self.rule.name, rows, message, self.rule.span)
+        return TickFailed(self.rule.name, rows, message, self.rule.span, failure.cause)
 
 
 class LenientRule(RuleEvaluator):

@@ -219,8 +219,7 @@ def _rows_to_blame(
         if alone:
             return alone
     rest = f"one of the rest of {collection} in a batch in which {LIMIT} of its rows failed"
-    failure = TickFailed(why.rule, why.rows, f"{why.message} ({rest})", why.span)
-    failure.cause = why.cause
+    failure = TickFailed(why.rule, why.rows, f"{why.message} ({rest})", why.span, why.cause)
     return dict.fromkeys(places, failure)
 
 

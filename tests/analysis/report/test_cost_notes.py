@@ -15,7 +15,7 @@ from bloomish.runtime.node.status import http
 from tests.runtime.evaluate.randomprograms import Features, case
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.services.random_services import loaded as loaded_class
-from tests.services.visits import notes_of
+from tests.services.visits import Visits, notes_of
 
 n = variables("n")
 SOURCE = """\
@@ -56,12 +56,12 @@ NOTED = {
     ),
     "ranks": ("out(k, index(n)) <= tickets(k, _, n)", "renumbers all later rows", True),
     "replaced total": (
-        "h(t, count()) <= tickets(_, t, _); out(k, 0) <= tickets(k, t, _) & h(t, n) & (n > 9)",
+        "h(t, count()) <= tickets(_, t, _); out(k, n // 9) <= tickets(k, t, _) & h(t, n)",
         "for each change of h, although the result may stay the same",
         True,
     ),
     "replaced row": (
-        "tickets(k).set(n=0) <+ close(k); out(k, x) <= closed(k) & tickets(7, x, _)",
+        "tickets(k).set(n=0) <+ close(k); out(k, x) <= closed(k) & tickets(7, x, n) & (n != k)",
         "although the result may stay the same",
         False,
     ),
@@ -78,6 +78,10 @@ CHEAP = {
     "view of totals": "out(n // 60, avg(k)) <= tickets(k, _, n)",
     "kept totals": "h(t, max_(n)) <= tickets(_, t, n); out(t, n) <= ask(t) & h(t, n) & (n > 3)",
     "short range": "out(k, x) <= ask(x) & tickets(k, _, _) & (x <= k) & (k < x + 5)",
+    "one bound": "out(k, x) <= ask(x) & tickets(k, _, n) & (x <= n)",
+    "quotient": "out(k, x) <= closed(x) & tickets(k, _, n) & (n // 60 == x)",
+    "threshold": "h(t, count()) <= tickets(_, t, _); "
+    "out(k, t) <= tickets(k, t, _) & h(t, n) & (n > 9)",
     "a setting": "out(k, 0) <= ask(k) & bound(n) & (k < n)",
     "facts": "out(k, 0) <= ask(k) & levels(n) & (k < n)",
     "a cure": "h(k, t) <= tickets(k, t, _) & notin(closed(k)); out(k, t) <= ask(_) & h(k, t)",
@@ -97,6 +101,76 @@ def test_a_note_says_what_a_rule_of_a_program_reads(rules, text, is_likely):
 @pytest.mark.parametrize("rules", CHEAP.values(), ids=CHEAP)
 def test_a_cheap_rule_has_no_note(rules):
     assert not notes(rules)
+
+
+SERVICE = """\
+from bloomish import *
+from bloomish import _
+
+d, t, u, x = variables("d t u x")
+
+class Meters(Service):
+    readings = table(device=Key(int), at=Key(int), value=int)
+    put = operation(device=int, at=int, value=int)
+    total = scratch(device=int, day=int, value=int)
+    over = invariant(device=int)
+    ask = query(device=int, at=int).returns({columns}){first}
+    readings <+- put
+    {rules}
+"""
+USED = "total(d, 0, sum_(x)) <= readings(d, _, x); ask.answer(x) <= ask(d, _) & total(d, _, x); "
+BEFORE = "ask(d, t) & readings(d, u, x) & (u <= t)"
+
+
+def service(rules, columns="value=int", first=""):
+    return loaded_class(SERVICE.format(rules=rules, columns=columns, first=first), "Meters")
+
+
+def work_of(cls, name):
+    """Return the rows that a call reads at last, with few and with many readings."""
+    visits, found = Visits(cls), []
+    for size in (200, 2000):
+        node = visits.start({"readings": [(n % 2, n, 1) for n in range(size)]})
+        calls = [(1, size + n, 1) if name == "put" else (1, size // 30) for n in range(0, 240, 2)]
+        found.append([node.run(visits.inputs([(name, args)])).total() for args in calls][-1])
+    return found
+
+
+@needs_engine
+def test_an_invariant_on_a_total_gets_a_note_whose_cure_works():
+    (note,) = notes_of(service(f"{USED}over(d) <= total(d, _, x) & (x > 10**6)"))
+    assert note.is_likely and "for an invariant" in note.text and "`refuse`" in note.fix
+    assert "with one device" in note.text
+    cured = service(f"{USED}put.refuse('full') <= put(d, _, u) & total(d, _, x) & (x + u > 10**6)")
+    small, large = work_of(cured, "put")
+    assert large <= small and not notes_of(cured)
+
+
+@needs_engine
+def test_an_invariant_on_a_total_reads_only_the_groups_that_a_call_changes():
+    rules = f"{USED.replace('(d, _, x);', '(_, d, x);', 1)}over(d) <= total(d, _, x) & (x > 9)"
+    small, large = work_of(service(rules), "put")
+    assert large <= small
+
+
+@needs_engine
+def test_a_search_for_the_last_row_before_a_time_gets_a_note_whose_cure_works():
+    (note,) = notes_of(service(f"ask.answer(argmax(x, by=u)) <= {BEFORE}"))
+    assert note.is_likely and ".first(1" in note.fix
+    cured = service(f"ask.answer(u, x) <= {BEFORE}", "at=int, value=int", ".first(1, by='-at')")
+    small, large = work_of(cured, "ask")
+    assert large <= small and not notes_of(cured)
+
+
+@needs_engine
+def test_a_call_reads_one_computed_group_of_a_scratch():
+    rules = "total(d, t // 24, sum_(x)) <= readings(d, t, x); "
+    cls = service(f"{rules}ask.answer(x) <= ask(d, t) & total(d, t, x)")
+    small, large = work_of(cls, "ask")
+    assert large <= small and not notes_of(cls)
+    node = (visits := Visits(cls)).start({"readings": [(1, n, n) for n in range(-30, 30)]})
+    node.run(visits.inputs([("ask", (1, -1))]), [answer := f"{visits.path('ask')}answer"])
+    assert node.seen[1][answer] == [("id 0", sum(range(-24, 0)))]
 
 
 @pytest.fixture

@@ -4,6 +4,7 @@ Work is the number of rows that the engine reads, so these tests do not depend o
 """
 
 import random
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from itertools import permutations
 
@@ -19,7 +20,7 @@ from tests.runtime.evaluate.test_agreement import agree, needs_engine
 pytestmark = needs_engine
 
 SOURCE = """
-from datetime import timedelta
+from datetime import date, datetime, timedelta
 from decimal import Decimal
 from bloomish import *
 from bloomish import _
@@ -29,6 +30,9 @@ g, k, n, v, w, x, y, z = variables("g k n v w x y z")
 class Rules(Program):
     a = table(key=Key(int), group=int, value={type})
     b = table(one=int, other=int)
+    c = table(key=Key(int), value=int, note=int)
+    put_c = input(key=int, value=int, note=int)
+    c <+- put_c
     put_a, drop_a = (input(key=int, group=int, value={type}) for _ in "12")
     put_b, drop_b, ask = (input(one=int, other=int) for _ in "123")
     a <+ put_a
@@ -119,7 +123,7 @@ def test_a_popular_node_does_not_make_triangles_quadratic(tmp_path, body):
 
 @pytest.mark.parametrize("body", ["b(x, y) & a(_, n, y)", "a(_, n, y) & b(x, y)"])
 def test_a_large_change_of_a_view_takes_the_smaller_of_two_small_buckets(tmp_path, body):
-    rules = f"c = table(x=int, n=int); c <+ ask; out(x, n) <= c(x, n) & {body}"
+    rules = f"d = table(x=int, n=int); d <+ ask; out(x, n) <= d(x, n) & {body}"
     node, many = evaluator(tmp_path, rules), 300
     buckets = [(20 * n + y, n, y) for n in range(many) for y in range(20)]
     work(node, put_a=buckets, put_b=[(x, 7) for x in range(many)], ask=[(-1, -1)])
@@ -155,6 +159,15 @@ VIEWS = {
     "gap": "out(k, 0) <= a(k, _, _) & notin(a(k + 1, _, _))",
     "short range": "out(k, n) <= a(k, _, _) & a(n, _, _) & (k < n) & (n < k + 4)",
     "range of another table": "out(k, x) <= b(x, _) & a(k, _, _) & (k >= x - 2) & (k <= x + 2)",
+    "quotient": "out(k, x) <= b(x, _) & a(k, _, _) & (k // 6 == x)",
+    "quotient in an atom": "out(k, y) <= a(k, _, _) & b(k // 6, y)",
+    "quotient under notin": "out(k, 0) <= a(k, _, _) & notin(b(k // 6, _))",
+    "second row under notin": "out(k, 0) <= a(k, g, _) & notin(b(_, g + 1)); "
+    "rest = scratch(k=int); rest(k) <= a(k, g, _) & notin(b(_, g))",
+    "threshold": "h = scratch(g=int, n=int); h(g, count()) <= a(_, g, _); "
+    "out(k, g) <= a(k, g, _) & h(g, n) & (n > 50)",
+    "sum behind a threshold": "h = scratch(g=int, n=int); h(g, count()) <= a(_, g, _); "
+    "out(g, max_(k)) <= h(g, n) & a(k, g, _) & (n > 50)",
 }
 AGGREGATES = {
     "sum": "out(g, sum_(v)) <= a(_, g, v)",
@@ -174,6 +187,50 @@ AGGREGATES = {
 @pytest.mark.parametrize("rules", (VIEWS | AGGREGATES).values(), ids=VIEWS | AGGREGATES)
 def test_one_change_costs_the_same_in_a_larger_table(tmp_path, rules):
     assert_flat(lambda size: cost_of_changes(evaluator(tmp_path, rules), size))
+
+
+REPLACED = {
+    "hidden column": "out(k, w) <= a(k, g, _) & c(g, w, _)",
+    "tested column": "out(k, w) <= c(g, w, n) & (n % 5 > 0) & a(k, g, _)",
+    "total": "out(w, sum_(k)) <= a(k, g, _) & c(g, w, _)",
+    "twice the same table": "out(k, w) <= c(g, w, _) & a(k, g, _) & c(g, _, n) & (n > 0)",
+    "negation": "out(k, g) <= a(k, g, _) & notin(c(g, _, _))",
+    "failing test": "out(k, g) <= c(g, _, n) & (60 // (n - 7) != 0) & a(k, g, _)",
+}
+
+
+@pytest.mark.parametrize("rules", REPLACED.values(), ids=REPLACED)
+@pytest.mark.parametrize("others", [[], [(1, 1, 1)]], ids=["alone", "beside another"])
+def test_a_row_is_replaced_at_once_if_the_rule_cannot_tell_the_difference(tmp_path, rules, others):
+    def cost(size):
+        node = evaluator(tmp_path, rules)
+        work(node, put_a=[row(n) for n in range(size)], put_c=[(0, 5, 1), *others])
+        return [work(node, put_c=[(0, 5, note)]) for note in (2, 3, 4)][-1]
+
+    assert_flat(cost)
+
+
+def test_a_recursion_that_counts_upward_finds_the_row_before_a_lost_one(tmp_path):
+    rules = "out(x, y) <= b(x, y); out(0, n + 1) <= out(0, n) & (n % 4 < 3)"
+
+    def cost(size):
+        node = evaluator(tmp_path, rules, columns="one=int, other=int")
+        work(node, put_b=[(0, 4 * n) for n in range(size)])
+        visits = work(node, drop_b=[(0, 40)])
+        assert node.count("out") == 4 * size - 4
+        return visits
+
+    assert_flat(cost)
+
+
+@pytest.mark.parametrize("test", ["(k < x)", "(k + 2 <= x)", "(x > k) & (v >= 0)"])
+def test_an_event_reads_only_the_rows_on_one_side_of_its_bound(tmp_path, test):
+    def cost(size):
+        node = evaluator(tmp_path, f"out(k, v) <= ask(x, g) & a(k, g, v) & {test}")
+        work(node, put_a=[row(n) for n in range(size)])
+        return work(node, ask=[(5, 0)])
+
+    assert_flat(cost)
 
 
 AMOUNTS = {"float": lambda n: n / 7, "Decimal": lambda n: Decimal(n) / 10**8}
@@ -208,7 +265,14 @@ CALLS = {
     "count of all": "out(x, count()) <= ask(x, _) & a(_, _, _)",
     "through another table": "out(x, argmax(k, by=v)) <= ask(x, _) & b(x, g) & a(k, g, v)",
     "for each group": "out(g, count(v)) <= ask(_, _) & a(_, g, v)",
+    "join": "out(x, sum_(v * w)) <= ask(x, g) & a(k, g, v) & c(k % 3, w, _)",
+    "group of another table": "out(x, sum_(v)) <= c(g, w, _) & a(_, g, v) & ask(x, w)",
+    "factor of the group": "out(x, sum_(v * w)) <= ask(x, g) & c(g, w, _) & a(_, g, v)",
+    "assigned value": "out(x, sum_(w)) <= ask(x, g) & a(k, g, v) & (w == v - k)",
+    "computed group": "out(k % 3, sum_(v)) <= ask(_, g) & a(k, g, v)",
+    "named computed group": "out(x, max_(v)) <= ask(x, n) & a(k, _, v) & (k % 3 == n)",
 }
+PRICES = [(key, key, 0) for key in range(3)]
 
 
 @pytest.mark.parametrize(
@@ -217,11 +281,118 @@ CALLS = {
 def test_a_call_does_not_add_up_a_long_history_again(tmp_path, name, type_):
     def cost(size):
         node, make = evaluator(tmp_path, CALLS[name], type_), AMOUNTS.get(type_, int)
-        work(node, put_a=[row(n, make) for n in range(size)], put_b=[(0, 0)])
+        work(node, put_a=[row(n, make) for n in range(size)], put_b=[(0, 0)], put_c=PRICES)
         costs = [work(node, ask=[(0, 0)], put_a=[row(size + n, make)]) for n in range(6)]
         return max(costs[3:])
 
     assert_flat(cost)
+
+
+def test_the_totals_of_a_join_are_dropped_if_its_changes_cost_more_than_calls_save(tmp_path):
+    node = evaluator(tmp_path, CALLS["join"])
+    work(node, put_a=[row(n) for n in range(900)], put_c=PRICES)
+    assert [work(node, ask=[(0, 0)]) for _ in range(3)][-1] < 9
+    costs = [work(node, put_c=[(0, price, 0)]) for price in range(1, 20)]
+    assert costs[0] > 300 and costs[-1] < 9
+
+
+# -- joins on other types
+
+START = datetime(2030, 1, 1, tzinfo=UTC)
+SCALES = {
+    "int": (int, "3", [2**63 - 1, -(2**63)]),
+    "float": (lambda n: n / 10, "0.3", [float("inf"), 1e17, -1e308]),
+    "Decimal": (lambda n: Decimal(n) / 10, "Decimal('0.3')", [Decimal("9e99"), Decimal("-9e99")]),
+    "date": (lambda n: START.date() + timedelta(n), "timedelta(3)", [date.max, date.min]),
+    "datetime": (
+        lambda n: START + timedelta(seconds=n),
+        "timedelta(seconds=3)",
+        [one.replace(tzinfo=UTC) for one in (datetime.max, datetime.min)],
+    ),
+    "timedelta": (timedelta, "timedelta(3)", [timedelta.max, timedelta.min]),
+}
+"""For each type: how to make its values, three of their steps, and its extremes."""
+NEAR = {
+    "window": "(v <= w) & (w < v + {0})",
+    "window before": "(w >= v - {0}) & (w <= v)",
+    "equation": "(w == v + {0})",
+    "distance": "(abs(w - v) <= {0})",
+    "difference": "(v <= w) & (w - v <= {0})",
+}
+TEXTS = ("(v == w.lower())", "(w.strip().upper() == v.upper())")
+
+
+def joining(folder, test, type_, which="engine"):
+    rules = f"out(k, n) <= a(k, 0, v) & a(n, 1, w) & {test}"
+    return evaluator(folder, rules, type_, which=which)
+
+
+def cost_of_pairs(node, size, make):
+    """Return the work for a row on either side of a join, after rows that may build indexes."""
+    work(node, put_a=[(n, n % 2, make(n // 2)) for n in range(size)])
+    rows = [(-1 - n, n % 2, make(50)) for n in range(4)]
+    costs = [work(node, **{verb: [row]}) for row in rows for verb in ("put_a", "drop_a")]
+    assert node.count("out")
+    return max(costs[4:])
+
+
+@pytest.mark.slow(quick=4)
+@pytest.mark.parametrize("type_", SCALES)
+@pytest.mark.parametrize("name", NEAR)
+def test_a_join_on_near_values_of_any_type_reads_only_those(tmp_path, name, type_):
+    make, step, _ = SCALES[type_]
+    test = NEAR[name].format(step)
+    assert_flat(lambda size: cost_of_pairs(joining(tmp_path, test, type_), size, make))
+
+
+@pytest.mark.parametrize("test", TEXTS)
+def test_so_does_a_join_on_normalised_texts(tmp_path, test):
+    assert_flat(lambda size: cost_of_pairs(joining(tmp_path, test, "str"), size, "n{}".format))
+
+
+def test_an_event_finds_the_rows_with_a_normalised_text(tmp_path):
+    def cost(size):
+        rules = "out(k, v) <= drop_a(_, _, w) & a(k, _, v) & (v.lower() == w.lower())"
+        node = evaluator(tmp_path, rules, "str")
+        work(node, put_a=[(n, 0, f"Name{n}") for n in range(size)])
+        visits = work(node, drop_a=[(-1, 0, "NAME7")])
+        node.insert("drop_a", [(-1, 0, "NAME7")])
+        assert outcome(node) == [(7, "Name7")]
+        return visits
+
+    assert_flat(cost)
+
+
+@pytest.mark.slow(quick=3)
+@pytest.mark.parametrize(
+    ("test", "type_"),
+    [(test.format(step), type_) for test in NEAR.values() for type_, (_, step, _) in SCALES.items()]
+    + [(test, "str") for test in TEXTS],
+)
+def test_such_joins_round_and_fail_as_in_the_reference(tmp_path, test, type_):
+    nodes = [joining(tmp_path, test, type_, which) for which in ("engine", "reference")]
+    make, _, extremes = SCALES.get(type_) or (
+        lambda n: ("a", "A", " a", "b", "ß", "SS")[n % 6],
+        0,
+        [],
+    )
+    chance, stored = random.Random(test), []
+    for step in range(30):
+        values = [*map(make, range(12))] + extremes * 2 * (step > 12)
+        rows = {"put_a": [(step, step % 2, chance.choice(values))]}
+        rows["drop_a"] = chance.sample(stored, len(stored) // 9)
+        before = [node.snapshot() for node in nodes]
+        for node in nodes:
+            for collection, some in rows.items():
+                node.insert(collection, some)
+            node.tick()
+        found, wanted = map(outcome, nodes)
+        assert found == wanted, step
+        if wanted is None:
+            for node, snapshot in zip(nodes, before, strict=True):
+                node.restore(snapshot)
+        else:
+            stored = [one for one in stored if one not in rows["drop_a"]] + rows["put_a"]
 
 
 # -- equal results
@@ -244,8 +415,10 @@ MORE = {
     "call beside failing rows": "out(x, sum_(9 // (k - 77))) <= ask(x, g) & a(k, g, _)",
     "failing lookup beside a large one": "out(k, x) <= ask(x, g) & a(k, g, _) & b(12 // x, k)",
     "successor of a value": "out(k, n) <= b(k, _) & a(n, _, v) & (v + 1 == k)",
+    "quotient of a value": "out(k, x) <= b(x, _) & a(k, _, v) & (v // 4 == x - 2)",
+    "one bound": "out(k, x) <= ask(x, g) & a(k, g, v) & (v + 3 > x)",
 }
-ALL = VIEWS | AGGREGATES | CALLS | MORE
+ALL = VIEWS | AGGREGATES | CALLS | MORE | REPLACED
 
 
 def outcome(node):
@@ -281,6 +454,10 @@ def test_results_are_those_of_the_reference_while_large_groups_change(tmp_path, 
             ),
             "put_b": [(chance.randrange(12), chance.randrange(4)) for _ in range(step % 4)],
             "drop_b": chance.sample(sorted(pairs), len(pairs) // 3),
+            "put_c": [
+                (key, chance.choice([0, 0, 0, 1]), chance.randrange(7 + step // 30))
+                for key in chance.sample(range(1 + step // 15), min(step % 3, 1 + step // 15))
+            ],
         }
         before = [node.snapshot() for node in nodes]
         for node in nodes:

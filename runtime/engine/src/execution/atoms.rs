@@ -6,9 +6,12 @@ use crate::plan::steps::{Access, Atom, Branch, Operand, Order};
 use crate::relations::lanes::{Lanes, LANES};
 use crate::relations::relation::Relation;
 use crate::relations::sorted;
+use crate::values::interner::Interner;
 use crate::values::word::{hash_words, unrolled, Word};
 use std::collections::BTreeSet;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
+
+type Ranks = RangeInclusive<u64>;
 
 /// The most columns that a lookup uses.
 const WIDEST: usize = 16;
@@ -113,6 +116,31 @@ impl Search<'_> {
             *hash = hash_words(self.atom.key.iter().map(|&part| batch.lane(lane).operand(part)));
         }
         self.relation.read_hashes_ahead(index, &mut hashes[..batch.lanes.size()]);
+    }
+}
+
+impl Order {
+    /// Return the ranges of ranks that a match must read, lowest first, and the rank of `start`.
+    fn ranks(&self, interner: &Interner, regs: Registers) -> ([Ranks; 3], Option<u64>) {
+        const NO_RANKS: Ranks = RangeInclusive::new(1, 0);
+        let value = |bound: Option<Operand>| bound.map(|bound| regs.operand(bound));
+        let Some(shift) = self.shift else {
+            let rank = |bound| sorted::rank(interner, value(bound)?);
+            let (least, most, start) =
+                (rank(self.least), rank(self.most).unwrap_or(u64::MAX), rank(self.start));
+            let ranks = match self.descending {
+                true => least.unwrap_or(0)..=most.min(start.unwrap_or(u64::MAX)),
+                false => least.max(start).unwrap_or(0)..=most,
+            };
+            return ([NO_RANKS, ranks, NO_RANKS], start);
+        };
+        let rank = |bound, by, outward| {
+            shift.moved(sorted::number(interner, value(bound)?)?, by, outward).map(sorted::of_float)
+        };
+        let (lowest, highest) = (sorted::of_float(shift.lowest), sorted::of_float(shift.highest));
+        let least = rank(self.least, shift.least, -1.0).unwrap_or(0).max(lowest + 1);
+        let most = rank(self.most, shift.most, 1.0).unwrap_or(u64::MAX).min(highest - 1);
+        ([0..=lowest, least..=most, highest..=u64::MAX], None)
     }
 }
 
@@ -262,16 +290,11 @@ impl<'a> Exec<'a, '_> {
             let Some((index, bucket)) = search.relation.sorted(slot, key, order.column) else {
                 continue;
             };
-            let rank = |bound: Option<Operand>| {
-                bound.and_then(|bound| sorted::rank(self.env.interner, regs.operand(bound)))
-            };
-            let (least, most) = (rank(order.least), rank(order.most).unwrap_or(u64::MAX));
-            let first_rank = rank(order.start);
-            let ranks = match order.descending {
-                true => least.unwrap_or(0)..=most.min(first_rank.unwrap_or(u64::MAX)),
-                false => least.max(first_rank).unwrap_or(0)..=most,
-            };
-            let mut rows = index.rows(bucket, ranks);
+            let ([below, ranks, above], first_rank) = order.ranks(self.env.interner, regs);
+            let mut rows = index
+                .rows(bucket, below)
+                .chain(index.rows(bucket, ranks))
+                .chain(index.rows(bucket, above));
             let mut next = || if order.descending { rows.next_back() } else { rows.next() };
             let wanted = if order.first == 0 { usize::MAX } else { order.first };
             let (mut derived, mut last) = (BTreeSet::<Box<[Word]>>::new(), None);
@@ -302,6 +325,7 @@ impl<'a> Exec<'a, '_> {
     pub fn absent(&mut self, at: usize, atom: &Atom, batch: &mut Batch) -> Run<Lanes> {
         let relation = &self.relations[atom.relation];
         let seen = match (self.job.mode, self.job.driver) {
+            (Mode::Lost, Some(driver)) if atom.literal == driver => Seen::AtStart,
             (Mode::Lost, _) => Seen::Kept,
             (Mode::Between, Some(driver)) if atom.literal > driver => Seen::AtStart,
             (Mode::Between, Some(driver)) if atom.literal == driver && self.job.loses => {

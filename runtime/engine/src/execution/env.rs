@@ -1,5 +1,6 @@
 //! What a tick may use besides rows: values, Python functions and the clock.
 
+use crate::execution::error::{Attempt, Error, OVERFLOW};
 use crate::execution::gil::Gil;
 use crate::execution::limits::{Limits, Memory};
 use crate::execution::stopwatch::Stopwatch;
@@ -9,6 +10,7 @@ use crate::values::interner::Interner;
 use crate::values::lattice::{self, Callbacks, Lattice, Type};
 use crate::values::operators::Arith;
 use crate::values::word::{Value, Word};
+use pyo3::exceptions::PyOverflowError;
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 
@@ -140,11 +142,11 @@ impl Env<'_> {
 
     /// Called before `+` makes a string or a tuple. If the result has more than `LONG` bytes, count
     /// it towards the limit of the tick.
-    pub fn spend(&mut self, bytes: usize) -> Result<(), String> {
+    pub fn spend(&mut self, bytes: usize) -> Attempt<()> {
         if bytes > LONG {
             self.derived += bytes / size_of::<Word>();
             if self.derived > self.allowed {
-                return Err(self.externals.limits.too_many_rows.clone());
+                return Err(self.externals.limits.too_many_rows.clone().into());
             }
         }
         Ok(())
@@ -160,11 +162,13 @@ impl Env<'_> {
 
     /// Return a new tuple or set, unless it is nested too deeply.
     #[inline(always)]
-    pub fn shallow(&mut self, make: impl FnOnce(&mut Interner) -> Word) -> Result<Word, String> {
+    pub fn shallow(&mut self, make: impl FnOnce(&mut Interner) -> Word) -> Attempt<Word> {
         let word = make(self.interner);
         match self.is_shallow(word) {
             true => Ok(word),
-            false => Err(format!("a value is nested deeper than {}", self.externals.limits.depth)),
+            false => {
+                Err(format!("a value is nested deeper than {}", self.externals.limits.depth).into())
+            }
         }
     }
 
@@ -174,7 +178,7 @@ impl Env<'_> {
             .unwrap_or_else(|error| error.to_string())
     }
 
-    pub fn call(&mut self, number: usize, args: &[Word]) -> Result<Word, String> {
+    pub fn call(&mut self, number: usize, args: &[Word]) -> Attempt<Word> {
         if self.timed {
             self.stopwatch.before_function();
         }
@@ -189,9 +193,9 @@ impl Env<'_> {
         let value = run().map_err(|error| {
             let is_fault = error.value(py).getattr("is_fault").and_then(|one| one.extract());
             self.has_fault |= is_fault.unwrap_or(true);
-            error.value(py).to_string()
+            Error::of_python(py, &error)
         })?;
-        from_python(self.interner, &value)
+        Ok(from_python(self.interner, &value)?)
     }
 
     /// Charge a call with the time since the last clock reading. Return the call's record if it has
@@ -218,25 +222,25 @@ impl Env<'_> {
     }
 
     /// Tell Python that a lenient rule has left out a match.
-    pub fn leave_out(&self, rule: usize, rows: &[(usize, Vec<Word>)], message: &str) {
+    pub fn leave_out(&self, rule: usize, rows: &[(usize, Vec<Word>)], error: &Error) {
         let report = || -> PyResult<_> {
             let converted = |(relation, row): &(usize, Vec<Word>)| {
                 Ok((*relation, row_to_python(self.gil.py(), self.interner, row)?))
             };
             let rows = rows.iter().map(converted).collect::<PyResult<Vec<_>>>()?;
-            self.externals.left_out.bind(self.gil.py()).call1((rule, rows, message))
+            self.externals.left_out.bind(self.gil.py()).call1((
+                rule,
+                rows,
+                &error.message,
+                &error.cause,
+            ))
         };
         if let Err(error) = report() {
             error.write_unraisable(self.gil.py(), None);
         }
     }
 
-    pub fn priority(
-        &mut self,
-        rule: usize,
-        group: &[Word],
-        value: Word,
-    ) -> Result<Vec<u8>, String> {
+    pub fn priority(&mut self, rule: usize, group: &[Word], value: Word) -> Attempt<Vec<u8>> {
         let run = || -> PyResult<Vec<u8>> {
             let mut values = Vec::with_capacity(group.len());
             for &word in group {
@@ -249,19 +253,23 @@ impl Env<'_> {
                 .call1((rule, PyTuple::new(self.gil.py(), values)?, value))?
                 .extract()
         };
-        run().map_err(|error| error.value(self.gil.py()).to_string())
+        run().map_err(|error| Error::of_python(self.gil.py(), &error))
     }
 
     /// Add floats as Python's `math.fsum` does: rounded once, whatever the order.
-    pub fn exact_sum(&mut self, floats: &[f64]) -> Result<f64, String> {
+    pub fn exact_sum(&mut self, floats: &[f64]) -> Attempt<f64> {
         let run = || -> PyResult<f64> {
             let math = self.gil.py().import("math")?;
             math.call_method1("fsum", (floats.to_vec(),))?.extract()
         };
-        run().map_err(|error| format!("sum: {}", error.value(self.gil.py())))
+        run().map_err(|error| {
+            let py = self.gil.py();
+            let cause = if error.is_instance_of::<PyOverflowError>(py) { OVERFLOW } else { "" };
+            Error::new(format!("sum: {}", error.value(py)), cause)
+        })
     }
 
-    pub fn python_mean(&mut self, total: i128, count: usize) -> Result<Word, String> {
+    pub fn python_mean(&mut self, total: i128, count: usize) -> Attempt<Word> {
         const EXACT: i128 = 1 << 53;
         if total.abs() <= EXACT {
             return Ok(self.interner.float(total as f64 / count as f64));
@@ -270,12 +278,12 @@ impl Env<'_> {
             let operator = self.gil.py().import("operator")?;
             operator.call_method1("truediv", (total, count))?.extract()
         };
-        let value = run().map_err(|error| error.value(self.gil.py()).to_string())?;
+        let value = run().map_err(|error| Error::of_python(self.gil.py(), &error))?;
         Ok(self.interner.float(value))
     }
 
     /// Let Python apply an operator, for operands that the engine does not handle.
-    pub fn python_arithmetic(&mut self, op: Arith, a: Word, b: Word) -> Result<Word, String> {
+    pub fn python_arithmetic(&mut self, op: Arith, a: Word, b: Word) -> Attempt<Word> {
         if let Some((_, result)) = self.last_computed.filter(|last| last.0 == (op, a, b)) {
             return Ok(result);
         }
@@ -285,22 +293,22 @@ impl Env<'_> {
     }
 
     /// Call a function of `bloomish.ir.scalars` with the name of an operation, and its operands.
-    pub fn with_scalars(&mut self, name: &str, op: &str, words: &[Word]) -> Result<Word, String> {
+    pub fn with_scalars(&mut self, name: &str, op: &str, words: &[Word]) -> Attempt<Word> {
         let run = || -> PyResult<Bound<'_, PyAny>> {
             let operands = row_to_python(self.gil.py(), self.interner, words)?;
             self.gil.py().import("bloomish.ir.scalars")?.call_method1(name, (op, operands))
         };
-        let value = run().map_err(|error| error.value(self.gil.py()).to_string())?;
-        from_python(self.interner, &value)
+        let value = run().map_err(|error| Error::of_python(self.gil.py(), &error))?;
+        Ok(from_python(self.interner, &value)?)
     }
 
     /// Divide two ints that are too large for a float, and round once.
-    pub fn python_quotient(&mut self, x: i64, y: i64) -> Result<Word, String> {
+    pub fn python_quotient(&mut self, x: i64, y: i64) -> Attempt<Word> {
         let run = || -> PyResult<f64> {
             let operator = self.gil.py().import("operator")?;
             operator.call_method1("truediv", (x, y))?.extract()
         };
-        let value = run().map_err(|error| error.value(self.gil.py()).to_string())?;
+        let value = run().map_err(|error| Error::of_python(self.gil.py(), &error))?;
         Ok(self.interner.float(value))
     }
 
@@ -326,8 +334,8 @@ impl Env<'_> {
     }
 
     #[inline(always)]
-    pub fn conform(&mut self, word: Word, type_: &Type, misfit: usize) -> Result<Word, String> {
-        self.fitted(word, type_).ok_or_else(|| self.misfit_text(misfit, word))
+    pub fn conform(&mut self, word: Word, type_: &Type, misfit: usize) -> Attempt<Word> {
+        self.fitted(word, type_).ok_or_else(|| self.misfit_text(misfit, word).into())
     }
 
     /// Convert a value to the form that a column of this type holds. A value that does not fit is
@@ -356,18 +364,14 @@ impl Env<'_> {
     }
 
     /// Merge two values for `|` in an expression. Where the lattice is unknown, both must be sets.
-    pub fn merge_values(
-        &mut self,
-        lattice: Option<&Lattice>,
-        a: Word,
-        b: Word,
-    ) -> Result<Word, String> {
+    pub fn merge_values(&mut self, lattice: Option<&Lattice>, a: Word, b: Word) -> Attempt<Word> {
         if let Some(lattice) = lattice {
-            return self.merge(a, b, lattice);
+            return Ok(self.merge(a, b, lattice)?);
         }
         match (self.interner.value(a), self.interner.value(b)) {
             (Value::Set(_), Value::Set(_)) => Ok(lattice::union(self.interner, a, b)),
-            _ => Err(format!("{} | {}: not two values of one lattice", self.repr(a), self.repr(b))),
+            _ => Err(format!("{} | {}: not two values of one lattice", self.repr(a), self.repr(b))
+                .into()),
         }
     }
 }

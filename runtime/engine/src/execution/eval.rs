@@ -1,10 +1,11 @@
 //! Computes expressions over the registers of a match.
 //!
 //! `None` is a bottom: arithmetic with it gives `None`, and every order comparison with it is
-//! false. Errors are plain texts. The caller adds the rule and the rows.
+//! false. The caller adds the rule and the rows to an error.
 
 use crate::execution::batch::Registers;
 use crate::execution::env::Env;
+use crate::execution::error::{Attempt, Error, DIVISION_BY_ZERO};
 use crate::execution::packing;
 use crate::execution::turns;
 use crate::plan::expr::{Expr, Field, Packing};
@@ -48,11 +49,11 @@ impl Field {
             _ => None,
         };
         item.and_then(|item| env.fitted(item, &self.type_))
-            .ok_or_else(|| env.misfit_text(self.misfit, word))
+            .ok_or_else(|| env.misfit_text(self.misfit, word).into())
     }
 }
 
-pub type Eval = Result<Word, String>;
+pub type Eval = Attempt<Word>;
 
 impl Expr {
     /// Return the value if it can be read directly. Return `None` if it must be computed.
@@ -86,7 +87,7 @@ impl Expr {
                     Value::Int(value) => whole(env.interner, -i128::from(value)),
                     Value::Float(value) => Ok(env.interner.float(-value)),
                     Value::Scalar(_) => env.with_scalars("computed", "-", &[word]),
-                    _ => Err(format!("-{}: not a number", env.repr(word))),
+                    _ => Err(format!("-{}: not a number", env.repr(word)).into()),
                 }
             }
             Expr::Not(operand) => {
@@ -132,7 +133,7 @@ impl Expr {
                 let word = of.eval(regs, env)?;
                 match lattice::length(env.interner, word) {
                     Some(length) => Ok(env.interner.int(length as i64)),
-                    None => Err(format!("size({}): it has no size", env.repr(word))),
+                    None => Err(format!("size({}): it has no size", env.repr(word)).into()),
                 }
             }
             Expr::Contains(whole, part) => {
@@ -145,7 +146,7 @@ impl Expr {
             }
             Expr::Batched(commands, slot) => {
                 let (commands, slot) = (commands.eval(regs, env)?, slot.eval(regs, env)?);
-                turns::batched(env.interner, commands, slot)
+                Ok(turns::batched(env.interner, commands, slot)?)
             }
             Expr::Packed(how, value) => {
                 let value = value.eval(regs, env)?;
@@ -198,7 +199,7 @@ impl Expr {
 
     /// Return the value of a condition.
     #[inline(always)]
-    pub fn truth(&self, regs: Registers, env: &mut Env) -> Result<bool, String> {
+    pub fn truth(&self, regs: Registers, env: &mut Env) -> Attempt<bool> {
         if let Expr::Compare(op, left, right) = self {
             let (a, b) = (left.eval(regs, env)?, right.eval(regs, env)?);
             return Ok(compare(env.interner, *op, a, b));
@@ -206,25 +207,27 @@ impl Expr {
         match self.eval(regs, env)? {
             TRUE => Ok(true),
             FALSE => Ok(false),
-            other => Err(format!("{} is used as a condition and is not a bool", env.repr(other))),
+            other => {
+                Err(format!("{} is used as a condition and is not a bool", env.repr(other)).into())
+            }
         }
     }
 }
 
-fn list(items: &[Expr], regs: Registers, env: &mut Env) -> Result<Vec<Word>, String> {
+fn list(items: &[Expr], regs: Registers, env: &mut Env) -> Attempt<Vec<Word>> {
     items.iter().map(|item| item.eval(regs, env)).collect()
 }
 
 fn whole(interner: &mut Interner, value: i128) -> Eval {
     match i64::try_from(value) {
         Ok(value) => Ok(interner.int(value)),
-        Err(_) => Err(format!("int overflow: {value} does not fit 64 bits")),
+        Err(_) => Err(Error::too_large(value)),
     }
 }
 
 fn real(interner: &mut Interner, value: f64) -> Eval {
     if value.is_nan() {
-        return Err("the result is not a number (NaN)".to_string());
+        return Err("the result is not a number (NaN)".to_string().into());
     }
     Ok(interner.float(value))
 }
@@ -273,7 +276,7 @@ fn arithmetic(env: &mut Env, op: Arith, a: Word, b: Word) -> Eval {
         (Value::Float(x), Value::Int(y)) => floats(env, op, a, b, x, y as f64),
         (Value::Float(x), Value::Float(y)) => floats(env, op, a, b, x, y),
         (Value::Scalar(_), _) | (_, Value::Scalar(_)) => scalars(env, op, a, b),
-        _ => Err(format!("{} {} {}: not two numbers", env.repr(a), op.text(), env.repr(b))),
+        _ => Err(format!("{} {} {}: not two numbers", env.repr(a), op.text(), env.repr(b)).into()),
     }
 }
 
@@ -303,7 +306,10 @@ const EXACT: i64 = 1 << 53;
 fn ints(env: &mut Env, op: Arith, x: i64, y: i64) -> Eval {
     let (a, b) = (i128::from(x), i128::from(y));
     if b == 0 && !matches!(op, Arith::Add | Arith::Sub | Arith::Mul) {
-        return Err(format!("{x} {} {y}: division by zero", op.text()));
+        return Err(Error::new(
+            format!("{x} {} {y}: division by zero", op.text()),
+            DIVISION_BY_ZERO,
+        ));
     }
     let value = match op {
         Arith::Add => a + b,
@@ -335,10 +341,12 @@ fn floats(env: &mut Env, op: Arith, a: Word, b: Word, x: f64, y: f64) -> Eval {
         Arith::Sub => x - y,
         Arith::Mul => x * y,
         Arith::Truncate => {
-            return Err(format!("{} div {}: not two ints", env.repr(a), env.repr(b)))
+            return Err(format!("{} div {}: not two ints", env.repr(a), env.repr(b)).into())
         }
         _ if y == 0.0 => {
-            return Err(format!("{} {} {}: division by zero", env.repr(a), op.text(), env.repr(b)))
+            let message =
+                format!("{} {} {}: division by zero", env.repr(a), op.text(), env.repr(b));
+            return Err(Error::new(message, DIVISION_BY_ZERO));
         }
         Arith::Div => x / y,
         Arith::Floor => floor_and_mod(x, y).0,

@@ -10,6 +10,7 @@
 
 use crate::execution::batch::{Batch, Column, Found, Registers, Trail};
 use crate::execution::env::{Env, Overdue};
+use crate::execution::error::{Attempt, Error};
 use crate::execution::eval::{self, Eval};
 use crate::execution::limits::Role;
 use crate::plan::expr::Expr;
@@ -33,20 +34,30 @@ pub struct Fail {
     pub origins: Vec<u32>,
     pub rows: Vec<(usize, Vec<Word>)>,
     pub message: String,
+    /// See `Error::cause`.
+    pub cause: String,
     /// Set if the tick must end at once, without a search for other failures.
     pub is_final: bool,
 }
 
 impl Fail {
     pub fn new(origins: Vec<u32>, rows: Vec<(usize, Vec<Word>)>, message: String) -> Box<Fail> {
-        Box::new(Fail { origins, rows, message, is_final: false })
+        Box::new(Fail { origins, rows, message, cause: String::new(), is_final: false })
+    }
+
+    /// Blame a rule for a value that it could not compute from these rows.
+    #[cold]
+    pub fn of(rule: usize, rows: Vec<(usize, Vec<Word>)>, error: Error) -> Box<Fail> {
+        let (origins, Error { message, cause }) = (vec![RULES + rule as u32], error);
+        Box::new(Fail { origins, rows, message, cause, is_final: false })
     }
 
     /// Blame a rule for exceeding a limit. No single row is at fault.
     #[cold]
     pub fn beyond(rule: usize, message: &str) -> Box<Fail> {
-        let origins = vec![RULES + rule as u32];
-        Box::new(Fail { origins, rows: Vec::new(), message: message.into(), is_final: true })
+        let mut fail = Fail::new(vec![RULES + rule as u32], Vec::new(), message.into());
+        fail.is_final = true;
+        fail
     }
 }
 
@@ -107,7 +118,8 @@ pub enum Mode {
     /// Match the rows that are there now.
     Now,
     /// Find every match that this tick has lost, and possibly others. Removed rows count as
-    /// present, and a negated atom sees only rows that were there throughout the tick.
+    /// present, and a negated atom sees only rows that were there throughout the tick. If it is the
+    /// driver, it sees the rows at the start of the tick.
     Lost,
     /// Find each match that came or went exactly once. Literals left of the driver see the current
     /// rows, and literals right of it see the rows at the start of the tick.
@@ -193,7 +205,7 @@ pub struct Exec<'a, 'e> {
     pub out: &'a mut Vec<Word>,
     /// The error of a failed computation. It is held back while the run tests the other literals
     /// for that one match.
-    pending: Option<String>,
+    pending: Option<Box<Error>>,
     /// The registers that have no value because of that failure.
     unknown: Vec<u16>,
     failures: Failures,
@@ -256,10 +268,12 @@ impl Exec<'_, '_> {
                     Some(lanes) => lanes,
                     None => return Ok(true),
                 },
-                &Step::Offset { reg, of, by } => match self.offset(reg, of, by, &mut batch) {
-                    Some(()) => continue,
-                    None => return self.skip(at, &[reg], batch),
-                },
+                &Step::Offset { reg, of, times, by } => {
+                    match self.offset(reg, of, times, by, &mut batch) {
+                        Some(()) => continue,
+                        None => return self.skip(at, &[reg], batch),
+                    }
+                }
                 Step::Absent(atom) if self.blocks_nothing(atom) => continue,
                 Step::Absent(atom) => match self.lone_row(at, atom) {
                     Some(row) => batch.lanes.without(atom.take_row(row, &mut batch)),
@@ -302,15 +316,23 @@ impl Exec<'_, '_> {
         let relation = &self.relations[atom.relation];
         match self.job.mode {
             Mode::Now => relation.is_empty(),
-            Mode::Lost => relation.is_empty() || self.job.driver == Some(atom.literal),
+            Mode::Lost if self.job.driver == Some(atom.literal) => relation.was_empty(),
+            Mode::Lost => relation.is_empty(),
             Mode::Between => relation.is_empty() && relation.was_empty(),
         }
     }
 
-    /// Set a register to `of + by`. Return `None` if a lookup by that value might miss a row.
+    /// Set a register to `of * times + by`. Return `None` if a lookup by it might miss a row.
     ///
     /// That is so if some int is near an overflow: its row fails the tick, whatever `of` is.
-    fn offset(&mut self, reg: u16, of: Operand, by: i64, batch: &mut Batch) -> Option<()> {
+    fn offset(
+        &mut self,
+        reg: u16,
+        of: Operand,
+        times: i64,
+        by: i64,
+        batch: &mut Batch,
+    ) -> Option<()> {
         if self.env.interner.has_extreme_ints {
             return None;
         }
@@ -318,7 +340,7 @@ impl Exec<'_, '_> {
             let Value::Int(int) = self.env.interner.value(batch.lane(lane).operand(of)) else {
                 return None;
             };
-            batch.set(reg, lane, self.env.interner.int(int.checked_add(by)?));
+            batch.set(reg, lane, self.env.interner.int(int.checked_mul(times)?.checked_add(by)?));
         }
         Some(())
     }
@@ -330,7 +352,7 @@ impl Exec<'_, '_> {
         at: usize,
         batch: &mut Batch,
         binds: &[u16],
-        passes: impl Fn(&mut Env, &mut Batch, usize) -> Result<bool, String>,
+        passes: impl Fn(&mut Env, &mut Batch, usize) -> Attempt<bool>,
     ) -> Run<Lanes> {
         let mut kept = batch.lanes;
         for lane in batch.lanes {
@@ -339,7 +361,7 @@ impl Exec<'_, '_> {
             match passed {
                 Ok(true) => continue,
                 Ok(false) => {}
-                Err(message) => self.postpone(at, message, binds, batch.part(Lanes::only(lane)))?,
+                Err(error) => self.postpone(at, error, binds, batch.part(Lanes::only(lane)))?,
             }
             kept = kept.without(Lanes::only(lane));
         }
@@ -356,14 +378,14 @@ impl Exec<'_, '_> {
             self.keep_time(&batch, lane)?;
             let items = match elements {
                 Ok(items) => items,
-                Err(message) => {
+                Err(error) => {
                     // `postpone` overwrites the columns that hold the gathered elements, so pass
                     // those elements on first.
                     if self.take_elements(at, each, &mut batch, &mut found)? {
                         return Ok(true);
                     }
                     let binds: Vec<u16> = each.binds.iter().map(|bind| bind.1).collect();
-                    self.postpone(at, message, &binds, batch.part(Lanes::only(lane)))?;
+                    self.postpone(at, error, &binds, batch.part(Lanes::only(lane)))?;
                     continue;
                 }
             };
@@ -385,12 +407,12 @@ impl Exec<'_, '_> {
     }
 
     /// Return the parts of all elements, one element after the other.
-    fn elements(&mut self, each: &Each, regs: Registers) -> Result<Vec<Word>, String> {
+    fn elements(&mut self, each: &Each, regs: Registers) -> Attempt<Vec<Word>> {
         let word = each.source.eval(regs, self.env)?;
         let mut items = match self.env.interner.value(word) {
             Value::None => Vec::new(),
             Value::Set(items) | Value::Tuple(items) => items.to_vec(),
-            _ => return Err(format!("each: {} has no elements", self.env.repr(word))),
+            _ => return Err(format!("each: {} has no elements", self.env.repr(word)).into()),
         };
         if self.job.counts {
             // An element that occurs twice in a tuple counts as one match.
@@ -403,7 +425,7 @@ impl Exec<'_, '_> {
         let interner = &*self.env.interner;
         let odd = items.iter().filter(|&&item| interner.tuple_items(item).len() != each.count);
         if let Some(&item) = odd.min_by(|&&a, &&b| interner.cmp(a, b)) {
-            return Err(format!("each: the element {} is not a pair", self.env.repr(item)));
+            return Err(format!("each: the element {} is not a pair", self.env.repr(item)).into());
         }
         Ok(items.iter().flat_map(|&item| interner.tuple_items(item)).copied().collect())
     }
@@ -433,10 +455,9 @@ impl Exec<'_, '_> {
     /// Derive a row from each match.
     #[inline(never)]
     fn emit(&mut self, mut batch: Batch) -> Run<bool> {
-        if let Some(message) = &self.pending {
-            let message = message.clone();
+        if let Some(error) = self.pending.clone() {
             for lane in batch.lanes {
-                self.stop(&batch, lane, &message)?;
+                self.stop(&batch, lane, &error)?;
             }
             return Ok(false);
         }
@@ -459,11 +480,13 @@ impl Exec<'_, '_> {
             return Ok(false);
         }
         self.out.resize(end, 0);
-        let values = &mut [NONE; LANES][..batch.lanes.size()];
         for (place, &reg) in head.regs.iter().enumerate() {
-            batch.read(reg, values);
+            let column = &batch.columns[usize::from(reg)];
             let rows = self.out[start..].chunks_exact_mut(width);
-            rows.zip(&*values).for_each(|(row, &word)| row[place] = word);
+            match batch.lanes.has_no_gaps() {
+                true => rows.zip(column).for_each(|(row, &word)| row[place] = word),
+                false => rows.zip(batch.lanes).for_each(|(row, lane)| row[place] = column[lane]),
+            }
         }
         Ok(false)
     }
@@ -514,7 +537,7 @@ impl Exec<'_, '_> {
                     last = (given, word);
                     continue;
                 }
-                Err(message) => self.stop(batch, lane, &message)?,
+                Err(error) => self.stop(batch, lane, &error)?,
             }
             batch.lanes = batch.lanes.without(Lanes::only(lane));
         }
@@ -570,14 +593,14 @@ impl Exec<'_, '_> {
     /// Continue with one match after a computation has failed to set the registers in `binds`. The
     /// failure counts only if all other literals match.
     #[cold]
-    fn postpone(&mut self, at: usize, message: String, binds: &[u16], batch: Batch) -> Run<()> {
+    fn postpone(&mut self, at: usize, error: Box<Error>, binds: &[u16], batch: Batch) -> Run<()> {
         if self.job.mode == Mode::Lost || self.job.exists {
             // This run only checks old matches. A match that fails here was never derived, because
             // it would have failed an earlier tick.
             return Ok(());
         }
         let earlier = self.pending.clone();
-        self.pending = earlier.clone().into_iter().chain([message]).min();
+        self.pending = earlier.clone().into_iter().chain([error]).min();
         let result = self.skip(at, binds, batch);
         self.pending = earlier;
         result.map(drop)
@@ -634,12 +657,12 @@ impl Exec<'_, '_> {
 
     /// Make the run fail, and report the matched rows. A lenient rule only reports them.
     #[cold]
-    fn stop(&mut self, batch: &Batch, lane: usize, message: &str) -> Run<()> {
+    fn stop(&mut self, batch: &Batch, lane: usize, error: &Error) -> Run<()> {
         if self.job.mode == Mode::Lost {
             return Ok(());
         }
-        if message == self.env.externals.limits.too_many_rows {
-            return Err(Fail::beyond(self.job.rule, message));
+        if error.message == self.env.externals.limits.too_many_rows {
+            return Err(Fail::beyond(self.job.rule, &error.message));
         }
         let shown = |(_, relation, id): (u16, usize, u32)| {
             (relation, self.relations[relation].row(id).to_vec())
@@ -650,11 +673,10 @@ impl Exec<'_, '_> {
         let rows: Vec<_> =
             self.matched(batch, lane).into_iter().map(shown).filter(is_small).collect();
         if self.job.lenient {
-            self.env.leave_out(self.job.rule, &rows, message);
+            self.env.leave_out(self.job.rule, &rows, error);
             return Ok(());
         }
-        let origins = vec![RULES + self.job.rule as u32];
-        self.failures.compare(Fail::new(origins, rows, message.into()), self.env)
+        self.failures.compare(Fail::of(self.job.rule, rows, error.clone()), self.env)
     }
 
     /// Return (literal, relation, row id) for each row of a partial match, in the order of the

@@ -10,6 +10,7 @@
 //! If every match uses a new row, the engine computes all groups from those rows.
 
 use crate::execution::env::Env;
+use crate::execution::error::{Attempt, Error};
 use crate::execution::exec::{Fail, Failures, Mode, Run};
 use crate::maintenance::maintain::{Fixpoint, Source, CHUNK};
 use crate::maintenance::matches::Group;
@@ -71,7 +72,7 @@ impl Fixpoint<'_, '_> {
             self.forget(rule);
             return Ok(());
         }
-        if let Some(delta) = self.all_new(spec) {
+        if let Some(delta) = self.all_new(spec).filter(|_| !self.has_twins(rule)) {
             let relation = &self.relations[delta.relation];
             let source = Source::Range(relation.start(), relation.len());
             self.relations[spec.head].remove_all();
@@ -577,7 +578,7 @@ fn one_row(
     row.extend_from_slice(&matches[0][..aggregate.plain.len()]);
     for column in &aggregate.columns {
         let value = fold(env, aggregate, column, matches)
-            .map_err(|message| Fail::new(vec![RULES + rule as u32], Vec::new(), message))?;
+            .map_err(|error| Fail::of(rule, Vec::new(), *error))?;
         row.push(value);
     }
     if aggregate.running {
@@ -591,7 +592,7 @@ fn fold(
     aggregate: &AggregatePlan,
     column: &AggregateColumn,
     matches: &[&[Word]],
-) -> Result<Word, String> {
+) -> Attempt<Word> {
     let values = || matches.iter().map(|found| found[column.value]);
     let known = || values().filter(|&value| value != NONE);
     Ok(match column.name {
@@ -644,7 +645,7 @@ fn fold(
 }
 
 /// Add exactly: ints as ints, floats rounded once at the end. So the order does not matter.
-fn sum(env: &mut Env, values: &[Word], mean: bool) -> Result<Word, String> {
+fn sum(env: &mut Env, values: &[Word], mean: bool) -> Attempt<Word> {
     if values.is_empty() {
         return Ok(NONE);
     }
@@ -663,7 +664,7 @@ fn sum(env: &mut Env, values: &[Word], mean: bool) -> Result<Word, String> {
                 floats.push(int as f64);
             }
             Value::Float(float) => floats.push(float),
-            _ => return Err(format!("sum of {}, which is not a number", env.repr(value))),
+            _ => return Err(format!("sum of {}, which is not a number", env.repr(value)).into()),
         }
     }
     let all_ints = values.iter().all(|&value| matches!(env.interner.value(value), Value::Int(_)));
@@ -673,13 +674,13 @@ fn sum(env: &mut Env, values: &[Word], mean: bool) -> Result<Word, String> {
     if all_ints {
         return match i64::try_from(total) {
             Ok(total) => Ok(env.interner.int(total)),
-            Err(_) => Err(format!("int overflow: {total} does not fit 64 bits")),
+            Err(_) => Err(Error::too_large(total)),
         };
     }
     let total = env.exact_sum(&floats)?;
     let value = if mean { total / values.len() as f64 } else { total };
     if value.is_nan() {
-        return Err("the result is not a number (NaN)".to_string());
+        return Err("the result is not a number (NaN)".to_string().into());
     }
     Ok(env.interner.float(value))
 }

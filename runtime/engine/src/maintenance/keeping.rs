@@ -31,7 +31,11 @@ impl Fixpoint<'_, '_> {
                 continue;
             }
             self.prepare(&delta.steps, false);
-            for (ids, sign) in drivers(&self.relations[delta.relation], delta) {
+            let changes = match self.without_twins(rule, delta) {
+                Some(changed) => [(changed.came, 1), (changed.left, -1)],
+                None => drivers(&self.relations[delta.relation], delta),
+            };
+            for (ids, sign) in changes {
                 // Chunks, so that the matches of a large change are never held all at once.
                 for ids in ids.chunks(CHUNK as usize) {
                     let job = Job {

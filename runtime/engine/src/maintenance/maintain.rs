@@ -128,7 +128,8 @@ impl Fixpoint<'_, '_> {
                 }
             }
         }
-        if lost && !rebuild && !self.renew(stratum) {
+        let is_renewed = lost && !rebuild && self.renew(stratum);
+        if lost && !rebuild && !is_renewed {
             self.lose(stratum, first)?;
         }
         for &relation in &stratum.relations {
@@ -138,7 +139,7 @@ impl Fixpoint<'_, '_> {
         self.round += 1;
         for (&rule, place) in rules.iter().zip(first..) {
             if self.is_due(stratum, place) {
-                self.first_round(rule, rebuild)?;
+                self.first_round(rule, rebuild, is_renewed)?;
             }
         }
         let mut rounds = 0;
@@ -169,7 +170,9 @@ impl Fixpoint<'_, '_> {
 
     // ------------------------------------------------------------- insertion
 
-    fn first_round(&mut self, rule: usize, rebuild: bool) -> Run<()> {
+    /// Derive the rows that follow from lower strata. `is_renewed` says that `renew` has cleared
+    /// the head.
+    fn first_round(&mut self, rule: usize, rebuild: bool, is_renewed: bool) -> Run<()> {
         let plan = self.plan;
         let spec = &plan.rules[rule];
         if spec.aggregate.is_some() {
@@ -181,12 +184,14 @@ impl Fixpoint<'_, '_> {
             }
             return Ok(());
         }
-        let deltas = self.all_new(spec).map_or(&spec.deltas[..], std::slice::from_ref);
+        let all_new = self.all_new(spec).filter(|_| is_renewed || !self.has_twins(rule));
+        let deltas = all_new.map_or(&spec.deltas[..], std::slice::from_ref);
         for delta in deltas.iter().filter(|delta| !delta.same) {
-            let relation = &self.relations[delta.relation];
             if !self.work.has_changed(delta.relation) {
                 continue;
             }
+            let changed = if is_renewed { None } else { self.without_twins(rule, delta) };
+            let relation = &self.relations[delta.relation];
             if delta.negated {
                 if relation.has_removed() && self.has_all(spec, None) {
                     let ids: Vec<u32> = relation.removed().collect();
@@ -194,7 +199,10 @@ impl Fixpoint<'_, '_> {
                     self.derive(rule, &delta.steps, driver, Source::Ids(&ids), Caps::Before)?;
                 }
             } else if relation.has_added() && self.has_all(spec, Some(delta.relation)) {
-                let source = Source::Range(relation.start(), relation.len());
+                let source = match &changed {
+                    Some(changed) => Source::Ids(&changed.came),
+                    None => Source::Range(relation.start(), relation.len()),
+                };
                 self.derive(rule, &delta.steps, Some(delta.literal), source, Caps::Before)?;
             }
         }
@@ -268,7 +276,14 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Build the indexes of a branch, and of its own branches if a match could take them.
+    #[inline(always)]
     fn prepare_branch(&mut self, steps: &Steps, branch: &Branch, lone: bool, is_bulk: bool) {
+        if !(branch.indexes.is_empty() && branch.forks.is_empty()) {
+            self.build_indexes(steps, branch, lone, is_bulk);
+        }
+    }
+
+    fn build_indexes(&mut self, steps: &Steps, branch: &Branch, lone: bool, is_bulk: bool) {
         for index in &branch.indexes {
             let relation = &self.relations[index.relation];
             if lone && (relation.is_empty() || relation.lone().is_some()) {
@@ -317,7 +332,8 @@ impl Fixpoint<'_, '_> {
         Some(bounds)
     }
 
-    fn exec(&mut self, job: &Job<'_>, out: &mut Vec<Word>) -> Run<bool> {
+    /// Run a job, and charge its rule with the rows that it reads and the time that it takes.
+    pub fn exec(&mut self, job: &Job<'_>, out: &mut Vec<Word>) -> Run<bool> {
         self.env.memory.role = self.agenda.roles[job.rule];
         let begun = self.work.clocks[job.rule].begin();
         let done = exec::run(job, self.relations, &mut self.env, &mut self.work.columns, out);
@@ -684,7 +700,9 @@ impl Fixpoint<'_, '_> {
         let renewed = |&rule: &usize| {
             plan.rules[rule].reads.iter().any(|&read| self.relations[read].is_new())
         };
-        let all = plan.relations[head].kind == Kind::View && stratum.rules.iter().all(renewed);
+        let all = plan.relations[head].kind == Kind::View
+            && stratum.rules.iter().all(renewed)
+            && !stratum.rules.iter().any(|&rule| self.has_twins(rule));
         if all {
             self.relations[head].remove_all();
         }
@@ -705,11 +723,10 @@ impl Fixpoint<'_, '_> {
             }
             for delta in &spec.deltas {
                 if !self.relations[spec.head].is_empty() && self.loss(delta) {
-                    let relation = &self.relations[delta.relation];
-                    let ids: Vec<u32> = if delta.negated {
-                        relation.added().collect()
-                    } else {
-                        relation.removed().collect()
+                    let ids: Vec<u32> = match self.without_twins(rule, delta) {
+                        Some(changed) => changed.left,
+                        None if delta.negated => self.relations[delta.relation].added().collect(),
+                        None => self.relations[delta.relation].removed().collect(),
                     };
                     for ids in ids.chunks(CHUNK as usize) {
                         self.suspect(rule, delta, ids, &mut suspects)?;

@@ -59,6 +59,15 @@ pub struct DeltaPlan {
     pub negated: bool,
     pub same: bool,
     pub steps: Steps,
+    pub twins: Option<Box<TwinPlan>>,
+}
+
+/// How to find the changed rows of a literal that cancel each other: see `maintenance/twins.rs`.
+pub struct TwinPlan {
+    /// The columns that the rest of the rule needs.
+    pub columns: Vec<usize>,
+    /// Reads a changed row, and applies the tests that concern only that row.
+    pub tests: Steps,
 }
 
 /// A backward query: can a given head row, or a row with a given key, be derived? The first columns

@@ -3,7 +3,7 @@
 use crate::plan::expr::{Expr, Field, Packing};
 use crate::plan::program::{
     AggregateColumn, AggregateName, AggregatePlan, BoundPlan, DeltaPlan, FactsPlan, Kind, Plan,
-    RelationPlan, RulePlan,
+    RelationPlan, RulePlan, TwinPlan,
 };
 use crate::plan::steps::{Access, Atom, Branch, Each, Head, HeadArg, Operand, Order, Step, Steps};
 use crate::values::convert::from_python;
@@ -235,6 +235,7 @@ fn read_order(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Option<Or
         least: bound("least")?,
         most: bound("most")?,
         start: bound("start")?,
+        shift: field!(value, "shift")?.extract()?,
     }))
 }
 
@@ -269,6 +270,7 @@ fn read_step(step: Any<'_, '_>, interner: &mut Interner) -> PyResult<Step> {
         "offset" => Step::Offset {
             reg: field!(step, "register")?.extract()?,
             of: read_operand(&field!(step, "value")?, interner)?,
+            times: field!(step, "times")?.extract()?,
             by: field!(step, "by")?.extract()?,
         },
         "same" | "let" => {
@@ -371,10 +373,18 @@ fn read_aggregate(value: Any<'_, '_>) -> PyResult<AggregatePlan> {
         plain: field!(value, "plain")?.extract()?,
         ranks: columns.iter().any(|c| c.name == AggregateName::Index),
         columns,
-        cut: field!(value, "cut").map_or(Ok(None), |one| one.extract())?.unwrap_or(u32::MAX),
+        cut: field!(value, "cut")?.extract::<Option<u32>>()?.unwrap_or(u32::MAX),
         rule: field!(value, "rule")?.extract()?,
         running: field!(value, "running")?.extract()?,
     })
+}
+
+fn read_twins(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Option<TwinPlan>> {
+    if value.is_none() {
+        return Ok(None);
+    }
+    let tests = read_steps(&field!(value, "tests")?, &[], interner)?;
+    Ok(Some(TwinPlan { columns: field!(value, "columns")?.extract()?, tests }))
 }
 
 fn read_rule(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<RulePlan> {
@@ -391,6 +401,7 @@ fn read_rule(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<RulePlan> 
             negated: field!(delta, "negated")?.extract()?,
             same: field!(delta, "same")?.extract()?,
             steps: read_steps(&field!(delta, "steps")?, &args, interner)?,
+            twins: read_twins(&field!(delta, "twins")?, interner)?.map(Box::new),
         });
     }
     let bound = field!(value, "bound")?;
@@ -420,9 +431,9 @@ fn read_rule(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<RulePlan> 
         copies: field!(value, "copies")?.extract()?,
         calls: numbers(&field!(value, "calls")?)?,
         lenient: field!(value, "lenient")?.extract()?,
-        is_optional: field!(value, "is_optional").map_or(Ok(false), |one| one.extract())?,
-        totals: field!(value, "totals").map_or(Ok(None), |one| one.extract())?,
-        counts_changes: field!(value, "counts_changes").map_or(Ok(false), |one| one.extract())?,
+        is_optional: field!(value, "is_optional")?.extract()?,
+        totals: field!(value, "totals")?.extract()?,
+        counts_changes: field!(value, "counts_changes")?.extract()?,
         args: head,
     })
 }
@@ -470,9 +481,9 @@ pub fn read_plan(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Plan> 
         outputs: field!(value, "outputs")?.extract()?,
         arrivals: field!(value, "arrivals")?.extract()?,
         contents: field!(value, "contents")?.extract()?,
-        cuts: field!(value, "cuts").map_or(Ok(Vec::new()), |one| one.extract())?,
+        cuts: field!(value, "cuts")?.extract()?,
         budget: field!(value, "budget")?.extract()?,
         last_time: field!(value, "last_time")?.extract()?,
-        few: field!(value, "few").map_or(Ok(usize::MAX), |one| one.extract())?,
+        few: field!(value, "few")?.extract()?,
     })
 }

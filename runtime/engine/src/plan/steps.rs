@@ -3,6 +3,7 @@
 use crate::plan::expr::Expr;
 use crate::values::lattice::Type;
 use crate::values::word::Word;
+use pyo3::FromPyObject;
 
 #[derive(Clone, Copy, Debug)]
 pub enum Operand {
@@ -54,6 +55,27 @@ pub struct Order {
     pub most: Option<Operand>,
     /// The scan may start at this value. Rows with exactly this value do not count towards `first`.
     pub start: Option<Operand>,
+    pub shift: Option<Shift>,
+}
+
+/// Constants that are added to the bounds of an `Order`, in the units of `sorted::number`.
+#[derive(Clone, Copy, Debug, FromPyObject)]
+pub struct Shift {
+    pub least: f64,
+    pub most: f64,
+    /// The comparisons cannot fail for values between these two. Any other row is read in any case,
+    /// and any other bound is ignored.
+    pub lowest: f64,
+    pub highest: f64,
+}
+
+impl Shift {
+    /// Return a number beyond `bound + by`, so far that no rounding matters. `outward` is -1 for a
+    /// lower bound, and 1 for an upper one.
+    pub fn moved(&self, bound: f64, by: f64, outward: f64) -> Option<f64> {
+        let slack = (bound.abs() + by.abs()) * 16.0 * f64::EPSILON;
+        (self.lowest < bound && bound < self.highest).then_some(bound + by + outward * slack)
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -79,11 +101,12 @@ pub enum Step {
         uses: Box<[u16]>,
     },
     Each(Each),
-    /// Set a register to the int `of + by`, by which a later step finds its rows. Those rows are
-    /// still tested. So the register may stay unknown, and that step then reads all rows.
+    /// Set a register to the int `of * times + by`, by which a later step finds its rows. Those
+    /// rows are still tested. So the register may stay unknown, and that step then reads all rows.
     Offset {
         reg: u16,
         of: Operand,
+        times: i64,
         by: i64,
     },
     /// The next step reads an atom. A match takes one of these branches instead, if the first atom

@@ -266,7 +266,7 @@ impl Node {
             rows.push((plan.relations[*relation].name.clone(), row));
         }
         let rule = fault(plan, &fail.origins);
-        self.failed.bind(py).call1((rule, rows, &fail.message))
+        self.failed.bind(py).call1((rule, rows, &fail.message, &fail.cause))
     }
 
     /// Convert rows that have the right types already. Return `None` if some value must be

@@ -10,20 +10,33 @@ use std::ops::RangeInclusive;
 
 /// Map a value to a number, and keep the order: `a < b` implies `rank(a) <= rank(b)`.
 pub fn rank(interner: &Interner, word: Word) -> Option<u64> {
-    let of_float = |float: f64| {
-        let bits = (float + 0.0).to_bits(); // -0.0 equals 0.0
-        Some(if bits >> 63 == 0 { bits | 1 << 63 } else { !bits })
-    };
     match interner.value(word) {
-        Value::Int(int) => of_float(int as f64),
-        Value::Float(float) => of_float(float),
-        Value::Scalar(_) => of_float(interner.scalar(word).float()),
         Value::Str(text) => {
             let (mut first, mut room) = ([0; 8], [0; 9]);
             first.iter_mut().zip(text.bytes(&mut room)).for_each(|(to, &byte)| *to = byte);
             Some(u64::from_be_bytes(first))
         }
+        _ => number(interner, word).map(of_float),
+    }
+}
+
+/// Return the float by which a number or a time is ranked. Dates count days, other times count
+/// microseconds.
+pub fn number(interner: &Interner, word: Word) -> Option<f64> {
+    match interner.value(word) {
+        Value::Int(int) => Some(int as f64),
+        Value::Float(float) => Some(float),
+        Value::Scalar(_) => Some(interner.scalar(word).float()),
         _ => None,
+    }
+}
+
+pub fn of_float(float: f64) -> u64 {
+    let bits = (float + 0.0).to_bits(); // -0.0 equals 0.0
+    if bits >> 63 == 0 {
+        bits | 1 << 63
+    } else {
+        !bits
     }
 }
 
