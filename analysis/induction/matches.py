@@ -117,7 +117,7 @@ class Matches:
             body = (*self._rule.body, *also)
             for place in order(body, partial(_rows_first, body)):
                 self._literal(body[place])
-            if any(isinstance(arg, ir.Aggregate) for arg in self._rule.args):
+            if any(isinstance(a, ir.Aggregate) and a.name != "index" for a in self._rule.args):
                 return self._aggregated(layout)
             return self._done([self._head(*at) for at in zip(self._rule.args, layout, strict=True)])
         except Untranslatable as missing:
@@ -308,9 +308,10 @@ class Matches:
         return ListedMap([(fit(key, keys), fit(entry, entries)) for key, entry in pairs])
 
     def _head(self, arg: ir.HeadArg, column: Column) -> Value:
-        assert not isinstance(arg, ir.Aggregate)
         if column.form == "hidden":
             return hidden(column)
+        if isinstance(arg, ir.Aggregate):  # `index` keeps a row for each match
+            return self._any_value(column, Untranslatable("`index`"))
         try:
             return self._stored(self._expressions.value(arg, self._bound), column)
         except Untranslatable as missing:

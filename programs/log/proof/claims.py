@@ -4,9 +4,10 @@ from bloomish import Address, Any, _, lemma, notin, scratch, variables
 from bloomish.programs.log.proof.delivery import Answers
 from bloomish.programs.log.proof.history import Seen
 
-ballot, batch, command, commands, first, higher, node, number, other, question, slot = variables(
-    "ballot batch command commands first higher node number other question slot"
+ballot, batch, command, commands, first, higher, node, number, other = variables(
+    "ballot batch command commands first higher node number other"
 )
+question, row, slot = variables("question row slot")
 
 
 class LogClaims(Answers):
@@ -71,6 +72,10 @@ class LogClaims(Answers):
     )
     wrong_snapshot(number) <= Seen.has_installed(_, number, _) & notin(Seen.has_copied(_, number))
     wrong_snapshot(number) <= Seen.has_installed(_, number, first) & (number < first)
+
+    # Each row of an installed snapshot was a `part` of some program's state at that position.
+    invented_part = lemma(position=int).using("foreign_row_taken foreign_row_kept bad_cursor")
+    invented_part(number) <= Seen.has_got(_, number, row) & notin(Seen.has_given(_, number, row))
 
     # --- what stands behind `apply`
 

@@ -1,6 +1,11 @@
 """The program around the log gets its rounds, snapshots and reads at the log's cursor."""
 
-from bloomish import Address, Any, _, each, lemma, not_, notin, scratch, table, variables
+from random import Random
+
+from bloomish import (
+    Address, Any, _, calls, contract, each, lemma, not_, notin, scratch, table, variables,
+)
+from bloomish.programs.log.packing import MARK, with_set_marks, without_set_marks
 from bloomish.programs.log.proof.commands import Commands
 from bloomish.programs.log.proof.embedding import is_inserted
 from bloomish.programs.log.proof.history import Seen
@@ -8,6 +13,15 @@ from bloomish.programs.log.proof.history import Seen
 ballot, base, command, commands, first, node, number, other, question, reached, slot = variables(
     "ballot base command commands first node number other question reached slot"
 )
+marked, one, row = variables("marked one row")
+
+
+def _some_row(chance: Random, depth: int = 2) -> Any:
+    """Return a value with sets and tuples in it, some of which look like marks."""
+    if not depth or chance.random() < 0.3:
+        return chance.choice((MARK, True, False, 2, "a", None))
+    items = [_some_row(chance, depth - 1) for _ in range(chance.randrange(4))]
+    return chance.choice((tuple, frozenset))(items)
 
 
 class Delivery(Commands):
@@ -51,6 +65,35 @@ class Delivery(Commands):
     )
     mislabelled(node) <= (
         Seen.taking(node, _, _, reached, _) & notin(Seen.has_copied(_, reached.position))
+    )
+
+    marking_calls = calls(with_set_marks, examples=lambda chance: (_some_row(chance),))
+    unmarking_calls = calls(without_set_marks)
+
+    # A row of a snapshot is the same after its journey.
+    wrong_marks = contract(row=Any)
+    wrong_marks(row) <= (
+        marking_calls(row, marked) & (one == (row,)) & (one != (without_set_marks(marked),))
+    )
+
+    # The rows of a snapshot come and go together with its position.
+    foreign_row_kept = lemma(node=Address).using("row_missing out_of_step")
+    foreign_row_kept(node) <= Seen.kept(node, _, _, _) & notin(Seen.giving(node, _, _, _))
+    foreign_row_kept(node) <= (
+        Seen.kept(node, _, _, row) & Seen.giving(node, _, reached, _)
+        & notin(Seen.has_given(_, reached.position, row))
+    )
+
+    # Each row travels with the position of its snapshot, and a taker ignores other positions.
+    foreign_row_taken = lemma(node=Address).using("foreign_row_kept bad_cursor")
+    foreign_row_taken(node) <= (
+        Seen.piece(node, reached, _, _, marked, _) & (row == without_set_marks(marked))
+        & notin(Seen.has_given(_, reached.position, row))
+    )
+    foreign_row_taken(node) <= Seen.taken(node, _, _, _) & notin(Seen.taking(node, _, _, _, _))
+    foreign_row_taken(node) <= (
+        Seen.taken(node, _, _, marked) & Seen.taking(node, _, _, reached, _)
+        & (row == without_set_marks(marked)) & notin(Seen.has_given(_, reached.position, row))
     )
 
 

@@ -4,12 +4,12 @@ The claims and the assumption are about these records. No record reads a table o
 log, so a mistake in the log cannot change what they mean.
 """
 
-from bloomish import Any, Max, _, function, input, notin, output, scratch, table, variables
+from bloomish import Any, Max, _, each, function, input, notin, output, scratch, table, variables
 from bloomish.programs.log.paxos import Log, Reads
 from bloomish.programs.log.stalls import Stalls
 
-command, commands, keys, name, now, number, position, question = variables(
-    "command commands keys name now number position question"
+command, commands, keys, name, now, number, parts, position, question, row = variables(
+    "command commands keys name now number parts position question row"
 )
 
 
@@ -27,14 +27,16 @@ class Embedding(Stalls, Reads):
 
     submit = input(command=Any)
     read = input(question=Any)
-    # The proof lets these two have any rows.
+    # The proof lets these three have any rows.
     command_keys = scratch(command=Any, keys=Any)
+    state = scratch(row=Any)
     next_version = scratch(version=str)     # a new epoch with the same members: see `port.py`
 
     command_keys(command, ()) <= submit(command)
     Log.propose(command, keys) <= submit(command) & command_keys(command, keys)
     Reads.ask(question) <= read(question)
     Log.inserted_round(True) <= Log.applied(number) & is_inserted(number)
+    Log.part(row) <= Log.copying(_) & state(row)
     Log.proposed(now.members, name) <= next_version(name) & Log.configuration(now)
 
     # --- the names that this disk was given; "" if it took its first tick without a name
@@ -52,6 +54,7 @@ class Embedding(Stalls, Reads):
     next_position <= [(1,)]
     next_position(number + 1) <+ Log.current_round(number, _)
     next_position(number) <+ Log.installed(number, _)
+    state(("position", position)) <= next_position(position)
 
     # --- rounds
 
@@ -82,10 +85,14 @@ class Embedding(Stalls, Reads):
 
     has_copied = output(position=int)
     has_installed = output(snapshot=int, position=int)
+    has_given = output(position=int, row=Any)
+    has_got = output(position=int, row=Any)
     has_asked = output(question=Any)
     has_answered = output(question=Any, position=int)
 
     has_copied(position) <= Log.copying(_) & next_position(position)
     has_installed(number, position) <= Log.installed(number, _) & next_position(position)
+    has_given(position, row) <= Log.copying(_) & Log.part(row) & next_position(position)
+    has_got(number, row) <= Log.installed(number, parts) & each(row, parts)
     has_asked(question) <= read(question)
     has_answered(question, position) <= Reads.granted(question) & next_position(position)

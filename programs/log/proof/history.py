@@ -40,9 +40,9 @@ class Seen(Claims):
     # replica pauses. So these collections may hold any rows.
     arbitrary(
         Log.offered, Log.abstains, Log.detector.suspect, Log.detector.passed_over, Log.stable,
-        Log.helped, Log.busy, Log.damaged_state, Log.whole, Log.ended, Log.outdated, Log.known_as,
-        Log.shunned_giver, Log.made_by, Log.counted, Log.lacking, Log.step, Log.round_hold,
-        Embedding.repair, Embedding.command_keys, Embedding.next_version,
+        Log.helped, Log.busy, Log.damaged_state, Log.ended, Log.outdated, Log.known_as,
+        Log.shunned_giver, Log.made_by, Log.lacking, Log.step, Log.round_hold, Embedding.repair,
+        Embedding.command_keys, Embedding.state, Embedding.next_version,
     )
 
     replicas = roster("replica")
@@ -63,6 +63,8 @@ class Seen(Claims):
     has_intruded = across(Embedding.has_intruded)
     has_copied = across(Embedding.has_copied)
     has_installed = across(Embedding.has_installed)
+    has_given = across(Embedding.has_given)
+    has_got = across(Embedding.has_got)
     has_asked = across(Embedding.has_asked)
     has_answered = across(Embedding.has_answered)
 
@@ -83,7 +85,9 @@ class Seen(Claims):
     proposal = across(Log.proposal)
     tally = across(Log.tally)
     giving = across(Log.giving)
+    kept = across(Log.kept)
     taking = across(Log.taking)
+    taken = across(Log.taken)
 
     asked = across(Reads.asked)
     last_poll = across(Reads.last)
@@ -110,6 +114,7 @@ class Seen(Claims):
     decide = across(Log.decide)
     entry = across(Log.entry)
     offer = across(Log.offer)
+    piece = across(Log.piece)
     wished = across(Log.wished)
     confirm = across(Reads.confirm)
     confirmed = across(Reads.confirmed)

@@ -135,6 +135,21 @@ ONLY_UNPROVED = {
     "a replica with another version applies": Mistake(
         "wrong_version", "versions", "halted(True) <= demanded(_)", ""
     ),
+    "a taker mixes two snapshots": Mistake(
+        "foreign_row_taken",
+        "snapshots",
+        "piece(_, reached, block, number, row, _) & taking",
+        "piece(_, _, block, number, row, _) & taking",
+    ),
+    "a giver keeps the rows of an old snapshot": Mistake(
+        "foreign_row_kept",
+        "snapshots",
+        "kept(block, number, row) <- outdated(_) & kept(block, number, row)",
+        "",
+    ),
+    "the rows of a snapshot keep their marks": Mistake(
+        "invented_part", "snapshots", "collect(without_set_marks(row))", "collect(row)"
+    ),
     "an acceptor votes below its promise": Mistake(
         "vote_ahead",
         "paxos",

@@ -151,6 +151,19 @@ def test_a_contract_is_tested_on_its_examples(tmp_path) -> None:
 
 
 CASES = {
+    "ranked rows": (
+        """
+        put = input(k=int)
+        ranked = output(rank=int, k=int)
+        ranked(index(k), k) <= put(k)
+        """,
+        """
+        put = across(Node.put)
+        ranked = across(Node.ranked)
+        true(0) <= ranked(n, _, k) & notin(put(n, k))
+        false(0) <= ranked(_, m, _) & (m > 0)
+        """,
+    ),
     "collected items": (
         """
         put = input(k=int, a=Any)

@@ -29,20 +29,20 @@ from tests.analysis.induction.subjects import PROGRAMS
 PROOF = "bloomish.programs.log.proof"
 AT_THE_BOUNDARY = (
     "two_commands", "decision_undone", "stale_read", "invented_command", "out_of_turn",
-    "wrong_snapshot",
+    "wrong_snapshot", "invented_part",
 )  # fmt: skip
 CLAIMS = ("two_commands", "decision_undone", "stale_read", "undecided_command", "invented_command")
 """The claims that each short run tests."""
-INTERFACE = {"apply", "current_round", "granted", "imaged", "installed", "busy", "round_hold"}
-"""What the docstrings of `Log` and `Reads` let an embedding program read, and its two brakes."""
+INTERFACE = set("apply current_round granted imaged installed part busy round_hold".split())
+"""What the docstrings of `Log` and `Reads` let an embedding program read or derive."""
 MARK = "vote_pages_end"
 """A table that each log has."""
-ASSUMED = {"inserted_round", "propose", "ask"}
+ASSUMED = {"inserted_round", "propose", "ask", "part"}
 """A program derives these.  The proof takes the first for a function of the position, and lets the
 others have any rows."""
 SAME_MEMBERS = re.compile(r"proposed\(field\(current, 1, Any\), .*\.configuration\(current\)")
 """The rules of `port.py` that begin an epoch.  The proof has a more general rule for them."""
-OF_SNAPSHOTS = {"imaged", "giving", "finished"}
+OF_SNAPSHOTS = set("imaged giving kept more piece copies taken finished whole".split())
 """A node derives these from what its runtime has copied or fetched, which no proof reads."""
 
 

@@ -51,6 +51,7 @@ class Node(Program):
     holds(-1, size(s), b) <= listed(b) & each(e, b) & group(_, s) & s.contains(field(e, 0, Address))
     holds(-2, size(b), b) <= listed(b)
     heap(n, collect((w, a))) <= put(n, w, a)
+    holds(-4, index(n), a) <= put(n, _, a)
     holds(-3, n, e) <= heap(n, b) & each(e, b)
 """
 CLAIMS = """
