@@ -54,8 +54,8 @@ async def _run(file: ClusterFile, wanted: Sequence[str]) -> None:
     known = sorted({one["table"] for parts in hidden.values() for one in parts})
     if unknown := [name for name in wanted if name not in known]:
         raise BloomishError(
-            f"nothing of {unknown[0]} is hidden\n  help: "
-            + (f"choose among {', '.join(known)}" if known else "see `bloomish status`")
+            f"nothing of {unknown[0]} is hidden",
+            cure=f"choose among {', '.join(known)}" if known else "see `bloomish status`",
         )
     if not known:
         click.echo("nothing is hidden")

@@ -32,7 +32,7 @@ class Message(str):
         """Return the message of an exception or of a text.
 
         This is the only place that splits a text.  Plain text comes from other processes, which
-        may run an earlier release, from the engine, and from errors that quote other errors.
+        may run an earlier release, from the engine, and from errors that were given no `cure`.
         """
         if (
             isinstance(reason, Exception)

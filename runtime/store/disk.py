@@ -101,7 +101,7 @@ def _explained(fault: Exception, path: Path) -> str:
         )
     if number == errno.EIO or isinstance(fault, sqlite3.Error):
         return Message(
-            f"{fault}",
+            str(fault),
             "the disk may be failing, and the system's log (dmesg) says more.  "
             f"Keep the files and repair the disk, {_AGAIN}",
         )

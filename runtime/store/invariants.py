@@ -18,7 +18,6 @@ def require(holds: object, invariant: str, subject: object) -> None:
     """Raise BrokenInvariant unless an invariant `holds` for the `subject`, a table or a file."""
     if not holds:
         raise BrokenInvariant(
-            f"{subject}: an invariant of bloomish is broken, so this step writes nothing: "
-            f"{invariant}",
+            f"{subject}: this step writes nothing, because an invariant is broken: {invariant}",
             cure="this is a bug in bloomish. Keep the files, and report this text",
         )

@@ -39,9 +39,9 @@ def changed_windows(old: ir.Program, new: ir.Program) -> Iterator[str]:
         if path == ORDER:
             problem = "the rows that come in the order of time have other kinds, columns or keys"
         yield Message(
-            f"{problem}",
-            "give all nodes of the new version empty data folders, and insert "
-            "the stream again from the beginning of a window",
+            problem,
+            "give all nodes of the new version empty data folders, and insert the stream again "
+            "from the beginning of a window",
         )
 
 

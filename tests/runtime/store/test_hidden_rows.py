@@ -172,6 +172,7 @@ def small_blocks(monkeypatch):
     monkeypatch.setattr(hidden, "BLOCK", 3)
 
 
+@pytest.mark.slow
 def test_memory_and_disk_give_the_same_rows(tmp_path):
     happened = Counter()
     for seed in range(20):

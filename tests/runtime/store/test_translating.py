@@ -8,6 +8,7 @@ from unittest.mock import patch
 from uuid import UUID
 
 import msgpack
+import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
@@ -45,6 +46,7 @@ def changes_of(rows):
 COMMITS = st.fixed_dictionaries({"plain": changes_of(PLAIN), "loose": changes_of(LOOSE)})
 
 
+@pytest.mark.slow
 @given(st.lists(COMMITS, min_size=1, max_size=2))
 def test_both_translate_alike(commits):
     joined, translator = join_changes(*map(pack_changes, commits)), Translator(TABLES)

@@ -169,6 +169,7 @@ def check_query(types, rows):
 TEXT = column_type(str | None)
 
 
+@pytest.mark.slow
 @settings(max_examples=25, derandomize=True)
 @given(tables())
 @example(([column_type(float), column_type(Any)], [(1798353431.1234567, (0.1 + 0.2,))]))
