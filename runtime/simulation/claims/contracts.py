@@ -29,6 +29,8 @@ SHORT = range(6)
 """The lengths of a list, set or map inside another value."""
 LENGTHS = (*SHORT, *SHORT, *range(6, 14))
 """The lengths of a list, set or map that is a whole argument."""
+SHOWN = 500
+"""How many characters of a value an error shows."""
 Pools = Mapping[str, Sequence[Any]]
 """Values of each plain type."""
 PLAIN: Pools = {
@@ -47,10 +49,7 @@ def check_contracts(claims: CompiledClaims) -> None:
     guidance, program = claims.guidance, claims.source.program
     if not guidance.contracts:
         return
-    needed = list(guidance.contracts)
-    for head in needed:
-        read = (atom.collection for r in program.rules if r.head == head for atom in atoms_of(r))
-        needed += [name for name in dict.fromkeys(read) if name not in needed]
+    needed = _behind(program, guidance.contracts)
     rules = tuple(rule for rule in program.rules if rule.head in needed)
     evaluator = ReferenceEvaluator(replace(program, rules=rules), claims.source.externals)
     fresh, values = evaluator.snapshot(), Values(program.lattices, claims.source.externals.lattices)
@@ -70,7 +69,8 @@ def check_contracts(claims: CompiledClaims) -> None:
             fix = "a contract must have a value for all calls that return"
             raise ProgramError(failure.span, what, fix, code="CLA07") from None
         for name in filter(evaluator.contents, guidance.contracts):
-            texts = (_text(shown[one], row) for one, rows in made.items() for row in rows)
+            read = [one for one in _behind(program, [name]) if one in made]
+            texts = (_text(shown[one], row) for one in read for row in made[one])
             what = f"the contract `{name}` is violated by the calls: {'; '.join(texts) or 'none'}"
             raise ProgramError(spans[name], what, "correct it, or the function", code="CLA07")
     for name in sorted(untested):
@@ -79,8 +79,18 @@ def check_contracts(claims: CompiledClaims) -> None:
         raise ProgramError(spans[name], what, fix, code="CLA07")
 
 
+def _behind(program: ir.Program, names: Sequence[str]) -> list[str]:
+    """Return these collections, and all from which they are derived."""
+    found = list(names)
+    for head in found:
+        read = (atom.collection for r in program.rules if r.head == head for atom in atoms_of(r))
+        found += [name for name in dict.fromkeys(read) if name not in found]
+    return found
+
+
 def _text(called: Called, row: Row) -> str:
-    *arguments, result = map(value_text, row)
+    texts = map(value_text, row)
+    *arguments, result = (one if len(one) <= SHOWN else f"{one[:SHOWN]}..." for one in texts)
     return f"{called.declared.name}({', '.join(arguments)}) = {result}"
 
 

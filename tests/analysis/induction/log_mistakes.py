@@ -102,12 +102,6 @@ ONLY_UNPROVED = {
     "a command stays in the queue": Mistake(
         "queued_again", "paxos", "queue(command, keys) <- queue(command, keys) & opened(_, _)", ""
     ),
-    "a command is both in a batch and left over": Mistake(
-        "wrong_batch", "rounds", "commands[fitting:]", "commands[fitting - 1 :]"
-    ),
-    "commands with a common key share a round": Mistake(
-        "crowded_round", "rounds", "fromkeys(keys, number + 1)", "fromkeys(keys, number)"
-    ),
     "a removed replica is added": Mistake(
         "wish_invented", "membership", 'Wish(False, replica, "")', 'Wish(True, replica, "")'
     ),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import json
 import re
 import subprocess
@@ -12,15 +13,17 @@ from functools import cache
 
 import pytest
 
-from bloomish import coordinate, ir
+from bloomish import ProgramError, coordinate, ir
 from bloomish.analysis.induction.system import System
 from bloomish.checks.regained import regained_tables
 from bloomish.ir.text import rule_text
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.elaborate import compiled
+from bloomish.programs.log import rounds
 from bloomish.programs.log.paxos import Reads
 from bloomish.programs.log.stalls import Stalls
 from bloomish.runtime.node.step.added_rules import rules_of_node
+from bloomish.runtime.simulation.claims.contracts import check_contracts
 from bloomish.runtime.simulation.claims.proving import prover_of
 from bloomish.targets.load import load
 from tests.analysis.induction.log_mistakes import HARMFUL, LEMMAS, ONLY_UNPROVED, SIMULATED
@@ -121,6 +124,30 @@ def test_a_mistake_whose_harm_the_simulator_shows_is_unproved(mistake: str) -> N
 def test_another_mistake_is_only_unproved(mistake: str) -> None:
     """This shows that the proof fails.  It does not show a run in which the mistake does harm."""
     refusal(mistake)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("right", "wrong", "contract"),
+    [
+        ("commands[fitting:]", "commands[fitting - 1 :]", "wrong_batch"),
+        ("commands[fitting:]", "commands[fitting:] and commands", "wrong_batch"),
+        ("fromkeys(keys, number + 1)", "fromkeys(keys, number)", "crowded_round"),
+        ("return (len(turns),", "return (len(turns) - 1,", "wrong_size"),
+    ],
+)
+def test_a_mistake_in_making_a_batch_violates_a_contract(
+    right: str, wrong: str, contract: str
+) -> None:
+    claims, names = load(PROOF).cluster.claims, dict(vars(rounds))
+    source = inspect.getsource(rounds.batched.__wrapped__).removeprefix("@function\n")
+    assert source.count(right) == 1
+    exec(source.replace(right, wrong), names)
+    calls = dict(claims.guidance.calls)
+    calls["batched_calls"] = calls["batched_calls"]._replace(python=names["batched"])
+    with pytest.raises(ProgramError, match=f"`{contract}` is violated by the calls: batched") as e:
+        check_contracts(replace(claims, guidance=replace(claims.guidance, calls=calls)))
+    assert len(str(e.value)) < 6_000
 
 
 def test_each_mistake_can_still_be_planted() -> None:
