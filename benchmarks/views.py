@@ -45,8 +45,6 @@ class Case(NamedTuple):
     levels: tuple[int, ...] = (1,)
     """The heights of the peer's tree for the top three.  The fastest one counts, and for the memory
     the middle one."""
-    batches: int = max(CHANGES.values())
-    """At most so many batches are measured."""
 
 
 def _sales(random: Random, size: int) -> Files:
@@ -77,7 +75,7 @@ def _graph(random: Random, size: int) -> Files:
 
 CASES = (
     Case("two joins and a sum", "revenue", _sales, 1),
-    Case("reachability", "reachable", _graph, 1, batches=30),
+    Case("reachability", "reachable", _graph, 1),
     Case("top three in groups of 10", "top", _scores(10), TIMES_TOP_THREE),
     Case("top three in groups of 1,000", "top", _scores(1000), TIMES_TOP_THREE, (1, 2, 3)),
 )
@@ -107,15 +105,11 @@ def write_inputs(case: Case, folder: Path, size: int) -> None:
         write(folder / f"{name}.tsv", rows)
 
 
-def _changes(case: Case, batch: int) -> int:
-    return min(CHANGES[batch], case.batches * batch)
-
-
 def _compared(
     case: Case, folder: Path, batch: int, levels: Sequence[int], turns: int
 ) -> tuple[dict[str, Any], dict[str, Any]]:
     """Return our result, and that of the peer's fastest tree."""
-    words = (case.view, folder, batch, _changes(case, batch))
+    words = (case.view, folder, batch, CHANGES[batch])
     ours, *trees = fastest(
         turns,
         (sys.executable, "-m", "benchmarks.view_programs", *words),
@@ -127,7 +121,7 @@ def _compared(
 def _times(case: Case, folder: Path, turns: int) -> Iterator[Row]:
     for batch in CHANGES:
         results = _compared(case, folder, batch, case.levels, turns)
-        ours, theirs = (one["cpu"] / _changes(case, batch) * 1e6 for one in results)
+        ours, theirs = (one["cpu"] / CHANGES[batch] * 1e6 for one in results)
         title = f"{case.title}, batches of {batch:,}"
         yield beside(title, "µs CPU a change", ours, _peer(), theirs, at_most=case.at_most)
 

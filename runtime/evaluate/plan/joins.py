@@ -13,6 +13,7 @@ from itertools import islice
 from typing import Literal, NamedTuple
 
 from bloomish import ir
+from bloomish.analysis.library import in_library
 from bloomish.ir.binding import assigned, is_positive, order, ranged
 from bloomish.ir.walk import LEAVES, mentions, variables_of
 from bloomish.lattices.structure import leaves, takes_none
@@ -62,8 +63,10 @@ def twin_plan(planned: PlannedRule, driver: int, steps: Sequence[Step]) -> TwinP
     reads = (one.access for one in steps if isinstance(one, AtomStep) and one.kind == "rows")
     if not is_positive(atom) or all(access in (DELTA, PRIMARY) for access in reads):
         return None
-    is_plain = all(isinstance(arg, (ir.Wild, *LEAVES)) for arg in atom.args)
-    if not is_plain or (source and mentions(source, *MOMENTARY)):
+    if not all(isinstance(arg, LEAVES) for arg in atom.args):
+        return None
+    # The shipped protocols replace single rows at each tick, where the search would not pay.
+    if source and (in_library(source.span.file) or mentions(source, *MOMENTARY)):
         return None
     others = {place: one for place, one in enumerate(planned.literals) if place != driver}
     tests = [

@@ -319,6 +319,7 @@ NEAR = {
     "distance": "(abs(w - v) <= {0})",
     "difference": "(v <= w) & (w - v <= {0})",
 }
+WORDS = ("a", "A", " a", "b", "ß", "SS")
 TEXTS = ("(v == w.lower())", "(w.strip().upper() == v.upper())")
 
 
@@ -371,11 +372,7 @@ def test_an_event_finds_the_rows_with_a_normalised_text(tmp_path):
 )
 def test_such_joins_round_and_fail_as_in_the_reference(tmp_path, test, type_):
     nodes = [joining(tmp_path, test, type_, which) for which in ("engine", "reference")]
-    make, _, extremes = SCALES.get(type_) or (
-        lambda n: ("a", "A", " a", "b", "ß", "SS")[n % 6],
-        0,
-        [],
-    )
+    make, _, extremes = SCALES.get(type_) or (lambda n: WORDS[n % 6], 0, [])
     chance, stored = random.Random(test), []
     for step in range(30):
         values = [*map(make, range(12))] + extremes * 2 * (step > 12)

@@ -327,11 +327,13 @@ impl Relation {
         for rows in rows.chunks(AHEAD * self.arity) {
             self.table.reserve(rows.len() / self.arity);
             match (self.key, self.arity) {
-                (1, 1) => self.append(rows, 1, 1, &mut others),
                 (1, 2) => self.append(rows, 1, 2, &mut others),
-                (2, 2) => self.append(rows, 2, 2, &mut others),
-                (3, 3) => self.append(rows, 3, 3, &mut others),
-                (key, arity) => self.append(rows, key, arity, &mut others),
+                (key, arity) if key == arity => {
+                    unrolled!(width = key, self.append(rows, width, width, &mut others))
+                }
+                (key, arity) => {
+                    unrolled!(width = key, self.append(rows, width, arity, &mut others))
+                }
             }
         }
         self.register(before, rank, origin);
