@@ -1,7 +1,16 @@
 """The ways of all input rows through a cluster.
 
-A row starts at an input, a timer, or a channel from outside.  It is followed through views, and
-through the tables that it writes, to each rule that sends.  It does not enter a protocol.
+A row starts at an input, a timer, a channel from outside, or a channel on which only a protocol or
+a fact sends.  It is followed through views, and through the tables that it writes, to each rule
+that sends.  It does not enter a protocol.  The row is symbolic: a term stands for each value.
+
+Suppose that a client sends `put(k, v)` to a store, which overwrites `value(k, v)` and tells a
+cache.
+
+- A *visit* is the arrival of a row at a node.  There are three: at client, store and cache.
+- A *way* is the chain of visits that leads to one visit.  A *run* has all visits of one input row.
+- A *touch* is a read or a write of a table.  The visit at the store has one: it replaces key `k`.
+- A rule may derive several *forms* of a row, with other terms or under other conditions.
 """
 
 from __future__ import annotations
@@ -10,6 +19,7 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import combinations
+from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.coordination.ways.matching import Collections, Match
@@ -30,7 +40,8 @@ from bloomish.analysis.verdicts.repetition import Repetition
 from bloomish.ir.walk import mentions
 
 LAPS = 2
-"""How often one way may pass the same channel."""
+"""How often one way may pass the same channel.  This ends a cycle of messages.  The second lap
+shows that a row comes back; further laps are taken to touch the same tables."""
 FORMS = 12
 """In how many forms one input row is followed through one rule.  Later forms lose their terms."""
 
@@ -50,6 +61,15 @@ class _Row:
     reads: frozenset[Read] = frozenset()
     table: str = ""
     """The table that the row has passed, or "".  The rules behind a table are standing rules."""
+
+
+class _Step(NamedTuple):
+    """A rule whose atom `use` reads a row.  The row has already `passed` some rules at its node."""
+
+    unit: Unit
+    use: Use
+    row: _Row
+    passed: frozenset[int] = frozenset()
 
 
 class Ways:
@@ -152,6 +172,7 @@ class Ways:
         is_repeated = self._is_repeated(cause, unit, message)
         roles, to = self.system.roles, message.terms[0]
         addressed = next((r for r in roles if to in (Term("every", r), only_node(r))), None)
+        is_chosen = not to.is_several or to.has("column", "origin", "stored")
         for role in (one for one in self._readers(unit.head) if addressed in (None, one)):
             at = self._address(role, unit.head, message.terms[0])
             row, tests = (at, *message.terms[1:]), message.tests
@@ -159,15 +180,22 @@ class Ways:
             if len(alike) >= FORMS:
                 row, tests = _without_terms(unit, len(row)), frozenset()
                 at = self._address(role, unit.head, row[0])
-            form = (at, row, tests, is_repeated)
-            visit = next((v for v in alike if (v.at, v.row, v.tests, v.is_repeated) == form), None)
-            if visit is None:
-                visit = Visit(role, unit.head, at, row, unit, [], tests, message.table)
-                visit.is_repeated, visit.is_signed = is_repeated, _is_signed(unit)
-                visit.is_for_all = addressed is not None
-                is_chosen = not to.is_several or to.has("column", "origin", "stored")
-                visit.is_for_some = is_chosen and not visit.is_for_all
-                run.append(visit)
+            new = Visit(
+                role,
+                unit.head,
+                at,
+                row,
+                sender=unit,
+                tests=tests,
+                table=message.table,
+                is_repeated=is_repeated,
+                is_signed=_is_signed(unit),
+                is_for_all=addressed is not None,
+                is_for_some=addressed is None and is_chosen,
+            )
+            visit = next((one for one in alike if _form(one) == _form(new)), new)
+            if visit is new:
+                run.append(new)
             if visit not in cause.effects:
                 visit.causes.append(cause)
                 cause.effects.append(visit)
@@ -196,28 +224,30 @@ class Ways:
         """Note what a row does at its node.  Yield the messages that it sends, with their rules."""
         first = _Row(visit.arrival, visit.row, visit.tests)
         rows = {visit.arrival: [first]}
-        steps = [
-            (unit, use, first, frozenset[int]()) for unit, use in self._triggered(visit, first)
-        ]
+        steps = [_Step(unit, use, first) for unit, use in self._triggered(visit, first)]
         triggers: dict[tuple[int, str], Use] = {}
         seen: set[tuple[int, _Row]] = set()
-        forms = Counter[int]()
+        counts = Counter[int]()  # how many forms each rule has derived
         while steps:
             # A join of two views waits for both, if the message can still reach the other one.
-            ready = (step for step in steps if self._has_events(step[0], rows))
-            steps.remove(step := next(ready, steps[0]))
+            step = next((one for one in steps if self._has_events(one.unit, rows)), steps[0])
+            steps.remove(step)
             unit, use, row, passed = step
-            if unit.id in passed or triggers.setdefault((unit.id, row.table), use) is not use:
+            if unit.id in passed:
+                continue
+            # A rule that joins two views of one message fires once, from the atom that came first.
+            trigger = triggers.setdefault((unit.id, row.table), use)
+            if trigger is not use:
                 continue
             derived = self._derived(visit, unit, use, row, rows)
-            if forms[unit.id] >= FORMS:
+            if counts[unit.id] >= FORMS:
                 terms = _without_terms(unit, len(derived.terms))
                 reads = frozenset((table, ()) for table, _ in derived.reads)
                 derived = replace(derived, terms=terms, tests=frozenset(), reads=reads)
             if (unit.id, derived) in seen:
                 continue
             seen.add((unit.id, derived))
-            forms[unit.id] += 1
+            counts[unit.id] += 1
             self._note(visit, unit, derived)
             if unit.op == "<~":
                 yield unit, derived
@@ -227,7 +257,7 @@ class Ways:
                 elif not derived.table:
                     rows.setdefault(unit.head, []).append(derived)
                 onward = self._triggered(visit, derived)
-                steps += ((*one, derived, passed | {unit.id}) for one in onward)
+                steps += (_Step(*one, derived, passed | {unit.id}) for one in onward)
         visit.touches = [*dict.fromkeys(visit.touches)]
 
     def _has_events(self, unit: Unit, rows: Collection[str]) -> bool:
@@ -268,7 +298,7 @@ class Ways:
         how: How
         if head.persisted:
             key = self._key(head.id, dict(enumerate(row.terms)))
-            visit.touches.append(Touch(head.id, self._write(unit), key, unit, row.tests))
+            visit.touches.append(Touch(head.id, self._kind_of_write(unit), key, unit, row.tests))
             how = "decide"
         elif unit.op == "<~":
             how = "signed answer" if _is_signed(unit) else "answer"
@@ -280,12 +310,17 @@ class Ways:
         reads = sorted(row.reads, key=repr)
         visit.touches += (Touch(table, how, key, unit, row.tests) for table, key in reads)
 
-    def _write(self, unit: Unit) -> How:
+    def _kind_of_write(self, unit: Unit) -> How:
         if unit.op in ("<-", "<+-"):
             return "delete" if unit.op == "<-" else "replace"
         head = self.system.nodes[unit.head]
         determined = self.known.dependencies.determined(head.id, head.keys, Level.RUN)
         return "merge" if determined.issuperset(head.plain_values) else "fill"
+
+
+def _form(visit: Visit) -> tuple[object, ...]:
+    """Return what tells two visits of one rule's messages apart."""
+    return visit.at, visit.row, visit.tests, visit.is_repeated, visit.is_for_all, visit.is_for_some
 
 
 def _is_signed(sender: Unit) -> bool:
