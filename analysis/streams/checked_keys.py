@@ -58,7 +58,7 @@ def with_checked_keys(
 
 
 def _without_replacing(deployed: CompiledCluster, waiting: Waiting) -> CompiledCluster:
-    """Write `<=` for each `<+-` that only stores what one rule has sent at rest.
+    """Replace `<+-` by `<=` where it stores only what one rule sends once the cluster rests.
 
     That rule sends its rows once, so no later row replaces an earlier one.
     """

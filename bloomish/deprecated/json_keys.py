@@ -58,7 +58,7 @@ def of_sim(data: Data) -> Data:
 
 
 def of_lineage_search(data: Data) -> Data:
-    """Add the old keys of `bloomish ldfi` where it follows the lineage.
+    """Add the old keys to the report of a lineage search by `bloomish ldfi`.
 
     Each run but the first one, which has no faults, tests a hypothesis.
     """
@@ -66,7 +66,7 @@ def of_lineage_search(data: Data) -> Data:
 
 
 def of_sweep(data: Data) -> Data:
-    """Add the old keys of `bloomish ldfi` where it tries all faults."""
+    """Add the old keys to the report of a sweep over all faults by `bloomish ldfi`."""
     return _also(data, checks="properties")
 
 

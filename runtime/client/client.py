@@ -512,7 +512,8 @@ class connect(Opening[RemoteNode]):
     fails or is not ready.  If the cluster has several roles, `address` names one: `replica`.
 
     A node that is still starting gets `timeout` seconds to answer.  With `wait=False`, there
-    is only one attempt.  A lost connection comes back by itself, and requests wait that long, too.
+    is only one attempt.  The client reconnects by itself.  Meanwhile, a request waits for up to
+    `timeout` seconds.
     """
 
     @former_keywords(directory="cluster")

@@ -1,6 +1,8 @@
 """Plans what a switch of versions does to each table that has or gets hidden data.
 
-There are three kinds of move:
+A rollback deletes nothing.  It *hides* the tables and columns that the earlier version lacks, and
+they come back with a version that declares them.  Here, `old` is the version before a switch and
+`new` the one after it, also in a rollback.  There are three kinds of move:
 
 - `HideTable`: a rollback removes a table.
 - `RestoreTable`: a version declares a table that is hidden.
@@ -127,7 +129,10 @@ class ChangeColumns:
         return self.stored.name
 
     def keeps_hidden_cells(self, key_size: int) -> bool:
-        """Return whether the same columns stay hidden, under the same table name and keys."""
+        """Return whether the same columns stay hidden, under the same table name and keys.
+
+        Hidden cells are stored by the first `key_size` columns: all, if the table has no key.
+        """
         stored, layout, target = self.stored, self.layout, self.layout.target
         return (
             stored.name == target.name
@@ -171,6 +176,8 @@ def moves_of(old: ir.Program, new: ir.Program, parts: Parts, is_rollback: bool) 
 def _places_going_back(later: ir.Collection, earlier: ir.Collection) -> list[int | None]:
     """Return for each column of the earlier table its place in the later one."""
     sources = source_places(earlier, later)
+    has_all = all(place in sources for place in range(len(earlier.columns)))
+    require(has_all, "a later version has each column of the earlier one", earlier.name)
     return [sources.index(place) for place in range(len(earlier.columns))]
 
 
@@ -195,12 +202,14 @@ def conflicts_of(
             case HideTable(stored):
                 yield from _name_conflicts(stored.name, parts)
             case RestoreTable(part, layout):
-                yield from ((move.name, reason) for reason in _misfits(part, layout))
+                yield from ((move.name, reason) for reason in _reasons_not_to_restore(part, layout))
                 if _is_split(old, part.shape) != _is_split(new, layout.target):
-                    yield move.name, f"{layout.target.name} is split by another column than before"
+                    yield move.name, f"{layout.target.name} is partitioned in only one version"
             case ChangeColumns(_, part, layout):
                 if part is not None:
-                    yield from ((move.name, reason) for reason in _misfits(part, layout))
+                    yield from (
+                        (move.name, reason) for reason in _reasons_not_to_restore(part, layout)
+                    )
                 if layout.unused:
                     yield from _name_conflicts(layout.target.name, parts)
 
@@ -211,8 +220,12 @@ def _name_conflicts(name: str, parts: Parts) -> Iterator[tuple[str, str]]:
         yield name, f"data of another table would be hidden under the name {name}"
 
 
-def _misfits(part: HiddenPart, layout: Layout) -> Iterator[str]:
-    """Yield why a table's hidden columns do not fit the columns that would restore them."""
+def _reasons_not_to_restore(part: HiddenPart, layout: Layout) -> Iterator[str]:
+    """Yield why a table's hidden columns do not fit the columns that would restore them.
+
+    Columns that the target lacks stay hidden, if they have a default and are no key.  The others
+    are compared with the target's columns, as an upgrade would compare two tables.
+    """
     target, columns = layout.target, layout.columns
     hidden = range(len(layout.visible), len(columns))
     staying = [at for at in layout.unused if columns[at].default and not columns[at].key]
@@ -228,5 +241,6 @@ def _misfits(part: HiddenPart, layout: Layout) -> Iterator[str]:
 
 
 def _is_split(program: ir.Program, table: ir.Collection) -> bool:
+    """Return whether each group of a partitioned service holds only a part of a table."""
     partition = program.service.partition if program.service else None
     return partition is not None and table.columns[0].name == partition.by

@@ -1,4 +1,4 @@
-"""What one rule makes of a symbolic row: the terms of its variables, and the tests on the way."""
+"""Matches a symbolic row with one rule: a term for each variable, and the tests that must hold."""
 
 from __future__ import annotations
 

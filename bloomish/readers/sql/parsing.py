@@ -141,7 +141,10 @@ def query_at(found: Words) -> int | None:
 
 
 def _definition(found: Words, query: exp.Expr) -> exp.Expr | None:
-    """Return the CREATE or ALTER that `found` begins, with `query` and without its options."""
+    """Return a CREATE for the statement in `found`, with `query` and without its options.
+
+    ALTER becomes CREATE OR REPLACE.  Return None if the statement is no plain definition.
+    """
     kind = kind_at(found) or 0
     head = {one.key for one in found[:kind]}
     if not isinstance(query, exp.Query) or "RECURSIVE" in head or position(found[1:], "CREATE"):

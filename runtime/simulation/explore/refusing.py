@@ -76,7 +76,7 @@ def _wrong_rows(result: Target) -> dict[str, str]:
     """Return, for each final output, a row that a simulated run hands out and takes back."""
     cluster = cluster_of_target(result, ())
     if any(reclaimed_tables(member.program) for member in cluster.members):
-        return {}  # the rows of closed windows leave their outputs, too
+        return {}  # closed windows remove output rows, too, so a removal shows no mistake
     wrong: dict[str, str] = {}
     for seed in range(RUNS):
         world = World(cluster, seed)
