@@ -92,7 +92,7 @@ class LogClaims(Answers):
     )
 
     # `apply` gets a command only while the replica runs the version that its configuration names.
-    wrong_version = lemma(position=int)
+    wrong_version = lemma(position=int).using("version_ignored")
     wrong_version(number) <= Seen.has_misapplied(_, number)
 
     # An applied batch stays decided: a majority of the slot's epoch has voted for it, no later

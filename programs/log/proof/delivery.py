@@ -13,7 +13,7 @@ from bloomish.programs.log.proof.history import Seen
 ballot, base, command, commands, first, node, number, other, question, reached, slot = variables(
     "ballot base command commands first node number other question reached slot"
 )
-marked, one, row = variables("marked one row")
+marked, one, row, version = variables("marked one row version")
 
 
 def _some_row(chance: Random, depth: int = 2) -> Any:
@@ -42,6 +42,12 @@ class Delivery(Commands):
     synced_out_of_step(node) <= (
         Seen.synced_next_position(node, number) & Seen.synced_applied(node, other)
         & (number != other)
+    )
+
+    # The log stores each version that `runs` gets.
+    version_ignored = lemma(node=Address)
+    version_ignored(node) <= (
+        Seen.started_as(node, number, version) & notin(Seen.running_version(node, number, version))
     )
 
     # Each delivery has all commands of its round, even if the replica has delivered it before.

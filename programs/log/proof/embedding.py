@@ -4,7 +4,9 @@ The claims and the assumption are about these records. No record reads a table o
 log, so a mistake in the log cannot change what they mean.
 """
 
-from bloomish import Any, Max, _, each, function, input, notin, output, scratch, table, variables
+from bloomish import (
+    Any, Key, Max, _, each, function, input, notin, output, scratch, table, variables,
+)
 from bloomish.programs.log.paxos import Log, Reads
 from bloomish.programs.log.stalls import Stalls
 
@@ -45,6 +47,13 @@ class Embedding(Stalls, Reads):
 
     disk_names(name) <+ Log.new_disk(name)
     disk_names("") <+ Log.replicas(_) & notin(disk_names(_)) & notin(Log.new_disk(_))
+
+    # --- the version with which the runtime has last started this replica
+
+    started_as = table(one=Key(int), version=str, durable=True)
+
+    started_as <= [(0, "")]
+    started_as(0, name) <+- Log.runs(name)
 
     # --- the program's state has all rounds below `next_position`. A crash treats this table like
     # --- any other table that a program derives from the log

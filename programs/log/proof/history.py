@@ -53,6 +53,7 @@ class Seen(Claims):
     submit = across(Embedding.submit)
     disk_names = across(Embedding.disk_names)
     lost_disk_names = across(Embedding.disk_names, lost=True)
+    started_as = across(Embedding.started_as)
     next_position = across(Embedding.next_position)
     synced_next_position = across(Embedding.next_position, synced=True)
     just_delivered = across(Embedding.just_delivered, staged=True)
@@ -71,6 +72,7 @@ class Seen(Claims):
     # --- inside the log
 
     disk = across(Log.disk)
+    running_version = across(Log.running)
     wishes = across(Log.wishes)
     queue = across(Log.queue)
     configuration = across(Log.configuration)

@@ -116,7 +116,7 @@ class RecordingReplica(Embedding):
     has_misapplied = output(position=int)
 
     has_misapplied(number) <= (
-        Log.apply(number, _) & Log.configuration(now) & Log.running(_, version)
+        Log.apply(number, _) & Log.configuration(now) & Embedding.started_as(_, version)
         & (version != now.version)
     )
     has_misapplied(number) <= Log.apply(number, _) & Log.runs(_)

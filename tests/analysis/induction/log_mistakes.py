@@ -144,6 +144,12 @@ ONLY_UNPROVED = {
     "the rows of a snapshot keep their marks": Mistake(
         "invented_part", "snapshots", "collect(without_set_marks(row))", "collect(row)"
     ),
+    "a replica ignores its new version": Mistake(
+        "version_ignored",
+        "membership",
+        "<+- runs(version)",
+        "<+- runs(version) & notin(configuration(_))",
+    ),
     "an acceptor votes below its promise": Mistake(
         "vote_ahead",
         "paxos",
