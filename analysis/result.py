@@ -67,7 +67,7 @@ class Edit:
 
 @dataclass(frozen=True, slots=True)
 class Fix:
-    """A change that would remove a point of order, with the names of the user's rule.
+    """A change that would remove a point of order.  Its text uses the names in the user's rule.
 
     Its `edits` can be applied to the program.
     """

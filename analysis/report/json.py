@@ -12,7 +12,7 @@ from bloomish.deprecated import json_keys
 VERSION = 1
 """Increased when a field is removed or changes its meaning, not when one is added."""
 OMITTED = ("protocols", "reading")
-"""The fields of a place in the source, and of a counterexample, that JSON does not have."""
+"""The fields of source locations and of counterexamples that the JSON report leaves out."""
 
 
 def render(report: Report) -> str:

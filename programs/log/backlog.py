@@ -15,7 +15,7 @@ from bloomish import (
 from bloomish.programs.log.sieve import NO_ROW, SievingEar, StampingForEach
 from bloomish.programs.log.voice import LIMIT
 
-below, first, most, node, number, row = variables("below first most node number row")
+below, done, first, most, node, number, row = variables("below done first most node number row")
 
 
 class Marks(Program):
@@ -27,7 +27,7 @@ class Marks(Program):
 
 
 class Counting(Marks):
-    """Counts a message for each node in `offered`.  With `limit` open ones, a node is `full`."""
+    """Counts a message for each node in `offered`.  A node is `full` while `limit` may wait."""
 
     listeners = roster("listener")
     offered = scratch(to=Address, has_row=bool)
@@ -35,9 +35,11 @@ class Counting(Marks):
     limit = const(messages=int)
     protocol(by="a gap that the receiver notes", extensible=offered)
 
-    # These count messages.  The address of the replica keeps the tables out of snapshots.
+    # For each receiver: how many messages were sent, and how many of them it has surely taken.
+    # The address of the replica keeps these tables out of snapshots.
     sent = table(replica=Key(Address), to=Key(Address), number=Max(int), durable=True)
     taken = table(replica=Key(Address), to=Key(Address), number=Max(int), durable=True)
+    # How many messages with rows were dropped, and how many of them the receiver was told of.
     dropped = table(replica=Key(Address), to=Key(Address), number=Max(int), durable=True)
     reported = table(replica=Key(Address), to=Key(Address), number=Max(int), durable=True)
     numbered = scratch(to=Address, number=int)
@@ -50,7 +52,7 @@ class Counting(Marks):
     reported(here, node, 0) <= listeners(node)
 
     full(node) <= (
-        sent(here, node, number) & taken(here, node, first) & limit(most) & (number - first >= most)
+        sent(here, node, number) & taken(here, node, done) & limit(most) & (number - done >= most)
     )
     numbered(node, number + 1) <= offered(node, _) & sent(here, node, number) & notin(full(node))
     sent(here, node, number) <+ numbered(node, number)
@@ -71,10 +73,14 @@ class Counting(Marks):
 
 
 class Noting(Marks):
-    """Sends each mark back, and notes which messages a replica has dropped."""
+    """Sends each mark back, and notes that replicas have dropped messages.
+
+    A row of `missed` is a range in a replica's count of dropped messages.  The ranges of replicas
+    merge, because replicas mostly drop copies of the same rows.  So the total is an estimate.
+    """
 
     missed = table(first=Key(int), below=Max(int), durable=True)
-    accept_gaps = input(yes=bool)                           # the operator's word
+    accept_gaps = input(yes=bool)                           # `members replace --empty`
     protocol(by="an operator who accepts the gaps")
 
     Marks.heard(node, here, number) <~ Marks.mark(_, node, number)
@@ -85,7 +91,8 @@ class Noting(Marks):
 class Limited(StampingForEach):
     """Sends each row of `say` to its node, unless too many messages wait for that node."""
 
-    # The count is a module of its own, because the stamps must stay ordinary rules behind the log.
+    # The count is a module of its own, so that its `protocol` does not cover the stamps.  The
+    # planner must see those rules, to let the log wait until they have taken effect.
     backlog = use(Counting)
 
     backlog.offered(node, row != NO_ROW) <= StampingForEach.say(node, row)

@@ -45,7 +45,8 @@ class Stamps(Program):
 class Stamping(Stamps):
     """Stamps the rows of `unstamped`, and makes a message of each group.
 
-    The log must derive `delivered` with each command.
+    A group is any value that names the rows which travel together.  The log must derive `delivered`
+    with each command.
     """
 
     listeners = roster("listener")
@@ -132,7 +133,7 @@ class Sieve(Stamps):
 
 
 class SievingGate(Sieve):
-    """Gives each row to `take` once.  These rules must be behind one log."""
+    """Gives each row to `take` once, also `NO_ROW`.  These rules must be behind one log."""
 
     take = scratch(slot=int, row=Any)
 

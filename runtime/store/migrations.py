@@ -236,7 +236,8 @@ class _Migrating:
         old, service = self._old, self._old.service
         if not self.changed and self.shapes == durable_tables(old):
             return old
-        if service and service.source:  # for the check that rows stay in their groups
+        if service and service.source:
+            # The check that rows stay in their groups must not see the changed tables' old columns.
             stay = (one for one in service.source.collections if one.name not in self.changed)
             service = replace(service, source=replace(service.source, collections=tuple(stay)))
         others = (one for one in old.collections if one.name not in durable_tables(old))

@@ -31,14 +31,14 @@ REVERSED = {"==": "==", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
 _DAY, _MICROSECOND = timedelta(days=1), timedelta(microseconds=1)
 _FIRST, _LAST = ((one - EPOCH.date()).days for one in (date.min, date.max))
-_TICKS = _DAY // _MICROSECOND
+_MICROS_PER_DAY = _DAY // _MICROSECOND
 SORTED: dict[ir.Type, tuple[float, float]] = {
     INT: (-4e18, 4e18),
     FLOAT: (-1e300, 1e300),
     ir.Plain("Decimal"): (-1e90, 1e90),
     ir.Plain("date"): (_FIRST, _LAST),
-    ir.Plain("datetime"): ((_FIRST + 1) * _TICKS, _LAST * _TICKS),
-    ir.Plain("timedelta"): (-4e8 * _TICKS, 4e8 * _TICKS),
+    ir.Plain("datetime"): ((_FIRST + 1) * _MICROS_PER_DAY, _LAST * _MICROS_PER_DAY),
+    ir.Plain("timedelta"): (-4e8 * _MICROS_PER_DAY, 4e8 * _MICROS_PER_DAY),
 }
 """The types whose ranges are read from an ordered index, each with a range of its values in which
 no difference overflows.  Dates count days, and the other times count microseconds."""
@@ -47,8 +47,8 @@ no difference overflows.  Dates count days, and the other times count microsecon
 class Offset(NamedTuple):
     """A bound from the literal at `place`.
 
-    With `by`, it is the int `known * times + by`.  With `shift`, it is about `known + shift`.
-    Otherwise the rule itself compares a column with `known`.
+    With `by`, it is the int `known * times + by`.  With `shift`, it is `known + shift`, which the
+    engine rounds outwards.  Otherwise the rule itself compares a column with `known`.
     """
 
     known: ir.Expr
@@ -92,12 +92,13 @@ def _with_quotient(planned: PlannedRule, arg: ir.Expr, bound: Names) -> Ends | N
             case "==", ir.Binary("//", divided, ir.Const(int(size))) if divided == arg:
                 is_given = bool(variables_of(known)) and _is_known(planned, known, INT, bound)
                 if is_given and 1 < size < LARGEST_OFFSET:
-                    return Offset(known, place, 0, size), Offset(known, place, size - 1, size)
+                    least = Offset(known, place, by=0, times=size)
+                    return least, least._replace(by=size - 1)
     return None
 
 
 def open_range(planned: PlannedRule, arg: ir.Expr, type_: ir.Type, bound: Names) -> Ends | None:
-    """Return the bounds that an event or the clock puts on a free variable, if there is one.
+    """Return the bounds that an event or the clock puts on a free variable, or None.
 
     An ordered index makes each write slower.  The shipped protocols write much, and compare few
     rows, so they get none.  In a service, the compiler asks for the ordered indexes.
@@ -119,7 +120,7 @@ def shift_of(ends: Ends, type_: ir.Type) -> Shift | None:
     """Return what the engine adds to the ends of a range, if it adds anything."""
     if all(end is None or end.shift is None for end in ends):
         return None
-    least, most = (end.shift or 0.0 if end else 0.0 for end in ends)
+    least, most = ((end.shift or 0.0) if end else 0.0 for end in ends)
     (lowest, highest), margin = SORTED[type_], max(abs(least), abs(most))
     return Shift(least, most, lowest + margin, highest - margin)
 
@@ -164,6 +165,7 @@ def _distances(
         case ir.Binary("-", left, right) if right == variable:
             yield REVERSED[op], left, -limit
         case ir.When(test, negated, inner) if op in ("<", "<="):
+            # `abs(x)` is compiled to `when(x < -x, -x, x)`.
             if negated == ir.Unary("-", inner) and test == ir.Binary("<", inner, negated):
                 yield from _distances("<=", inner, limit, variable)
                 yield from _distances(">=", inner, -limit, variable)
@@ -174,7 +176,8 @@ def _is_known(planned: PlannedRule, known: ir.Expr, type_: ir.Type, bound: Names
     if not usable(known, bound):
         return False
     if isinstance(known, ir.Var) and known.name not in planned.rule.types:
-        # For a `column_name` that turns out to be no int, the engine reads all rows.
+        # The variable stands for a computed argument: see `rule.column_name`.  If its value turns
+        # out to be no int, the engine reads all rows.
         return type_ in (INT, planned.computed_columns.get(known.name))
     return planned.callbacks.expressions.type(known, planned.rule.types) == type_
 
@@ -213,4 +216,5 @@ def _amount(value: object, type_: ir.Type) -> float | None:
             amount = value / _MICROSECOND
         case _:
             return None
+    # `shift_of` takes the amount off both ends of the safe range, and most of that must remain.
     return amount if abs(amount) < SORTED[type_][1] / 8 else None

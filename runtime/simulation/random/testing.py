@@ -128,8 +128,8 @@ class SimulatedRun:
     def jump(self, seconds: float | timedelta) -> None:
         """Let a long time pass at once.  Only its last 8 seconds are simulated.
 
-        All clocks move on, so the timers that become due fire.  A `periodic` does not fire for the
-        skipped time.
+        All clocks move on, so the timers that become due fire.  A `periodic` does not make up
+        the firings of the skipped time.
         """
         seconds = seconds.total_seconds() if isinstance(seconds, timedelta) else seconds
         if not 0 <= seconds < math.inf:

@@ -70,7 +70,7 @@ def every_order(
 ) -> Orders:
     """Try all orders of the calls, with timers and tasks between them.
 
-    An operation in both `free` and `escrow` must be free only while each counter has enough left.
+    An operation in both `free` and `escrow` is tested as free, assuming that no counter runs out.
     """
     found, pairs, plenty = Orders(calls), Pairs(machine), Pairs(machine.unbounded())
     early = [(plenty if c.operation in escrow else pairs, c) for c in calls if c.operation in free]
