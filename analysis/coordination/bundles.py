@@ -87,7 +87,10 @@ def insert_speech(before: CompiledCluster, system: System, speech: Speech) -> In
     what = f"what the {size} replicas send to {to} counts once, and keeps its order"
     if not speech.is_in_unison:
         what = f"what some of the {size} replicas send to {to} counts once"
-    price = prices.voice(size, listener) if speech.is_to_a_log else prices.sieve(size, True)
+    if speech.is_to_a_log:
+        price = prices.voice(size, listener)
+    else:
+        price = prices.sieve(size, is_limited=True)
     return replace(one_voice(before, deployed, speaker, channels, what, price), carried=carried)
 
 

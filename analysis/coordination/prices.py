@@ -51,10 +51,12 @@ def voice(replicas: int, into_log_of: str = "") -> Price:
     return Price(replicas, formula, 0.5, stops)
 
 
-def sieve(replicas: int, is_limited: bool) -> Price:
+def sieve(replicas: int, *, is_limited: bool) -> Price:
     formula = "one from each replica that has the command, and its acknowledgement"
     stops = "nothing; rows for a node that is down wait at the replicas"
-    return Price(2 * replicas, formula, 0.5, stops + ", up to a limit" * is_limited)
+    if is_limited:
+        stops += ", up to a limit"
+    return Price(2 * replicas, formula, 0.5, stops)
 
 
 def commit(nodes: int) -> Price:

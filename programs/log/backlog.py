@@ -27,7 +27,10 @@ class Marks(Program):
 
 
 class Counting(Marks):
-    """Counts a message for each node in `offered`.  A node is `full` while `limit` may wait."""
+    """Counts one message for each node in `offered`.
+
+    A node is in `full` while it has not confirmed the last `limit` messages.
+    """
 
     listeners = roster("listener")
     offered = scratch(to=Address, has_row=bool)

@@ -16,14 +16,15 @@ from bloomish.analysis.coordination.plan import Answer, Guess, Insertion
 def about_votes(transactions: Transactions, insertions: Sequence[Insertion]) -> Iterator[Guess]:
     """Yield a guess for each role at which one effect of a part may hold without another.
 
-    A counter of attempts beside a debit must not decide the vote.  But neither must a highest
-    amount beside a credit, and there it is the side effect that has the condition.
+    The rules do not show which effect matters.  If a debit also counts attempts, the effect with
+    the condition must decide.  If a credit also updates a highest amount, the one without must.
     """
     ladder = transactions.ladder
     doubts: dict[str, list[_Doubt]] = {}
     for role, effects, name, entry in _entries(ladder, insertions):
         pairs = [*effects.outvoted(name)] if entry in transactions.claim.channels else []
         if pairs:
+            # Propose a rule that tests only the row which it overwrites, as a debit does.
             guarded, other = max(pairs, key=lambda pair: effects.keeps_to_its_row(pair[0]))
             tables = [rule.head for rule in effects.by_entry(name)]
             doubts.setdefault(role, []).append(_Doubt(name, tables, guarded, other))

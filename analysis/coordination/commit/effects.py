@@ -123,7 +123,7 @@ class Effects:
         """Yield each guarded effect with an effect on another table that may hold without it.
 
         A node votes yes if any effect holds, so the guard of the first rule stops no transaction.
-        Neither does an unknown key, beside an effect that holds for every key.
+        An update of a key that may be missing counts as guarded, if another effect always holds.
         """
         by_table: dict[str, list[ir.Rule]] = {}
         for rule in self.by_entry(entry):
@@ -131,15 +131,14 @@ class Effects:
                 by_table.setdefault(rule.head, []).append(rule)
         certain = [rules[0] for rules in by_table.values() if self._takes_any_key(rules)]
         for table, rules in by_table.items():
-            if not all(map(self.is_guarded, rules)):
-                if certain and not self._takes_any_key(rules):
-                    yield rules[0], certain[0]
-            else:
+            if all(map(self.is_guarded, rules)):
                 others = (one for name in by_table if name != table for one in by_table[name])
                 for other in others:
                     if not any(self._guards(rule) <= self._guards(other) for rule in rules):
                         yield rules[0], other
                         break
+            elif certain and not self._takes_any_key(rules):
+                yield rules[0], certain[0]
 
     def _takes_any_key(self, rules: Sequence[ir.Rule]) -> bool:
         """Return whether one of a table's rules holds for every message.

@@ -75,4 +75,4 @@ def _spoken(
     }
     deployed, size = replace_rules(deployed, speaker, moved), system.sizes[speaker]
     what = f"a transaction that the {size} replicas start counts once"
-    return one_voice(before, deployed, speaker, reasons, what, prices.sieve(size, False))
+    return one_voice(before, deployed, speaker, reasons, what, prices.sieve(size, is_limited=False))

@@ -41,7 +41,7 @@ from bloomish.ir.walk import mentions
 
 LAPS = 2
 """How often one way may pass the same channel.  This ends a cycle of messages.  The second lap
-shows that a row comes back; further laps are taken to touch the same tables."""
+shows that a row comes back.  We assume that further laps touch no other tables."""
 FORMS = 12
 """In how many forms one input row is followed through one rule.  Later forms lose their terms."""
 
