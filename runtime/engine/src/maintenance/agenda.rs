@@ -195,8 +195,9 @@ pub struct Work {
     pub changed: Vec<usize>,
     pub columns: Vec<Column>,
     pub buffers: Vec<Vec<Word>>,
-    /// The keys of the table that is being staged, or the groups of an aggregate.
-    pub keys: Relation,
+    /// The keys of the table that is being staged, or the groups of an aggregate. The box gives the
+    /// relation its alignment, which the memory of a Python object lacks.
+    pub keys: Box<Relation>,
     /// For each relation of the current stratum: the rows from `lo` to `hi` are this round's delta.
     pub lo: Vec<u32>,
     pub hi: Vec<u32>,
@@ -223,7 +224,7 @@ impl Work {
             changed: Vec::new(),
             columns: Vec::new(),
             buffers: Vec::new(),
-            keys: Relation::new(0, 0, false, false, 0),
+            keys: Box::new(Relation::new(0, 0, false, false, 0)),
             lo: vec![0; plan.relations.len()],
             hi: vec![0; plan.relations.len()],
             fired: vec![false; plan.rules.len()],

@@ -95,7 +95,7 @@ pub struct Engine {
     /// Set if the next call of `sweep` must free all values that nothing refers to.
     pub must_sweep: bool,
     /// Until the next tick: the last relation with a cut that a client has read, and all its rows.
-    uncut: Option<(usize, Relation)>,
+    uncut: Option<(usize, Box<Relation>)>,
 }
 
 /// The changes of a durable table since they were last taken.
@@ -326,7 +326,7 @@ impl Engine {
         if let Some(cut) = cut.filter(|_| !is_known && !self.relations[place].is_empty()) {
             let gil = Gil::new(py);
             let mut run = fixpoint!(self, &gil, 0.0, usize::MAX);
-            self.uncut = Some((place, run.all_ranks(cut)?));
+            self.uncut = Some((place, Box::new(run.all_ranks(cut)?)));
         }
         Ok(())
     }

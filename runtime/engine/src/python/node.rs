@@ -114,6 +114,9 @@ pub struct Node {
     named: HashMap<String, usize, Mixer>,
 }
 
+// Python aligns its objects to 16 bytes. A field that needs more, as a `Relation` does, needs a box.
+const _: () = assert!(align_of::<Node>() <= 16);
+
 type Rows<'py> = Bound<'py, PyList>;
 
 impl Node {
