@@ -63,8 +63,13 @@ def hidden_conflicts(
     old: ir.Program, new: ir.Program, tables: Tables, is_rollback: bool
 ) -> Iterator[str]:
     """Yield why a new version would lose hidden rows."""
-    parts = hidden_parts(tables)
-    for name, reason in conflicts_of(old, new, parts, is_rollback) if parts else ():
+    if parts := hidden_parts(tables):
+        yield from _losses(conflicts_of(old, new, parts, is_rollback), parts, tables)
+
+
+def _losses(conflicts: Iterable[tuple[str, str]], parts: Parts, tables: Tables) -> Iterator[str]:
+    """Yield a problem for each conflict of a part that has rows."""
+    for name, reason in conflicts:
         if _hidden_rows_of(name, tables[HIDDEN_ROWS], limit=1):
             yield Message(
                 f"a rollback has hidden {parts[name]}, and {reason}",
@@ -80,14 +85,15 @@ def with_hidden(
 
     Raise UpgradeRefused if hidden rows would be lost.
     """
-    parts = hidden_parts(tables)
-    if HIDDEN_ROWS not in durable_tables(new) or not (parts or is_rollback):
+    stored = hidden_parts(tables)
+    if HIDDEN_ROWS not in durable_tables(new) or not (stored or is_rollback):
         return old, tables
-    if conflicts := [*hidden_conflicts(old, new, tables, is_rollback)]:
-        raise UpgradeRefused("\n".join(conflicts), conflicts)
+    conflicts = [*conflicts_of(old, new, stored, is_rollback)]
+    if problems := [*_losses(conflicts, stored, tables)]:
+        raise UpgradeRefused("\n".join(problems), problems)
     # A part that still has a conflict has no rows, so it can be dropped.
-    empty = {name for name, _ in conflicts_of(old, new, parts, is_rollback)}
-    parts = {name: part for name, part in parts.items() if name not in empty}
+    empty = {name for name, _ in conflicts}
+    parts = {name: part for name, part in stored.items() if name not in empty}
     moves = [*moves_of(old, new, parts, is_rollback)]
     _check_moves(old, new, parts, moves, is_rollback)
     switch = _Switch(old, new, tables, values)
@@ -95,7 +101,7 @@ def with_hidden(
         switch.keep_hidden(name, parts[name])
     for move in moves:
         switch.apply(move)
-    return switch.result()
+    return switch.result(stored)
 
 
 def _restored_tables(moves: Sequence[Move]) -> set[str]:
@@ -186,8 +192,8 @@ class _Switch:
             self._hide(HiddenPart(replace(target, columns=hiding), is_table=False), cells)
         self._visible[target.name] = target, rows
 
-    def result(self) -> tuple[ir.Program, Tables]:
-        """Return the old program and its rows, after the moves."""
+    def result(self, before: Parts) -> tuple[ir.Program, Tables]:
+        """Return the old program and its rows after the moves.  `before` was hidden until now."""
         old, tables = self._old, self._tables
         shapes = {one.name: one for one in old.collections if one.name not in self._taken}
         result = {name: rows for name, rows in tables.items() if name not in self._taken}
@@ -195,7 +201,7 @@ class _Switch:
             require(name not in result, "a moved table replaces no other table", name)
             shapes[name], result[name] = shape, rows
         result[HIDDEN_SHAPES] = [(name, part.text) for name, part in self._parts.items()]
-        if self._new_cells or self._parts.keys() != hidden_parts(tables).keys():
+        if self._new_cells or self._parts.keys() != before.keys():
             unchanged = self._parts.keys() - self._new_cells
             old_cells = [_hidden_rows_of(name, tables[HIDDEN_ROWS]) for name in unchanged]
             result[HIDDEN_ROWS] = Joined([*old_cells, *self._new_cells.values()])
