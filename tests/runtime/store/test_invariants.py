@@ -13,7 +13,8 @@ import pytest
 from bloomish.ir.hidden import HIDDEN_ROWS, HIDDEN_SHAPES
 from bloomish.ir.migrations import PAST, rules_mark
 from bloomish.lattices.values import Values
-from bloomish.runtime.store import hidden
+from bloomish.runtime.evaluate.changes import pack_changes
+from bloomish.runtime.store import hidden, upgrade
 from bloomish.runtime.store.hidden_moves import HideTable
 from bloomish.runtime.store.invariants import BrokenInvariant
 from bloomish.runtime.store.lazy_rows import LazyRows, from_memory, rearranged
@@ -96,6 +97,38 @@ def test_a_wrong_move_writes_nothing(tmp_path, monkeypatch, version, bug, invari
     refuses_switch(tmp_path / "data", plain, version(PRICED), tables | {PAST: []}, invariant)
 
 
+def test_an_upgrade_that_hides_a_column_writes_nothing(tmp_path, monkeypatch, version):
+    """The bug gives a column its default, although the old version has the column's cells."""
+    both = 'items = table(id=Key(int), price=Default(int, 0), note=Default(str, ""))'
+    old = version("items = table(id=Key(int), price=Default(int, 0))")
+    tables = moved(version(both), old, {"items": [(1, 5, "blue")]}, goes_back=True)
+    real = hidden.moves_of
+    monkeypatch.setattr(hidden, "moves_of", lambda *given: with_places(0, None, 2)(*real(*given)))
+    invariant = "only a rollback hides a column"
+    refuses_switch(tmp_path / "data", old, version(both), tables | {PAST: []}, invariant)
+
+
+def test_an_upgrade_that_is_taken_for_a_rollback_writes_nothing(tmp_path, monkeypatch, version):
+    tables = {"items": [(1, "pen")], PAST: [], HIDDEN_SHAPES: [], HIDDEN_ROWS: []}
+    monkeypatch.setattr(upgrade, "is_rollback", lambda *given: True)
+    invariant = "a later version has each column of the earlier one"
+    refuses_switch(tmp_path / "data", version(PLAIN), version(NOTED), tables, invariant)
+
+
+def test_a_restored_table_does_not_replace_a_visible_one(tmp_path, monkeypatch, version):
+    """The bug restores the hidden table `goods` under the name `items`."""
+    both, plain = version(PLAIN, PLAIN.replace("items", "goods")), version(PLAIN)
+    tables = moved(both, plain, {"items": [(1, "pen")], "goods": [(2, "ink")]}, goes_back=True)
+    real, items = hidden.moves_of, durable_tables(both)["items"]
+
+    def misdirected(*given):
+        return [replace(one, layout=replace(one.layout, target=items)) for one in real(*given)]
+
+    monkeypatch.setattr(hidden, "moves_of", misdirected)
+    invariant = "a moved table replaces no other table"
+    refuses_switch(tmp_path / "data", plain, both, tables | {PAST: []}, invariant)
+
+
 def without_items(rows, evaluator):
     return {name: some for name, some in rows.items() if name != "items"}
 
@@ -154,6 +187,16 @@ def test_a_journal_that_gets_a_commit_during_its_move_is_not_cleared(tmp_path):
         assert len(store._journal.contents) == 2
         del store._journal.contents[0]  # SQLite has it
     assert rows(tmp_path) == [1, 2]
+
+
+def test_a_commit_does_not_begin_while_another_one_is_synced(tmp_path):
+    with closing(opened(tmp_path)) as store:
+        store.apply(pack_changes(added(1).durable))
+        store.start_commit()
+        with pytest.raises(BrokenInvariant, match="begins after the last one has ended"):
+            store.start_commit()
+        store.finish_commit()
+    assert rows(tmp_path) == [1]
 
 
 def test_a_journal_is_not_erased_before_it_is_moved(tmp_path):
