@@ -37,6 +37,41 @@ class Sink(Wire):
 cluster = Cluster(source=Source, sink=Sink * 2)
 """
 RELAYS = ("source-0", "sink-0", "sink-1")
+COUNTING_BANK = """
+from bloomish import *
+from bloomish import _
+
+amount, n, node, request = variables("amount n node request")
+
+class Wire(Program):
+    debit = channel(to=Address, request=int, amount=int)
+    credit = channel(to=Address, request=int, amount=int)
+
+class Shard(Wire):
+    {money} = table(one=Key(int), amount=int, durable=True{renamed})
+    attempts = table(one=Key(int), n=int, durable=True)
+    assume("varies", {money}, attempts)
+    {line}
+    {money} <= [(0, 1000)]
+    attempts <= [(0, 0)]
+    {money}(0, n - amount) <+- Wire.debit(_, _, amount) & {money}(0, n) & (n >= amount)
+    {money}(0, n + amount) <+- Wire.credit(_, _, amount) & {money}(0, n)
+    attempts(0, n + 1) <+- Wire.debit(_, _, _) & attempts(0, n)
+
+class Teller(Wire):
+    shards = roster("shard")
+    place = scratch(n=Key(int), node=Address)
+    transfer = input(request=int, amount=int)
+    asked = table(request=int, amount=int, durable=True)
+    assume("together", Wire.debit, Wire.credit)
+    asked <= transfer
+    place(index(node), node) <= shards(node)
+    Wire.debit(node, request, amount) <~ transfer(request, amount) & place(0, node)
+    Wire.credit(node, request, amount) <~ transfer(request, amount) & place(1, node)
+
+cluster = Cluster(shard=Shard * 2, teller=Teller)
+"""
+TOO_MUCH = 5000
 
 
 @contextmanager
@@ -97,6 +132,54 @@ def test_commits_under_way_end_whole_after_a_restore(tmp_path):
     with restored(tmp_path, target, BANK, settings) as site:
         assert site.nodes["teller-0"].ask("transfer", 1, 0, 1, timeout=60).word == "ok"
         until(lambda: sum(n for one in BANK[:2] for _, n in site.rows("balances", one)) == 10**6)
+
+
+def counting_bank(path, money="balance", decides=True):
+    """Write a bank that counts its debits.  Without `decides`, that count is enough for a yes."""
+    line = f'assume("decides", {money})' if decides else ""
+    renamed = "" if money == "balance" else ', renamed="balance"'
+    path.write_text(COUNTING_BANK.format(money=money, line=line, renamed=renamed))
+    return str(path)
+
+
+def settles(site, money="balance"):
+    """Expect that each transfer is counted once, and moves money only if it is covered."""
+    amounts = [amount for _, amount in site.rows("asked", "teller-0")]
+    moved = sum(amount for amount in amounts if amount != TOO_MUCH)
+    until(lambda: site.rows("attempts", "shard-0") == [(0, len(amounts))])
+    expected = [[(0, 1000 - moved)], [(0, 1000 + moved)]]
+    until(lambda: [site.rows(money, one) for one in BANK[:2]] == expected)
+
+
+@pytest.mark.slow
+def test_the_stated_table_decides_the_votes_after_upgrades_and_a_restore(tmp_path):
+    def transfer(site, *rows):
+        site.nodes["teller-0"].insert("transfer", rows)
+
+    def upgrade(site, target, *under_way):
+        site.stop("shard-1")
+        transfer(site, *under_way)
+        site.stop("shard-0", "teller-0")
+        site.install(target)
+        site.start(*BANK)
+
+    first, settings = counting_bank(tmp_path / "first.py", decides=False), "coordinate = true"
+    stated = counting_bank(tmp_path / "stated.py")
+    with site_of(tmp_path, first, *BANK, settings=settings) as site:
+        transfer(site, (-1, 7))
+        settles(site)
+        upgrade(site, stated, (-2, 20))  # the two versions differ only in the line
+        transfer(site, (-3, TOO_MUCH))
+        settles(site)
+        with repeating(lambda n: n < 40 and transfer(site, (n, TOO_MUCH if n % 2 else 1))):
+            until(lambda: site.rows("attempts", "shard-0")[0][1] > 4)
+            backed_up(site, tmp_path)
+    with restored(tmp_path, stated, BANK, settings) as site:
+        transfer(site, (-4, TOO_MUCH), (-5, 30))
+        settles(site)
+        upgrade(site, counting_bank(tmp_path / "last.py", "funds"), (-6, TOO_MUCH), (-7, 40))
+        transfer(site, (-8, TOO_MUCH))
+        settles(site, "funds")
 
 
 @pytest.mark.slow
