@@ -6,6 +6,7 @@ Each new replica gets the same state, but nothing that belonged to the old disk:
 - The cluster gets a new identity, so that the old replicas and their clients are refused.
 - Each sender gets a new session, so that the log does not mistake its commands for repetitions.
 - Messages of durable channels that were on their way are dropped.
+- Each replica counts and stamps its own messages anew: see `own_counts`.
 - Fencing tokens and the numbers of commands jump ahead: see `raised`.
 - The agreed time of an inserted log goes back to the clock, if it is ahead.
 - An attempt at a migration is forgotten.
@@ -36,8 +37,12 @@ from bloomish.runtime.node.step.durable_delivery import TABLES
 
 FENCE = (ir.Column("token", ir.Lattice("Max", (ir.Plain("int"),))),)
 """The columns of a table that has the last fencing token."""
+REPLICA = ir.Column("replica", ir.Plain("Address"), key=True)
+"""The first column of a table that has rows of one replica."""
 LEAP = 10**12
 """How far a number jumps if it is ahead of the clock."""
+OWN_COUNTS = {"Stamps.copy": ("latest",), "Marks.mark": ("sent", "taken", "dropped", "reported")}
+"""For a channel of `sieve.py` or `backlog.py`: its tables that have rows of one replica."""
 
 
 def raised(number: int, now: float) -> int:
@@ -48,6 +53,20 @@ def raised(number: int, now: float) -> int:
     """
     clock = int(now * 1e6)
     return clock if clock > number else number + LEAP
+
+
+def own_counts(program: ir.Program) -> Iterator[str]:
+    """Yield the tables in which a replica stamps and counts the messages that only it sends.
+
+    With the stamp of another replica, a replica would send each row twice.  With the old counts, a
+    full outbox would wait for ever, because the messages in it are not restored.
+    """
+    own = {one.name for one in program.collections if one.columns[:1] == (REPLICA,)}
+    for channel in program.collections:
+        path = channel.name.rpartition(".")[0]
+        for wire, names in OWN_COUNTS.items():
+            if channel.wire.endswith(wire):
+                yield from own.intersection(f"{path}.{name}" for name in names)
 
 
 def restored(
@@ -72,6 +91,7 @@ def restored(
         )
     shared = {**tables, **{table.name: [] for table in TABLES}}
     shared |= {name: [] for name in (CLOSING, OUTCOME) if name in tables}
+    shared |= {name: [] for name in own_counts(program)}
     for table in program.collections:
         if table.kind == "table" and table.durable and table.columns == FENCE:
             shared[table.name] = [(raised(row[0], now),) for row in tables.get(table.name, ())]

@@ -12,7 +12,7 @@ import pytest
 from bloomish import ir
 from bloomish.analysis.checking import deployed_of
 from bloomish.analysis.coordination.ladder import Ladder
-from bloomish.analysis.coordination.splice import with_role
+from bloomish.analysis.coordination.splice import role_of, with_role
 from bloomish.analysis.graph import System
 from bloomish.analysis.replicated import target_of
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
@@ -33,6 +33,16 @@ def sampled(
         return pytest.param(item, id=name(item), marks=() if chosen else pytest.mark.campaign)
 
     return [parameter(item) for item in items]
+
+
+def with_limit(deployed, role, messages):
+    """Return a deployment in which the replicas of a role keep only a few messages for a node."""
+    program = role_of(deployed, role).program
+    facts = (
+        ir.Facts(one.collection, ((messages,),)) if one.collection.endswith(".limit") else one
+        for one in program.facts
+    )
+    return with_role(deployed, role, replace(program, facts=tuple(facts)), deployed.externals[role])
 
 
 def simulated(deployed):

@@ -1,12 +1,10 @@
 """Simulated runs of coordinated programs: once, in order, whole, and with one voice."""
 
-from dataclasses import replace
-
 import pytest
 
-from bloomish import coordinate, ir, simulate
+from bloomish import coordinate, simulate
 from bloomish.analysis.coordination.attempt import analysed
-from bloomish.analysis.coordination.splice import role_of, with_role
+from bloomish.analysis.coordination.splice import role_of
 from bloomish.cli.show import printed
 from bloomish.programs.log.sieve import BEAT
 from bloomish.runtime.node.replica.logs import Logs
@@ -17,7 +15,7 @@ from bloomish.runtime.simulation.world.fault_schedule import SECOND, LinkFault, 
 from bloomish.runtime.simulation.world.world import World
 from bloomish.targets.load import load
 from tests.analysis.coordination.case_files import Case
-from tests.analysis.coordination.sample import simulated
+from tests.analysis.coordination.sample import simulated, with_limit
 from tests.runtime.node.status.test_health import status as status_of
 
 FAULTS = "loss=0.1,duplicate=0.2,reorder=0.3"
@@ -339,13 +337,7 @@ def test_a_replica_that_caught_up_by_snapshot_speaks_for_the_others(brokers):
 
 def with_a_limit_of_four(deployed):
     """Return a world in which the first worker is down for four seconds."""
-    program = role_of(deployed, "server").program
-    facts = (
-        ir.Facts(one.collection, ((4,),)) if one.collection.endswith(".limit") else one
-        for one in program.facts
-    )
-    small = replace(program, facts=tuple(facts))
-    deployed = with_role(deployed, "server", small, deployed.externals["server"])
+    deployed = with_limit(deployed, "server", 4)
     return World(simulated(deployed), 1, planned=[NodeFault("restart", "worker-0", 1, 4 * SECOND)])
 
 

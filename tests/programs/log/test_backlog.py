@@ -1,18 +1,15 @@
 """A speaker may have one message under way.  In each schedule, a row arrives or a gap is noted."""
 # fmt: off
 
-from dataclasses import replace
-
 import pytest
 
-from bloomish import Cluster, Key, _, input, invariant, ir, notin, scratch, table, variables
-from bloomish.analysis.coordination.splice import role_of, with_role
+from bloomish import Cluster, Key, _, input, invariant, notin, scratch, table, variables
 from bloomish.programs.log.backlog import Limited, NotingEar
 from bloomish.programs.log.sieve import SievingEar, Stamping, StampingForEach
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.space import ExplorationLimits
 from bloomish.runtime.simulation.world.workload import Insert
-from tests.analysis.coordination.sample import simulated
+from tests.analysis.coordination.sample import simulated, with_limit
 
 node, sent, slot, taken = variables("node sent slot taken")
 
@@ -59,11 +56,7 @@ class Hopeful(Counting):
 
 def violations(listener):
     deployed = Cluster(speaker=Speaker, listener=listener).compile()
-    program = role_of(deployed, "speaker").program
-    limit = ir.Facts("backlog.limit", ((1,),))
-    facts = (limit if one.collection == limit.collection else one for one in program.facts)
-    small = replace(program, facts=tuple(facts))
-    cluster = simulated(with_role(deployed, "speaker", small, deployed.externals["speaker"]))
+    cluster = simulated(with_limit(deployed, "speaker", 1))
     inserts = [Insert(number, "speaker-0", "go", ((number,),)) for number in range(3)]
     limits = ExplorationLimits(states=4_000, crashes=1, stop_at_violation=True)
     return explore(cluster, inserts, limits).violations

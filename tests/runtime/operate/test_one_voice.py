@@ -1,7 +1,12 @@
 """What replicas say with one voice counts once, also across a restore and an upgrade."""
 
+from contextlib import suppress
+
 import pytest
 
+from bloomish.analysis import load
+from bloomish.ir.errors import BloomishError
+from tests.analysis.coordination.sample import with_limit
 from tests.operations.cashbook import until
 from tests.runtime.operate.edits.sites import site_of
 from tests.runtime.operate.test_whole_backups import backed_up, repeating, restored
@@ -55,8 +60,8 @@ SENDERS = {"all": "", "one": HINT.format(0), "some": f"{HINT.format(0)}; {HINT.f
 TOGETHER = 'assume("together", Wire.job, Wire.entry)'
 
 
-def version(path, senders, more=""):
-    parts = {"guard": "", "auditors": "copies", "cause": "order", "hints": ""}
+def version(path, senders, more="", auditors="copies"):
+    parts = {"guard": "", "auditors": auditors, "cause": "order", "hints": ""}
     if senders == "in a commit":
         parts |= {"guard": " & (m < 1_000_000)", "auditors": "varies", "hints": TOGETHER}
     elif SENDERS[senders]:
@@ -99,3 +104,72 @@ def test_rows_under_way_count_once_after_a_restore_and_an_upgrade(tmp_path, send
         until(lambda: site.run("status")[0] == 0)
         assert put(site, [-6]) == restored_count + 5
         assert site.rows("seen", "broker-0") == [(-6,)]
+
+
+@pytest.fixture
+def limit_of_four(tmp_path, monkeypatch):
+    """Let each broker keep four messages for a receiver.  Such a plan needs a cache of its own."""
+    real = load.planned
+
+    def planned(*given):
+        deployed, warnings = real(*given)
+        return with_limit(deployed, "broker", 4), warnings
+
+    monkeypatch.setattr(load, "planned", planned)
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+
+
+def to_the_worker(site, table):
+    """Return a count that each broker keeps for the worker."""
+    name = f"voice_broker_to_worker.backlog.{table}"
+    return [sum(n for by, _, n in site.rows(name, one) if by == one) for one in NODES[:2]]
+
+
+def waiting(site):
+    pairs = zip(to_the_worker(site, "sent"), to_the_worker(site, "taken"), strict=True)
+    return [sent - taken for sent, taken in pairs]
+
+
+def has_the_new_table(site, node):
+    with suppress(BloomishError):
+        return site.rows("seen", node) == []
+
+
+def reaches_the_worker(site, number, count):
+    """Insert a row when no message waits, and expect that the worker then has this count."""
+    until(lambda: waiting(site) == [0, 0])
+    site.nodes["broker-0"].insert("put", [(number,)])
+    until(lambda: site.rows("counted", "worker-0") == [(0, count)])
+
+
+@pytest.mark.slow
+def test_a_full_outbox_empties_after_an_upgrade_and_after_a_restore(tmp_path, limit_of_four):
+    """Only the brokers have a log, so a backup needs no other node."""
+    first = version(tmp_path / "first.py", "some", auditors="varies")
+    second = version(tmp_path / "second.py", "some", NEW_TABLE, auditors="varies")
+    with site_of(tmp_path, first, *NODES, settings=SETTINGS) as site:
+        reaches_the_worker(site, 0, count=1)
+        until(lambda: waiting(site) == [0, 0])
+        site.stop("worker-0")
+        site.nodes["broker-0"].insert("put", [(number,) for number in range(1, 11)])
+        until(lambda: to_the_worker(site, "dropped") == [6, 6])
+        until(lambda: all(site.rows("counted", one) == [(0, 11)] for one in NODES[:2]))
+        backed_up(site, tmp_path)
+
+        site.stop(*site.nodes)
+        site.install(second)
+        site.start(*NODES[:2], *NODES[3:])
+        until(lambda: all(has_the_new_table(site, one) for one in NODES[:2]))
+        assert waiting(site) == [4, 4]
+        site.start("worker-0")
+        until(lambda: "worker-0: has missed 6 messages" in site.run("status")[1])
+        reaches_the_worker(site, 11, count=6)
+
+    # This backup has no messages, so no confirmation can come.  The worker begins anew.
+    with restored(tmp_path, second, NODES, SETTINGS) as site:
+        for count in range(1, 7):
+            reaches_the_worker(site, -count, count)
+        until(lambda: waiting(site) == [0, 0])
+        assert site.rows("counted", "worker-0") == [(0, 6)]
+        assert to_the_worker(site, "dropped") == [0, 0]
+        until(lambda: site.rows("counted", "broker-0") == [(0, 17)])
