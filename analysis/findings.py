@@ -58,7 +58,8 @@ class Finding:
 
     `rule` is the label of the inference rule, such as `T8`. `through` is the collection in the body
     that may still change, or "" if the rule itself is the only cause. `origin` is set if this rule
-    also takes rows back.
+    also takes rows back. `rejects` marks a key race that can cause a key conflict. `is_gap` is set
+    if `why` only says what is not proved.
     """
 
     unit: int
@@ -68,6 +69,8 @@ class Finding:
     gate: tuple[str, ...] = ()
     through: str = ""
     origin: Origin | None = None
+    rejects: bool = False
+    is_gap: bool = False
 
 
 @dataclass(frozen=True, slots=True)

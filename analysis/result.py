@@ -114,7 +114,8 @@ class Point:
     the order, if the rule belongs to a protocol that declares it.
 
     `missing` is the fact about the rule that has no proof. `why` says what could go wrong without
-    that fact. It is known to go wrong only if the point has a `counterexample`.
+    that fact. It is known to go wrong only if the point has a `counterexample`. `rejects` says that
+    `why` warns of a key conflict.
     """
 
     id: str
@@ -132,6 +133,7 @@ class Point:
     guards: tuple[str, ...] = ()
     missing: str = ""
     counterexample: Counterexample | None = None
+    rejects: bool = False
     mends = former_name("mends", "fixes")
 
     @property

@@ -180,9 +180,11 @@ class Case:
         gate: tuple[str, ...] = (),
         through: str = "",
         origin: Origin | None = None,
+        *,
+        rejects: bool = False,
     ) -> None:
         """Record a point of order: the rule becomes `Nondet`."""
-        self.findings.append(Finding(self.unit.id, kind, rule, why, gate, through, origin))
+        self.findings.append(Finding(self.unit.id, kind, rule, why, gate, through, origin, rejects))
         self.become(NONDET, rule, why)
 
     def takes_back(

@@ -298,8 +298,9 @@ def t11_key_race(case: Case) -> None:
         return
     values = ", ".join(head.columns[i].name for i in head.plain_values)
     why = f"if two rows with the same key differ in {values}, the first one to arrive wins"
-    why += "" if case.proved.has_its_key else REJECTING
-    case.flag(PointKind.KEY_RACE, "T11", why, case.keys(), _through(case) or _through_part(case))
+    rejects, through = not case.proved.has_its_key, _through(case) or _through_part(case)
+    why += REJECTING if rejects else ""
+    case.flag(PointKind.KEY_RACE, "T11", why, case.keys(), through, rejects=rejects)
 
 
 def _keeps_out_rows(case: Case) -> bool:

@@ -38,7 +38,7 @@ IRREVERSIBLE = (PointKind.LATCH, PointKind.EXPORT, PointKind.FINAL_OUTPUT)
 
 def missing_fact(system: System, finding: Finding) -> str:
     """Return the fact about a rule that has no proof, or "" if the finding says that itself."""
-    if finding.why.startswith("not proved"):
+    if finding.is_gap:
         return ""
     head, through = (
         system.nodes[id].collection.name if id else ""
@@ -85,7 +85,7 @@ def _nearest(gap: Gap, system: System, evidence: Evidence) -> Finding:
         return Finding(unit.id, PointKind.EXPORT, "R14", gap.why)
     if gap.is_about_a_key:
         adding = (unit for _, unit in units if unit.op != "<-")
-        return Finding(next(adding).id, PointKind.KEY_RACE, "T11", gap_text(gap))
+        return Finding(next(adding).id, PointKind.KEY_RACE, "T11", gap_text(gap), is_gap=True)
     doubtful = (
         unit
         for place, unit in units
@@ -105,4 +105,4 @@ def _nearest(gap: Gap, system: System, evidence: Evidence) -> Finding:
         kind = PointKind.EXPORT if unit.op == "<~" else PointKind.LATCH
     through = (use.node for use in (*unit.negatives, *unit.positives))
     changing = next((id for id in through if id in system.asynchronous), "")
-    return Finding(unit.id, kind, "T5", gap_text(gap), through=changing)
+    return Finding(unit.id, kind, "T5", gap_text(gap), through=changing, is_gap=True)

@@ -388,6 +388,7 @@ class Judge:
             fixes(self.system, finding, origin),
             self._guards(finding.unit),
             missing_fact(self.system, finding),
+            rejects=finding.rejects and not is_within,
         )
 
     def _final_anyway(self) -> Iterator[str]:

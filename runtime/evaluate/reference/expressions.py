@@ -57,6 +57,10 @@ class MachineFailure(Failure):
     is_fault = True
 
 
+class TooLarge(Failure):
+    """A value exceeds the limit of a tick."""
+
+
 class Unknown:
     """Stands in a match for a value that could not be computed."""
 
@@ -447,7 +451,7 @@ def _arithmetic(name: str, function: Callable[[Any, Any], Any]) -> Callable[[Any
 def _plus(a: Any, b: Any) -> Any:
     if type(a) is type(b) and isinstance(a, (str, bytes, tuple)):
         if len(a) + len(b) > 1024 and len(a) + len(b) > (most := limits.tick_values()):
-            raise Failure(limits.too_many_rows(most))
+            raise TooLarge(limits.too_many_rows(most))
         return a + b
     return _ADD(a, b)
 

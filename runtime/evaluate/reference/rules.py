@@ -28,6 +28,7 @@ from bloomish.runtime.evaluate.reference.expressions import (
     Expressions,
     Failure,
     Match,
+    TooLarge,
     aggregate,
     distinct,
     keyed,
@@ -226,7 +227,7 @@ class RuleEvaluator:
     def failed(self, failure: Failure, plan: BodyPlan, match: Match) -> TickFailed:
         """Return the failure of the tick, with the body rows of the match."""
         message = str(failure)
-        if message.startswith(limits.TOO_MANY_ROWS):
+        if isinstance(failure, TooLarge):
             return TickFailed(self.rule.name, (), message, self.rule.span)
         rows = []
         for literal, (start, end) in sorted(plan.layout.places.items()):

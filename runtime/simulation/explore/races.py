@@ -17,7 +17,6 @@ from itertools import chain, islice
 from bloomish import ir
 from bloomish.analysis.findings import PointKind
 from bloomish.analysis.result import Point, Reading, Verdict
-from bloomish.analysis.rules.head import REJECTING
 from bloomish.ir.order import order_key
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.runtime.simulation.explore.failures import Failures
@@ -626,7 +625,7 @@ class RaceSearch:
                 if not (first.has_faults or second.has_faults):
                     ends = first.end(node, head.name), second.end(node, head.name)
                     has_happened |= is_alone and ends[0] != ends[1]
-                    if not point.why.endswith(REJECTING) and compete(head, ends[0] | ends[1]):
+                    if not point.rejects and compete(head, ends[0] | ends[1]):
                         firsts = (first_rows(head, r.history(node, head.name)) for r in runs)
                         has_happened |= compete(head, frozenset(chain(*firsts)))
             elif point.kind == PointKind.SENT_ONCE.value:
