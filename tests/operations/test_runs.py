@@ -61,6 +61,7 @@ def test_a_node_that_finds_its_old_name_in_a_snapshot_holds_no_log_and_can_be_ad
     run._catch_up(newcomer)
 
 
+@pytest.mark.slow
 def test_a_single_replica_takes_in_a_machine_with_the_next_version() -> None:
     run = Run(WORKLOADS["coordinated"](), software("coordinated"), seed=1)
     run.faulty = False

@@ -208,6 +208,7 @@ def test_one_row_twice_is_vetoed() -> None:
     assert run.rows("bank-0", "balance") == [("alice", 90), ("bob", 110)]
 
 
+@pytest.mark.slow
 def test_the_register_by_commit() -> None:
     """`--with 2pc` was chosen: a write reaches all replicas, or waits."""
     target = "bloomish.programs.register"

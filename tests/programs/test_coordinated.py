@@ -173,7 +173,7 @@ def test_what_is_collected_is_what_no_root_reaches() -> None:
     assert swept > 4
 
 
-@pytest.mark.slow(quick=["bank", "cart:destructive"])
+@pytest.mark.slow(quick=["bank", "register"])
 @every
 def test_nothing_goes_wrong_in_the_story(application: Application) -> None:
     """Run the story in which the program alone went wrong, in the same world and in others."""

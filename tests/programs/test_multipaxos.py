@@ -489,7 +489,7 @@ def test_a_large_state_travels_in_parts(simulated: SimulatedCluster, mib: int) -
     assert stores(run)[0] == stores(run)[1]
 
 
-@pytest.mark.slow(quick=["telling"])
+@pytest.mark.slow(quick=["others"])
 @pytest.mark.parametrize(
     "seeds", [telling_seeds(*BUGS), [100, 101, 102]], ids=["telling", "others"]
 )
@@ -514,6 +514,7 @@ def messages_in_a_second(run: World) -> int:
     return run.messages - before
 
 
+@pytest.mark.slow
 def test_from_three_replicas_to_five_and_to_two_others() -> None:
     """The log forgets what the removed ones have not applied, and clients find the new ones."""
     run = started(world("multipaxos:growing"))

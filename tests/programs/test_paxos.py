@@ -198,6 +198,7 @@ def test_all_faults(seeds: list[int]) -> None:
     assert all(one.time > FAULTY_TIME for one in outcomes)
 
 
+@pytest.mark.slow
 def test_loss_alone_delays_and_nothing_else() -> None:
     Campaign(world("paxos"), rivals, FaultRates(loss=0.4)).holds(range(3))
 

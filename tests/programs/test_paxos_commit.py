@@ -66,6 +66,7 @@ def test_a_dead_participant_aborts(simulated: SimulatedCluster) -> None:
     assert outcomes(run) == [[("t", False)]] * 2
 
 
+@pytest.mark.slow
 def test_it_does_not_block_whenever_the_leader_dies(simulated: SimulatedCluster) -> None:
     """The same crash of the coordinator blocks two-phase commit until it comes back."""
     seen = set()

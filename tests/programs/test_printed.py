@@ -84,6 +84,7 @@ def test_what_is_printed_runs(application: Application, tmp_path: Path) -> None:
     assert application.answered(world)
 
 
+@pytest.mark.slow
 def test_modules_are_imported_and_classes_keep_their_names() -> None:
     text = deployment_text(coordinate("bloomish.programs.user_names").deployed.deployment)
     assert "from bloomish.programs.log.ordering import DetectingOutbox, Replicated\n" in text

@@ -178,6 +178,7 @@ def test_all_faults(seeds: list[int]) -> None:
     Campaign(world("two_phase_commit"), transactions).holds(seeds)
 
 
+@pytest.mark.slow
 def test_loss_alone_delays_and_nothing_else() -> None:
     Campaign(world("two_phase_commit"), transactions, FaultRates(loss=0.4)).holds(range(3))
 

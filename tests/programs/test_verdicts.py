@@ -37,6 +37,7 @@ def flagged(cluster: str) -> set[str]:
     return {flag.point.rule for verdict in report.verdicts for flag in verdict.flags}
 
 
+@pytest.mark.slow
 def test_the_destructive_cart_is_flagged_at_the_update() -> None:
     assert {"cart_1", "cart_2"} <= flagged("destructive")
 

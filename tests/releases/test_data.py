@@ -145,7 +145,7 @@ def test_a_printed_service_with_a_task_and_a_timer_loads(release, tmp_path, monk
     assert {"serving.due", "serving.work"} <= {rule.head for rule in printed.program.rules}
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("release", ["0.7.0", "0.1.0-format3"])
 def test_a_store_keeps_its_log_through_a_change_of_the_rules(release, tmp_path, caplog):
     """A new cluster with one desk gets a queue instead."""
@@ -160,6 +160,7 @@ def test_a_store_keeps_its_log_through_a_change_of_the_rules(release, tmp_path, 
     assert caplog.text.count("keeps the coordination") == 2
 
 
+@pytest.mark.slow
 def test_a_store_keeps_coordination_that_no_plan_has(tmp_path, monkeypatch, caplog):
     """This release plays one that can no longer plan the log."""
     monkeypatch.setattr("bloomish.runtime.node.replica.kept_plans.with_kept", lambda *_: None)

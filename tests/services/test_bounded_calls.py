@@ -55,6 +55,7 @@ def test_a_huge_join_fails_its_call_even_right_after_the_free_call_that_makes_it
     assert node.ask("steps_of", 3).rows == [(3,)]
 
 
+@pytest.mark.slow
 def test_the_calls_beside_an_endless_one_succeed(tmp_path):
     async def main():
         async with opened(tmp_path) as node:
@@ -65,6 +66,7 @@ def test_the_calls_beside_an_endless_one_succeed(tmp_path):
     assert [isinstance(one, Exception) for one in asyncio.run(main())] == [0, 0, 1, 0, 0]
 
 
+@pytest.mark.slow
 def test_without_a_time_limit_a_call_has_its_time_out(tmp_path):
     with opened(tmp_path, "unlimited") as node, ThreadPoolExecutor() as threads:
         node.decided()

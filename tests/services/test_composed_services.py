@@ -66,7 +66,7 @@ def agrees_with_one_machine(seed, kind):
         raise
 
 
-@pytest.mark.slow(quick=["0-"])
+@pytest.mark.slow(quick=["1-"])
 @pytest.mark.sample("0-", "1-", "2-", "0-groups")
 @pytest.mark.usefixtures("plain_twin")
 @pytest.mark.parametrize("kind", ["", "groups"])

@@ -46,6 +46,7 @@ def test_why_knows_the_limit_of_a_counter(run):
     assert "would go beyond 2**62" in run.why("shop-0", 'add("tea", 1)')
 
 
+@pytest.mark.slow
 @simulate(Cluster(bank=corners.SplitBank * 1), seeds=1, faults="none")
 def test_no_other_rule_of_an_invariant_excuses_a_commit(run):
     for account in "de":

@@ -102,7 +102,7 @@ def program(tmp_path):
     return lambda source: as_stored(source, tmp_path / f"v{len([*tmp_path.glob('*.py')])}.py")
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 def test_a_version_from_before_a_migration_is_refused_everywhere(tmp_path, capsys):
     before, after, export = (tmp_path / name for name in ("before", "after", "rows.jsonl"))
     with bank_of(tmp_path, EUROS) as bank:

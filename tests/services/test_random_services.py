@@ -51,6 +51,7 @@ def test_runs_under_all_faults(number):
     assert len(list(judged_runs(number, 3))) == 3
 
 
+@pytest.mark.slow
 def test_runs_with_escrow():
     assert frees_by_brute_force(1, 12, "escrow")
     assert len(list(judged_runs(1, 3, "escrow"))) == 3

@@ -90,7 +90,7 @@ def test_a_row_that_one_exec_deletes_and_inserts_again_gets_the_defaults(tmp_pat
         ]
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 def test_what_the_old_version_does_not_know_is_hidden_and_comes_back(tmp_path, capsys):
     with bank_of(tmp_path, FIRST) as bank:
         site = bank.site

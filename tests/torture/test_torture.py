@@ -344,6 +344,7 @@ def test_an_answer_that_the_model_does_not_have_keeps_the_history(tmp_path: Path
     assert (tmp_path / "1-nodes-seed-0-text.jsonl").exists()
 
 
+@pytest.mark.slow
 def test_an_operation_that_is_never_answered_is_not_tested(tmp_path: Path) -> None:
     operations = tmp_path / "half.ops"
     operations.write_text(

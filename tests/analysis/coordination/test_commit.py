@@ -267,6 +267,7 @@ class Listener(Counting):
     heard(key) <= Counting.add(_, key, _)
 
 
+@pytest.mark.slow
 def test_who_takes_no_part_still_gets_the_messages() -> None:
     class Telling(User):
         listeners = roster("listener")
@@ -283,6 +284,7 @@ def test_who_takes_no_part_still_gets_the_messages() -> None:
         assert {rule.head for rule in own if rule.op == "<~"} == wanted
 
 
+@pytest.mark.slow
 def test_schedules_that_decide_alike_end_alike() -> None:
     """Exploration must not forget tickets, although participants do.
 

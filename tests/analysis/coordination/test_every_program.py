@@ -68,6 +68,7 @@ def test_what_no_seal_can_answer_beside_others_goes_through_one_log() -> None:
     assert insertion.entries == ("Polls.vote",)
 
 
+@pytest.mark.slow
 def test_no_log_is_put_before_what_belongs_to_a_seal() -> None:
     made = coordinate(asking.polls, "seal")
     assert [one.mechanism for one in made.plan.insertions] == ["seal"]

@@ -798,6 +798,7 @@ def test_notin_over_what_is_delivered_is_a_function_of_the_log() -> None:
     assert coordinate(First, nodes=3, log="contract").after.verdict("owner").word == "ordered"
 
 
+@pytest.mark.slow
 def test_what_is_assumed_of_a_channel_goes_with_the_channel() -> None:
     made = coordinate(str(PROGRAMS.parent / "tests/programs/micro/asking.py:vouched"), "paxos")
     assert made.plan.insertions and made.runs  # behind a log, no final output has a proof

@@ -77,6 +77,7 @@ def test_what_can_happen_is_not_proved_impossible(rules: str, tmp_path: Path) ->
     assert words(keeps(tmp_path, rules))["large"] != "proved"
 
 
+@pytest.mark.slow
 def test_an_unknown_names_the_feature_and_is_no_success(tmp_path: Path, capsys) -> None:
     assert run(["prove", keeps(tmp_path, "kept(odd(n)) <= put(n) & (n < 3)")]) == 3
     assert "a rule for `kept` has the function `odd`" in capsys.readouterr().out
@@ -208,6 +209,7 @@ def test_explore_finds_the_run_behind_a_broken_invariant(tmp_path: Path, capsys)
     assert "VIOLATED: vote_not_stored(" in capsys.readouterr().out
 
 
+@pytest.mark.slow(quick=["made((n, n)) <= put(n)-True"])
 @pytest.mark.parametrize(
     ("making", "is_proved"),
     [

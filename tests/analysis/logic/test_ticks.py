@@ -100,7 +100,7 @@ def _state(node, places, real):
         yield exactly(node.question, place, node.state(place), real[-1][1][place.name])
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.sample("0")
 @pytest.mark.parametrize("first", range(0, 600, 30))
 def test_the_formulas_allow_the_ticks_of_generated_programs(first):

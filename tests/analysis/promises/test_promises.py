@@ -139,6 +139,7 @@ def test_ordered_is_proved_from_the_rules_and_not_from_their_names(edits):
     assert word(built(LOG, *edits), "shown") == LOGS[edits]
 
 
+@pytest.mark.slow
 def test_two_functions_of_one_name_choose_no_shards():
     function, _, rest = LOG.partition("class Client")
     client, _, server = rest.partition("class Server")
@@ -413,6 +414,7 @@ WAITING = (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rules", WAITING, ids=["skips", "draws"])
 def test_a_log_waits_until_all_replicas_would_do_the_same(rules):
     made = coordinate(built(COORDINATED.format(rules)))

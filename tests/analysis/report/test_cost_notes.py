@@ -200,6 +200,7 @@ def test_each_format_has_the_note_and_the_status_stays(said):
     assert log["tool"]["driver"]["rules"][result["ruleIndex"]]["id"] == "growing-cost"
 
 
+@pytest.mark.slow
 def test_the_short_report_has_only_likely_notes_and_fits_the_screen(said):
     rare = NOTED["join"][0]
     assert "closed may match" not in said(rare, "check")[1]

@@ -60,7 +60,7 @@ def assert_no_objection(seeds):
     assert any(one.kind == "passed" for one in found.values())
 
 
-@pytest.mark.slow(quick=["rounds"])
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds", [(3,), (0, 2, 5, 7, 9, 11, 26)], ids=["rounds", "several"])
 def test_a_few_programs_end_as_a_batch_does(seeds):
     assert_no_objection(seeds)

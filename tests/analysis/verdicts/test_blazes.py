@@ -156,6 +156,7 @@ class Client(Report):
     shown(q, n) <= cache(q, n)
 
 
+@pytest.mark.slow
 def test_labels_from_rules() -> None:
     """Replicas give different answers for a while; cached answers differ for good."""
     alone = check(Report, replicas=3)

@@ -70,6 +70,7 @@ def test_the_verdicts(name: str) -> None:
     assert found <= {"protocol", "ordered", "monotone"}
 
 
+@pytest.mark.slow
 def test_what_is_made_of_delivered_commands_is_ordered() -> None:
     for cluster in ("three", "replicated"):
         verdicts = check(f"{WORLDS / 'ordered.py'}:{cluster}").verdicts
@@ -215,6 +216,7 @@ def test_a_command_that_is_in_the_log_twice_is_delivered_once() -> None:
     assert run.rows("replica-2", "order.seen") == [("s", 9)]
 
 
+@pytest.mark.slow
 def test_a_repetition_takes_no_room_in_the_log() -> None:
     """The leader hears no votes, and then it has a command that others have delivered."""
     run = started("replicated", "oneway replica-1,replica-2>replica-0 0.2-0.8")

@@ -141,6 +141,7 @@ def sell_out(run, nodes):
     return sold
 
 
+@pytest.mark.slow
 def test_a_replica_that_is_cut_off_sells_its_share_and_no_more():
     run = stocked("partition c|a,b 2.0-30.0")
     share = rights(run)["c"]

@@ -45,6 +45,7 @@ def answered_at(run, ada, name, *arguments):
     return last
 
 
+@pytest.mark.slow(quick=["steady-query", "clock set back-operation"])
 @pytest.mark.parametrize("question", [("post", 1, "hi"), ("feed",)], ids=["operation", "query"])
 @pytest.mark.parametrize("step", [0, -3600], ids=["steady", "clock set back"])
 def test_a_replica_that_is_cut_off_answers_only_within_the_bound(question, step):
@@ -58,6 +59,7 @@ def test_a_replica_that_is_cut_off_answers_only_within_the_bound(question, step)
     story()
 
 
+@pytest.mark.slow
 def test_the_judge_notices_an_answer_beyond_the_bound(monkeypatch):
     monkeypatch.setattr(ClockSteps, "watch", lambda *arguments: None)
 

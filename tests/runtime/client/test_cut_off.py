@@ -21,6 +21,7 @@ from tests.runtime.node.support import async_test
 DEAF = "import socket; s = socket.create_server(('', 7000)); print(flush=True); input()"
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not namespaces.possible(), reason="no right to create network namespaces")
 def test_only_a_pulled_cable_cuts_a_socket_off() -> None:
     command, place = [*namespaces.inside(1), sys.executable, "-c", DEAF], namespaces.address(1)

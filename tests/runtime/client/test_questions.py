@@ -118,6 +118,7 @@ async def test_a_watch_goes_on_after_a_restart(tmp_path: Path, caplog) -> None:
             assert drawn.gaps == 1 and "the watch of drawn may have missed events" in caplog.text
 
 
+@pytest.mark.slow
 @async_test
 async def test_who_gives_up_leaves_nothing_behind() -> None:
     async with launch(DESK) as cluster, cluster.connect("desk-0") as node:

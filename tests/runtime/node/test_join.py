@@ -91,7 +91,9 @@ async def share_a_log(tmp_path: Path) -> None:
 
 
 test_three_replicas_in_programs_share_a_log = pytest.mark.campaign(async_test(share_a_log))
-test_replicas_also_run_on_the_event_loop_of_many_web_servers = async_test(share_a_log, uvloop.run)
+test_replicas_also_run_on_the_event_loop_of_many_web_servers = pytest.mark.slow(
+    async_test(share_a_log, uvloop.run)
+)
 
 
 @pytest.mark.slow

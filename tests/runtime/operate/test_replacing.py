@@ -29,7 +29,7 @@ def project(tmp_path, monkeypatch):
     Path("cluster.toml").write_text(CLUSTER)
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow(quick=["sim echo_slips.py --seed 1 --trace {}"])
 @pytest.mark.parametrize(
     "command",
     [

@@ -117,6 +117,7 @@ def test_a_copy_with_a_damaged_row_is_refused(tmp_path, ending):
         rows_in(path)
 
 
+@pytest.mark.slow
 def test_a_start_does_not_hold_the_long_values_of_a_journal_in_memory(tmp_path, monkeypatch):
     monkeypatch.setattr(journal, "ROOM", 1 << 30)
     store, size = opened(tmp_path / "a.sqlite", program=Texts.ir), 50_000

@@ -210,6 +210,7 @@ def test_the_page_opens_after_the_heartbeats(browser: Any, tmp_path: Path) -> No
     assert browser.execute_script("return x(chosen.moment) < size.width / 2")
 
 
+@pytest.mark.slow
 def test_steps_show_what_changes_and_how_replicas_differ(browser: Any, lost_write: Path) -> None:
     opened(browser, lost_write, "#at=0.1")
     assert texts(browser, ".table li") == []

@@ -50,6 +50,7 @@ def test_a_transfer_takes_effect_in_both_groups_or_in_neither():
     assert not any(map(run.rows, AT_REST))
 
 
+@pytest.mark.slow
 def test_copies_of_a_call_take_effect_once_and_get_one_answer():
     run = opened(Run(Bank, 3))
     copies = run.finish(*(run.call("transfer", A, C, 60, at=node, key="k") for node in run.nodes))

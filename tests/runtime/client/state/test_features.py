@@ -168,6 +168,7 @@ async def test_watches_are_filtered_at_the_node_and_resume(
         await one.aclose()
 
 
+@pytest.mark.slow
 def test_a_lock_can_be_tried_and_lost(state: Any) -> None:
     with state.lock("nightly", timeout=0) as held:
         for timeout in (0, 0.05):
@@ -183,6 +184,7 @@ def test_a_lock_can_be_tried_and_lost(state: Any) -> None:
     assert held.lost
 
 
+@pytest.mark.slow
 def test_jobs_are_counted_delayed_and_given_up(state: Any) -> None:
     mails = state.queue("mails")
     for timeout in (0, 0.05):

@@ -119,6 +119,7 @@ def test_a_test_can_ask(run: SimulatedRun) -> None:
     assert 'nearest: lock("door", "client-0", 1, True)' in run.why("replica-0", 'lock(name="dor")')
 
 
+@pytest.mark.slow
 def test_a_click_shows_a_derivation(browser: Any, ask: Asker, tmp_path: Path) -> None:
     ask("sim", LOCK, status=1)
     assert run(["trace", ask.trace, "--program", LOCK]) == 0

@@ -84,6 +84,7 @@ async def test_founders_begin_together_with_the_last_one(tmp_path, capsys, monke
         assert await site.nodes[C].contents("claimed") == [(A,), (B,), (C,)]
 
 
+@pytest.mark.slow
 @async_test
 async def test_the_disk_and_the_token_of_another_cluster_are_refused(tmp_path, capsys) -> None:
     site = Site(tmp_path, capsys, "notes.py")

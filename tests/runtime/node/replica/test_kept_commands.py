@@ -58,7 +58,7 @@ def findings(machines):
     return health({one.name: one.status() for one in machines})
 
 
-@pytest.mark.slow(quick=2)
+@pytest.mark.slow(quick=["new-1"])
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("as_released", [False, True], ids=["new", "stored by 0.6.0"])
 def test_a_member_that_was_down_applies_its_own_commands(as_released, seed):

@@ -64,6 +64,7 @@ async def kill_the_counting(folder: Path, times: int) -> None:
         assert numbers["received"] == [sum(numbers["sent"])] * len(names)
 
 
+@pytest.mark.slow
 def test_each_event_counts_once_whoever_is_killed(tmp_path: Path) -> None:
     asyncio.run(kill_the_counting(tmp_path, 2))
 

@@ -194,6 +194,7 @@ async def test_a_forged_record_ends_its_connection_and_no_call(tmp_path):
             client._session._connection.write_rest(b"\x17\x03\x03\x00\x20" + bytes(32))
 
 
+@pytest.mark.slow
 @async_test
 async def test_with_a_slow_disk_python_takes_only_the_steps_that_commit(tmp_path, monkeypatch):
     monkeypatch.setattr(Store, "is_slow", True)

@@ -174,6 +174,7 @@ def test_the_engine_loads_from_pages_what_python_reads(tmp_path: Path) -> None:
     assert {name: sorted(map(spelt, node.contents(name))) for name in left} == left
 
 
+@pytest.mark.slow
 def test_a_store_is_the_same_with_and_without_the_engine(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

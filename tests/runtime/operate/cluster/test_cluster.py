@@ -395,6 +395,7 @@ async def test_with_tls_rows_flow_between_those_who_prove_their_names(tmp_path: 
             assert await heard.take(1) == [("sender-0", 2, "fine")]
 
 
+@pytest.mark.slow
 @async_test
 async def test_a_node_with_anothers_certificate_is_refused(tmp_path: Path) -> None:
     add_certificates(tmp_path, ["sender-0", "sender-1", "receiver-0", "client"])

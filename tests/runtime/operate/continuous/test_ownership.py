@@ -169,6 +169,7 @@ def slots_of(folder, until=None):
     return moment.copy.slot + len(slots)
 
 
+@pytest.mark.slow
 def test_files_from_different_moments_restore_what_is_offered(tmp_path, monkeypatch):
     monkeypatch.setattr(os, "fsync", lambda descriptor: None)
     live, states = tmp_path / "live", []

@@ -143,6 +143,7 @@ def test_the_dockerfile_installs_the_wheel_beside_it(cluster: Path, tmp_path: Pa
     subprocess.run(command, check=True, cwd=image, env={**os.environ, "PYTHONPATH": paths})
 
 
+@pytest.mark.slow
 def test_a_new_export_keeps_the_lines_that_a_user_has_added(cluster: Path, tmp_path: Path) -> None:
     arguments = ["export", "kubernetes", str(tmp_path / "manifests"), "--cluster", str(cluster)]
     file, own = tmp_path / "manifests/Dockerfile", "COPY own.whl /tmp/\nRUN pip install rich\n"
@@ -230,6 +231,7 @@ def test_the_environment_of_python_may_be_inside_the_project(cluster: Path, monk
         program_files(str(project / "shop.py"))
 
 
+@pytest.mark.slow
 def test_an_export_with_fewer_nodes_warns(cluster: Path, capsys) -> None:
     assert "--wait-for-founding" not in exported(cluster)["spec"]["containers"][0]["args"]
     assert "applying this stops" not in capsys.readouterr().err
@@ -238,12 +240,14 @@ def test_an_export_with_fewer_nodes_warns(cluster: Path, capsys) -> None:
     assert "warning: applying this stops client-1" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_a_pod_has_a_folder_for_temporary_files(cluster: Path) -> None:
     pod = exported(cluster)["spec"]
     assert {"name": "temporary", "mountPath": "/tmp"} in pod["containers"][0]["volumeMounts"]
     assert {"name": "temporary", "emptyDir": {}} in pod["volumes"]
 
 
+@pytest.mark.slow
 def test_a_pod_sees_only_its_own_key(cluster: Path) -> None:
     pod = exported(cluster, "client")["spec"]
     (mount,) = (one for one in pod["containers"][0]["volumeMounts"] if "subPathExpr" in one)

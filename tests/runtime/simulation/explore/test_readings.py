@@ -67,7 +67,7 @@ class Batches(Program):
     sizes(n) <= fresh(_, n)
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow(quick=["Batches-sizes("])
 @pytest.mark.parametrize("program, kept", [(Batches, "sizes("), (Stamps, "stamps(")])
 def test_no_race_ends_in_a_scratch_of_one_tick(program, kept):
     races = [one.counterexample for one in check(program).points if one.counterexample]

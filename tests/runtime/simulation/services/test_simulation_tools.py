@@ -100,6 +100,7 @@ def test_explore_tries_the_free_operations():
     assert (found["status"], bank["free"]) == (0, ["deposit", "open_account"]) and bank["pairs"]
 
 
+@pytest.mark.slow
 @simulate(Cluster(shop=Tickets * 3), seeds=2, faults="loss=0.1")
 def test_a_hold_expires_and_goes_to_whoever_waits(run):
     run.ask("shop-0", "add_seat", 12)

@@ -58,7 +58,7 @@ def written(faults="", shards=1):
     return world
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("shards", [1, 2])
 def test_replicas_take_checksums_at_one_position_under_load(shards):
     world = written(shards=shards)
