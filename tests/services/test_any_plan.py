@@ -78,8 +78,8 @@ def without_shortcuts(patch):
 
 
 def in_the_order_of_the_text(patch, sign=1):
-    def worth(planned, atom, relation, known, bound):
-        return 2 * bool(known), -sign * planned.literals.index(atom)
+    def worth(planned, place, atom, bound):
+        return 2 * bool(order._known_columns(planned, place, atom, bound)), -sign * place
 
     without_shortcuts(patch)
     patch.setattr(order, "_worth", worth)

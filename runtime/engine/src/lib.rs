@@ -72,6 +72,7 @@ mod execution {
     pub mod gil;
     pub mod limits;
     pub mod packing;
+    pub mod ranges;
     pub mod stopwatch;
     pub mod turns;
 }
@@ -82,6 +83,7 @@ mod maintenance {
     pub mod aggregate;
     pub mod engine;
     pub mod handover;
+    pub mod indexes;
     pub mod keeping;
     pub mod maintain;
     pub mod matches;

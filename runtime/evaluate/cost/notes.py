@@ -305,8 +305,10 @@ class _Notes:
         columns = self._sizes.columns(waste.relation)
         if self._plan.relations[waste.relation].name not in self._sizes.tables.columns:
             columns = ()
+        if step.order is not None and step.order.equal:
+            return "all rows of {table} with one computed value"
         if step.order is not None:
-            by = f" by {columns[step.order.column].name}" if columns else ""
+            by = "".join(f" by {one.name}" for one in columns[step.order.column :][:1])
             return f"{{table}} in order{by}" if waste.stops else f"a range of {{table}}{by}"
         if not step.columns:
             return "all rows of {table}"

@@ -18,7 +18,7 @@ from bloomish.runtime.evaluate.plan.data import (
     AtomStep,
     Data,
     EachStep,
-    OffsetStep,
+    HintStep,
     Plan,
     RulePlan,
     Step,
@@ -162,7 +162,7 @@ def _equations(steps: Sequence[Step]) -> Iterator[tuple[Data, Data]]:
     """Yield pairs of values that are equal in each match, or differ by a constant."""
     for step in steps:
         match step:
-            case ValueStep() | OffsetStep():
+            case ValueStep() | HintStep():
                 yield ("reg", step.register), step.value
             case TestStep(test=("binary", "==", left, right)):
                 yield left, right
@@ -179,7 +179,7 @@ def _base(value: Data, steps: Sequence[Step]) -> Data:
             return _base(inner, steps)
         case ("reg", register):
             for step in steps:
-                if isinstance(step, (ValueStep, OffsetStep)) and step.kind != "same":
+                if isinstance(step, (ValueStep, HintStep)) and step.kind != "same":
                     if step.register == register:
                         return _base(step.value, steps)
     return value
@@ -301,11 +301,19 @@ class Sizes:
 
     def short_range(self, step: AtomStep, steps: Sequence[Step]) -> Data | None:
         """If a step reads a range of few ints, return the value on which that range depends."""
-        order, columns = step.order, self.columns(step.relation)
-        if order and order.least and order.most and columns and columns[order.column].type == _INT:
-            if (base := _base(order.least, steps)) == _base(order.most, steps):
-                return base
-        return None
+        order = step.order
+        if order is None or self.ordering(step) != _INT:
+            return None
+        least = [_base(one.value, steps) for one in order.least]
+        return next(
+            (base for one in order.most if (base := _base(one.value, steps)) in least), None
+        )
+
+    def ordering(self, step: AtomStep) -> ir.Type | None:
+        """Return the type of the column in whose order a step reads, if that is a declared one."""
+        columns = self.columns(step.relation)
+        is_declared = step.order is not None and step.order.column < len(columns)
+        return columns[step.order.column].type if step.order and is_declared else None
 
     def determined(self, steps: Sequence[Step], given: Iterable[Data]) -> Determined:
         """Return what has few values, among the matches of a join that agree in some values."""

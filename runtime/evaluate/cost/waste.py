@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Literal
 
+from bloomish import ir
 from bloomish.runtime.evaluate.cost.sizes import Sizes, cells, registers, revealed
 from bloomish.runtime.evaluate.plan.data import (
     DELTA,
@@ -22,18 +23,23 @@ from bloomish.runtime.evaluate.plan.data import (
     DeltaPlan,
     EachStep,
     ForkStep,
-    OffsetStep,
+    HintStep,
+    Order,
     RulePlan,
+    Source,
     Step,
     TestStep,
     ValueStep,
 )
+from bloomish.runtime.evaluate.plan.limits import present
 
 Why = Literal[
     "test", "inequality", "comparison", "negation", "join", "ties", "bound", "aggregate", "repeats",
     "unused", "search", "recursion", "traversal", "rebuild", "lattice", "ranks", "collect", "copy",
     "nothing", "unchanged",
 ]  # fmt: skip
+_EXACT = tuple(map(ir.Plain, ("int", "float", "date", "datetime", "timedelta")))
+"""The types whose ordered index tells a value from its neighbours."""
 _ORDERING = ("<", "<=", ">", ">=")
 
 
@@ -287,23 +293,25 @@ class _Join:
             match step:
                 case AtomStep():
                     self._atom(place, step)
-                case TestStep() | ValueStep() if self._is_solved(step.literal, place):
+                case TestStep(literal=source) | ValueStep(source=source) if self._is_solved(
+                    source, place
+                ):
                     self._has_filtered = True
                 case TestStep():
                     self._test(step.test)
                 case ValueStep(kind="same"):
                     self._test(("binary", "==", ("reg", step.register), step.value))
-                case ValueStep() | OffsetStep():
+                case ValueStep() | HintStep():
                     self._derive({step.register}, registers(step.value))
                 case EachStep():
                     self._derive({register for _, register in step.binds}, {*step.uses})
                     if step.same or step.equal:
                         self._test(("each", step.source, step.same))
 
-    def _is_solved(self, literal: int | None, place: int) -> bool:
-        """Return whether an earlier step has read only the range in which a literal holds."""
+    def _is_solved(self, source: Source | None, place: int) -> bool:
+        """Return whether an earlier step has read only the range in which a comparison holds."""
         orders = (one.order for one in self._steps[:place] if isinstance(one, AtomStep))
-        return any(order and literal in order.solves for order in orders)
+        return any(order and source in order.solves for order in orders)
 
     def _derive(self, made: set[int], used: set[int]) -> None:
         for many in self.open:
@@ -340,22 +348,18 @@ class _Join:
         if self._rule.lenient and op in _ORDERING and step.order and step.order.most:
             # The compiler has solved a test of a `due` rule, such as `now() - at > 60`, for `at`.
             own = {register for column, register in step.binds if column == step.order.column}
-            if registers(test) == own | self._origin(step.order.most):
+            if any(registers(test) == own | self._origin(one.value) for one in step.order.most):
                 return True
         for own, other, is_left in ((left, right, True), (right, left, False)):
             column = next((n for n, value in cells(step) if value == _without_constant(own)), None)
             if column is None or many.varying & registers(other):
                 continue
-            is_unique = self._sizes.is_few(step.relation, {*step.columns, column})
             if op == "!=":
-                return is_unique
+                return self._sizes.is_few(step.relation, {*step.columns, column})
             order, is_upper = step.order, ("<" in op) == is_left
             if op in _ORDERING and order and order.column == column:
-                end = order.most if is_upper else order.least
-                if end and self._origin(end) == self._origin(other):
-                    # Beside a range with two ends, the rows at one end count as few.
-                    if op in ("<", ">") and not is_unique and not (order.least and order.most):
-                        many.drop("bound")
+                ends = order.most if is_upper else order.least
+                if any(self._origin(end.value) == self._origin(other) for end in ends):
                     return True
         return False
 
@@ -363,7 +367,7 @@ class _Join:
         """Return the registers of rows from which a value is computed."""
         found = registers(value)
         for step in reversed(self._steps):
-            if isinstance(step, (ValueStep, OffsetStep)) and step.kind != "same":
+            if isinstance(step, (ValueStep, HintStep)) and step.kind != "same":
                 if step.register in found:
                     found = found - {step.register} | registers(step.value)
         return found
@@ -433,8 +437,26 @@ class _Join:
         if step.order and waste.stops:
             if not self._sizes.is_few(step.relation, {*step.columns, step.order.column}):
                 many.drop("ties")
+        if step.order and self._reads_its_bound(step, step.order):
+            many.drop("bound")
         if step.equal or step.checks:
             self._drop("test", many.varying)
+
+    def _reads_its_bound(self, step: AtomStep, order: Order) -> bool:
+        """Return whether a step may read many rows that equal a bound which they must not equal.
+
+        Beside a range with two ends, the rows at one end count as few.
+        """
+        type_, is_strict = (
+            self._sizes.ordering(step),
+            (one.is_strict for one in order.least + order.most),
+        )
+        if (order.least and order.most) or not any(is_strict):
+            return False
+        if type_ is None:
+            return order.safe is not None
+        is_exact = order.safe is None and present(type_) in _EXACT
+        return not is_exact and not self._sizes.is_few(step.relation, {*step.columns, order.column})
 
     def _read_event(self, place: int, step: AtomStep, has_filtered: bool) -> None:
         if self._events is None or not (found := self._events.carried.get(step.relation)):

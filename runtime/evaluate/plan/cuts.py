@@ -16,14 +16,11 @@ from collections.abc import Iterator, Mapping
 from bloomish import ir
 from bloomish.ir.binding import is_positive, ranged
 from bloomish.ir.walk import atoms_of, conjuncts, mentions, variables_of
-from bloomish.runtime.evaluate.plan.expressions import ANY
+from bloomish.runtime.evaluate.plan.expressions import ANY, MOMENTARY
 from bloomish.runtime.evaluate.plan.offsets import INT, REVERSED
 
 LARGEST_CUT = 1 << 30
 """No ranking gets a larger cut than this."""
-
-MOMENTARY = (ir.Now, ir.TickNumber, ir.Random)
-"""The expressions whose values cannot be computed again after their tick."""
 
 Collections = Mapping[str, ir.Collection]
 

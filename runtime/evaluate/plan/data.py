@@ -27,35 +27,40 @@ NO_RELATION = -1
 """The relation number of a literal that reads no relation."""
 FEW = 32
 """Reading this many rows is cheaper than any way around it.  Up to this size of a bucket or a
-group, the engine takes no branch of a plan, and keeps no state for a rule.  In a recursion, and for
-a large change of a view, it takes branches from an eighth of this size on."""
+group, the engine takes no branch of a plan, reads no range, and keeps no state for a rule.  In a
+recursion, and for a large change of a view, it takes branches from an eighth of this size on."""
 
 # ------------------------------------------------------------------------ steps
 
 
-class Shift(NamedTuple):
-    """Constants that are added to the bounds of an `Order`: see `offsets.py`.
+Source = int | str
+"""A comparison: the place of its condition, or the variable of a column (see `limits.py`)."""
 
-    Only between `lowest` and `highest`, the comparisons cannot fail.  All other rows are read.
-    """
 
-    least: float
-    most: float
-    lowest: float
-    highest: float
+class Bound(NamedTuple):
+    """One end of a range.  Later steps drop the rows beyond it."""
+
+    value: Data  # a register or constant
+    is_strict: bool  # they also drop the rows that have exactly this value
+    shift: float = 0.0  # a constant that is added to the value: see `offsets.py`
+
+
+Ends = tuple[Bound, ...]
 
 
 class Order(NamedTuple):
-    """Read an index in the order of a column: see `ir.InOrder` and `ir.StopAfter`."""
+    """Read an index in the order of a column: see `ranges.py`, `ir.InOrder` and `ir.StopAfter`."""
 
-    column: int
-    descending: bool
-    first: int
-    least: Data | None  # a register or constant: later steps drop the rows below it
-    most: Data | None
-    start: Data | None
-    shift: Shift | None = None
-    solves: tuple[int, ...] = ()  # the literals that were solved for the column
+    column: int  # from the relation's arity on: one of its computed columns
+    descending: bool = False
+    first: int = 0
+    least: Ends = ()
+    most: Ends = ()
+    equal: tuple[Data, ...] = ()  # the values of a hashed column, in place of bounds
+    start: Data | None = None
+    safe: tuple[float, float] | None = None  # with shifts: all rows outside this range are read
+    is_lazy: bool = False  # the engine reads a bucket of few rows as a whole
+    solves: tuple[Source, ...] = ()  # the comparisons that drop none of the rows, but at the ends
 
 
 class AtomStep(NamedTuple):
@@ -105,20 +110,22 @@ class ValueStep(NamedTuple):
     value: Data
     type: Data | None  # convert the value to this type first
     uses: list[int]
-    literal: int | None = None  # the atom whose argument is compared
+    source: Source | None = None  # the variable of the column that is compared
 
 
-class OffsetStep(NamedTuple):
-    """Put the int `value * times + by` into a register, by which a later step finds its rows.
+class HintStep(NamedTuple):
+    """Put a value into a register, by which a later step finds its rows.
 
     Those rows are still tested.  So the engine may leave the register unknown, and read all rows.
+    It does so if the value fails, or if some int could overflow by the `amount`.
     """
 
-    kind: Literal["offset"]
+    kind: Literal["hint"]
     register: int
-    value: Data  # a register or constant
-    times: int
-    by: int
+    value: Data
+    amount: Data | None
+    uses: list[int]
+    relation: int | None  # the value is not needed while this relation has few rows
 
 
 class ForkStep(NamedTuple):
@@ -131,7 +138,7 @@ class ForkStep(NamedTuple):
     branches: list[list[Step]]
 
 
-Step = AtomStep | EachStep | TestStep | ValueStep | OffsetStep | ForkStep
+Step = AtomStep | EachStep | TestStep | ValueStep | HintStep | ForkStep
 
 # ------------------------------------------------------------------------ rules
 
@@ -235,6 +242,17 @@ class RulePlan:
 
 
 @dataclass
+class ComputedColumn:
+    """What an ordered index computes from each row.  The registers are the row's columns."""
+
+    written: str  # columns that are written alike share one index
+    tests: list[Data]  # a row is left out if one of them is false
+    values: list[tuple[Data, Data]]  # each with the type to which it is converted, if it fits
+    is_hashed: bool  # rows are ranked by a hash of the values; otherwise by the only value
+    is_timed: bool  # it calls a function for a call with a time limit
+
+
+@dataclass
 class RelationPlan:
     """A relation; its first `key` columns identify a row."""
 
@@ -251,6 +269,7 @@ class RelationPlan:
     sourced: bool = False  # its rows remember which rule derived them
     metered: bool = False  # its rows count towards the budget
     indexes: list[list[int]] = field(default_factory=list)
+    computed: list[ComputedColumn] = field(default_factory=list)
 
     def index_on(self, columns: list[int]) -> int:
         """Return the number of the index on these columns; add it if there is no such index."""

@@ -18,6 +18,8 @@ from bloomish.runtime.evaluate.plan.data import Data
 from bloomish.runtime.evaluate.plan.types import type_data
 
 ANY = ir.Plain("Any")
+MOMENTARY = (ir.Now, ir.TickNumber, ir.Random)
+"""The expressions whose values cannot be computed again after their tick."""
 
 
 MEASURED = ("SetUnion", "MapUnion", "Antichain")

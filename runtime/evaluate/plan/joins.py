@@ -13,22 +13,22 @@ from itertools import islice
 from typing import Literal, NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.library import in_library
-from bloomish.ir.binding import assigned, is_positive, order, ranged
+from bloomish.ir.binding import assigned, is_positive, order
 from bloomish.ir.walk import LEAVES, mentions, variables_of
 from bloomish.lattices.structure import leaves, takes_none
-from bloomish.runtime.evaluate.plan.cuts import MOMENTARY
 from bloomish.runtime.evaluate.plan.data import (
     DELTA,
     PRIMARY,
     SCAN,
     AtomStep,
+    Bound,
     BoundPlan,
     Data,
     EachStep,
+    Ends,
     ForkStep,
     HeadValue,
-    OffsetStep,
+    HintStep,
     Order,
     RelationPlan,
     Step,
@@ -36,10 +36,12 @@ from bloomish.runtime.evaluate.plan.data import (
     TwinPlan,
     ValueStep,
 )
-from bloomish.runtime.evaluate.plan.expressions import ANY, equals_exactly, usable
-from bloomish.runtime.evaluate.plan.offsets import Offset, open_range, shift_of, short_range, solved
+from bloomish.runtime.evaluate.plan.expressions import ANY, MOMENTARY, equals_exactly, usable
+from bloomish.runtime.evaluate.plan.limits import column_name, head_name
+from bloomish.runtime.evaluate.plan.offsets import Comparison, safe_range
 from bloomish.runtime.evaluate.plan.order import bounds, prefer, rivals, sought
-from bloomish.runtime.evaluate.plan.rule import PlannedRule, column_name, head_name
+from bloomish.runtime.evaluate.plan.ranges import column_of, ranges_of, solved
+from bloomish.runtime.evaluate.plan.rule import PlannedRule
 
 WIDEST = 16
 """The most columns that an index may have."""
@@ -49,7 +51,7 @@ BRANCHES = (3, 1)
 
 def full_steps(planned: PlannedRule) -> list[Step]:
     """Return the steps that find all matches of the body."""
-    return _Steps(planned).run()
+    return _Steps(planned).full()
 
 
 def delta_steps(planned: PlannedRule, driver: int) -> list[Step]:
@@ -65,8 +67,7 @@ def twin_plan(planned: PlannedRule, driver: int, steps: Sequence[Step]) -> TwinP
         return None
     if not all(isinstance(arg, LEAVES) for arg in atom.args):
         return None
-    # The shipped protocols replace single rows at each tick, where the search would not pay.
-    if source and (in_library(source.span.file) or mentions(source, *MOMENTARY)):
+    if source and mentions(source, *MOMENTARY):
         return None
     others = {place: one for place, one in enumerate(planned.literals) if place != driver}
     tests = [
@@ -96,9 +97,10 @@ def bound_plan(planned: PlannedRule, width: int) -> BoundPlan:
         ):
             steps.given(arg, start + place)
         else:
-            if place in planned.solved_columns:
-                steps.given(ir.Var(head_name(place)), start + place)
-            steps.compare_later(start + place, arg, None if rule.raw else rule.head_types[place])
+            name, type_ = head_name(place), None if rule.raw else rule.head_types[place]
+            if name in planned.limiting:
+                steps.given(ir.Var(name), start + place)
+            steps.compare_later(start + place, arg, type_, name)
     return BoundPlan(width, start, steps.run())
 
 
@@ -209,33 +211,33 @@ class _Steps:
         self._planned = planned
         self._bound: set[str] = set()
         self._steps: list[Step] = []
+        self._is_full = False
+        """Whether the plan finds all matches."""
         self._is_in_loop = False
         """Whether the next step may run several times."""
         self._has_read_many = False
         """Whether an earlier step may have read many stored rows."""
-        self._reads_ranges = not planned.is_recursive
-        """Whether an atom whose column is bounded reads an ordered index."""
-        self._later: list[tuple[int, ir.Expr, ir.Type | None, int | None]] = []
+        self._later: list[tuple[int, ir.Expr, ir.Type | None, str | None]] = []
+
+    def full(self) -> list[Step]:
+        """Return the steps that find all matches."""
+        self._is_full = True
+        return self.run()
 
     def run(self, driver: int | None = None) -> list[Step]:
         """Return the steps of the whole body; `driver` is the literal whose changes it follows."""
         planned = self._planned
         done: tuple[int, ...] = ()
         if driver is not None:
-            atom, relation = planned.rule.body[driver]
-            assert isinstance(atom, ir.Atom)
-            self._rows(driver, atom, relation, driven=True)
+            self._rows(driver, driven=True)
             # A changed row of a negated atom does not prove that no row matches, so test the atom,
             # too.
-            done = () if atom.negated else (driver,)
-        is_advised = any(isinstance(one, ir.Atom) and one.order for one in planned.literals)
-        return self._finish(done, () if is_advised else BRANCHES)
+            done = (driver,) if is_positive(planned.literals[driver]) else ()
+        return self._finish(done, () if planned.is_advised else BRANCHES)
 
     def only(self, driver: int, tests: Sequence[int]) -> list[Step]:
         """Return the steps that apply some conditions to the changed rows of a literal."""
-        atom, relation = self._planned.rule.body[driver]
-        assert isinstance(atom, ir.Atom)
-        self._rows(driver, atom, relation, driven=True)
+        self._rows(driver, driven=True)
         for place in tests:
             self._literal(place)
         return self._steps
@@ -243,11 +245,12 @@ class _Steps:
     def _finish(self, done: Sequence[int], widths: Sequence[int]) -> list[Step]:
         """Add the literals that are not `done`.  `widths` limits the forks: see `BRANCHES`."""
         planned = self._planned
-        places = order(planned.literals, partial(prefer, planned), self._bound, done)
+        places = order(planned.loose, partial(prefer, planned), self._bound, done)
         atoms = [place for place in places if is_positive(planned.literals[place])]
         for number, place in enumerate(places):
             self._compare()
-            before = self._copy() if widths and place in atoms[:-1] else None
+            has_choice = place in atoms[:-1] or len(planned.limits[place]) > 1
+            before = self._copy() if widths and has_choice else None
             self._literal(place)
             usual = self._steps[-1]
             if isinstance(usual, AtomStep) and self._may_read_many(usual):
@@ -285,31 +288,37 @@ class _Steps:
 
         A scan that only starts a view is not worth a fork, because an index reads all rows too.
         """
-        if step.kind != "rows" or step.order or not step.binds:
+        if step.kind != "rows" or not step.binds:
             return False
         if self._planned.relations[step.relation].ephemeral or step.access == PRIMARY:
             return False
-        return step.access != SCAN or self._planned.rule.each_tick
+        return step.access != SCAN or self._planned.rule.each_tick or not self._is_full
 
     def _branches(
         self, done: Sequence[int], waiting: Sequence[int], usual: AtomStep, widths: Sequence[int]
     ) -> Iterator[list[Step]]:
         """Yield the remaining steps for each atom that could run in place of the `usual` step.
 
+        The atom of that step is its own rival if it has a second range.
+
         A scan of stored rows is no rival of a lookup.  It is mostly a table of one row, such as a
         setting, which narrows nothing and would only cost another index.  A lookup by a computed
         value is a rival only while there are few matches, because each of them computes that value.
         """
-        for rival in rivals(self._planned, waiting[0], waiting, self._bound):
+        planned, own = self._planned, waiting[0]
+        choices = [(rival, 0) for rival in rivals(planned, own, waiting, self._bound)]
+        if usual.order and len(ranges_of(planned, own, self._bound, usual.columns)) > 1:
+            choices.append((own, 1))
+        for rival, choice in choices:
             branch = self._copy()
-            branch._reads_ranges = False  # the engine sorts no index for a branch
-            branch._literal(rival)
+            branch._rows(rival, choice=choice)
             branch._has_read_many = True
             *values, first = branch._steps
             assert isinstance(first, AtomStep)
-            if values and self._has_read_many:
+            if self._has_read_many and any(isinstance(one, ValueStep) for one in values):
                 continue
-            if usual.access == SCAN or not self._scans(first):
+            takes_scans = not usual.columns and (planned.rule.each_tick or usual.order)
+            if takes_scans or not self._scans(first):
                 yield branch._finish((*done, rival), widths)
 
     def given(self, variable: ir.Var, register: int) -> None:
@@ -320,27 +329,27 @@ class _Steps:
             self._let(variable.name, ("reg", register), [])
 
     def compare_later(
-        self, register: int, expr: ir.Expr, type_: ir.Type | None, literal: int | None = None
+        self, register: int, expr: ir.Expr, type_: ir.Type | None, source: str | None = None
     ) -> None:
         """Compare a register with an expression as soon as the expression's variables are bound."""
-        self._later.append((register, expr, type_, literal))
+        self._later.append((register, expr, type_, source))
 
     def _compare(self, all_rows: bool = False) -> None:
         waiting = []
-        for register, expr, type_, literal in self._later:
+        for register, expr, type_, source in self._later:
             if variables_of(expr) <= self._bound and (all_rows or not mentions(expr, ir.Random)):
-                self._same(register, expr, type_, literal)
+                self._same(register, expr, type_, source)
             else:
-                waiting.append((register, expr, type_, literal))
+                waiting.append((register, expr, type_, source))
         self._later = waiting
 
     def _same(
-        self, register: int, expr: ir.Expr, type_: ir.Type | None, literal: int | None = None
+        self, register: int, expr: ir.Expr, type_: ir.Type | None, source: str | None = None
     ) -> None:
         planned = self._planned
         form = None if type_ is None else planned.type_data(type_)
         value = planned.compile(expr)
-        self._steps.append(ValueStep("same", register, value, form, planned.uses(expr), literal))
+        self._steps.append(ValueStep("same", register, value, form, planned.uses(expr), source))
 
     def _let(self, name: str, value: Data, uses: list[int]) -> None:
         self._steps.append(ValueStep("let", self._planned.register(name), value, None, uses))
@@ -355,7 +364,7 @@ class _Steps:
             if literal.negated:
                 self._absent(place, literal, relation)
             else:
-                self._rows(place, literal, relation)
+                self._rows(place)
         elif isinstance(literal, ir.Each):
             self._each(place, literal)
         elif (pair := assigned(literal, self._bound)) is not None:
@@ -365,8 +374,11 @@ class _Steps:
             test = planned.compile(literal.test)
             self._steps.append(TestStep("test", test, planned.uses(literal.test), place))
 
-    def _rows(self, place: int, atom: ir.Atom, relation: int, driven: bool = False) -> None:
+    def _rows(self, place: int, driven: bool = False, choice: int = 0) -> None:
+        """Add the step that reads an atom.  `choice` says which of its ranges to read."""
         planned = self._planned
+        atom, relation = planned.rule.body[place]
+        assert isinstance(atom, ir.Atom)
         spec, types = planned.relations[relation], planned.column_types(atom, relation)
         known: dict[int, Data] = {}
         binds: list[tuple[int, int]] = []
@@ -386,19 +398,18 @@ class _Steps:
                     value = sought(planned, arg, types[column], self._bound)
                     if value is not None:
                         known[column] = self._operand(value, types[column])
-                    elif offset := solved(planned, arg, types[column], self._bound):
-                        known[column] = self._offset(offset)
+                    elif equation := solved(planned, place, arg, self._bound):
+                        known[column] = self._hint(equation)
                 binds.append((column, planned.register(arg.name)))
             elif usable(arg, self._bound):
                 known[column] = self._operand(arg, types[column])
             else:
-                first[column_name(place, column)] = column
-                register = planned.register(column_name(place, column))
-                binds.append((column, register))
-                self.compare_later(register, arg, types[column], place)
+                first[name := column_name(place, column)] = column
+                binds.append((column, planned.register(name)))
+                self.compare_later(planned.register(name), arg, types[column], name)
         in_order = None
         if not driven:
-            in_order = self._order(atom, spec, known) or self._range(atom, relation, known)
+            in_order = self._order(atom, spec, known) or self._range(place, relation, known, choice)
         self._bound |= first.keys()
         # Reading the rows of an event once is quicker than building an index for them.
         read_once = planned.rule.each_tick and spec.ephemeral and not self._is_in_loop
@@ -425,39 +436,54 @@ class _Steps:
         found = bounds(planned, atom.args[advice.column], self._bound)
         if not (found or stop):
             return None
-        least, most = (
-            self._operand(found[side], ANY) if side in found else None for side in ("least", "most")
-        )
         begin = stop and (advice.begin if advice.breaks_ties else stop.start)
         start = self._operand(ir.Var(begin), ANY) if begin else None
-        return Order(advice.column, advice.descending, stop.rows if stop else 0, least, most, start)
+        first = stop.rows if stop else 0
+        return Order(advice.column, advice.descending, first, *self._bounds(found), start=start)
 
-    def _range(self, atom: ir.Atom, relation: int, known: dict[int, Data]) -> Order | None:
-        """Return how to read only a range of an atom's rows, if comparisons bound a column."""
-        planned, spec = self._planned, self._planned.relations[relation]
-        by_key = known.keys() >= set(range(spec.key))
-        if not self._reads_ranges or spec.ephemeral or by_key or len(known) > WIDEST:
+    def _range(
+        self, place: int, relation: int, known: dict[int, Data], choice: int
+    ) -> Order | None:
+        """Return how to read only a range of an atom's rows, if it has limits."""
+        planned = self._planned
+        by_key = known.keys() >= set(range(planned.relations[relation].key))
+        if (
+            by_key
+            or len(known) > WIDEST
+            or not (ranges := ranges_of(planned, place, self._bound, known))
+        ):
             return None
-        types = planned.column_types(atom, relation)
-        # A range takes the place of a fork, and one bound may leave most rows.
-        waiting = (one for one in planned.literals if is_positive(one) and one is not atom)
-        has_rivals = bool(known) and any(ranged(one) - self._bound for one in waiting)
-        for find in (short_range,) if has_rivals else (short_range, open_range):
-            for column, arg in enumerate(atom.args):
-                if column not in known and (ends := find(planned, arg, types[column], self._bound)):
-                    least, most = (end and self._offset(end) for end in ends)
-                    shift = shift_of(ends, types[column])
-                    solves = (end.place for end in ends if end and (shift or end.times > 1))
-                    return Order(column, False, 0, least, most, None, shift, tuple(solves))
-        return None
+        limits, is_hashed, _ = ranges[choice]
+        column, tests = column_of(planned, place, ranges[choice])
+        order = Order(column, is_lazy=True, solves=(*tests, *(one.source for one in limits)))
+        comparisons = [one.comparison for one in limits]
+        if is_hashed:
+            return order._replace(equal=tuple(self._hint(one, relation) for one in comparisons))
+        least, most = self._bounds(comparisons, relation)
+        shifts = [one.shift for one in comparisons if one.shift is not None]
+        safe = safe_range(limits[0].type, shifts) if shifts else None
+        return order._replace(least=least, most=most, safe=safe)
 
-    def _offset(self, offset: Offset) -> Data:
-        """Return a register or constant with the value of an offset."""
-        value = self._operand(offset.known, ANY)
-        if offset.by is None:
-            return value
-        register = self._planned.fresh()
-        self._steps.append(OffsetStep("offset", register, value, offset.times, offset.by))
+    def _bounds(self, found: Sequence[Comparison], lazy: int | None = None) -> tuple[Ends, Ends]:
+        """Return the lower and the upper bounds that some comparisons give."""
+        ends = [
+            (one.op, Bound(self._hint(one, lazy), one.op in ("<", ">"), one.shift or 0.0))
+            for one in found
+        ]
+        least = tuple(end for op, end in ends if "<" not in op)
+        return least, tuple(end for op, end in ends if ">" not in op)
+
+    def _hint(self, comparison: Comparison, lazy: int | None = None) -> Data:
+        """Return a register or constant with the known side of a comparison.
+
+        `lazy` is the relation whose range it bounds, unless even few rows are read in order.
+        """
+        planned, known = self._planned, comparison.known
+        if isinstance(known, LEAVES):
+            return self._operand(known, ANY)
+        register, value = planned.fresh(), planned.compile(known)
+        amount = planned.compile(comparison.amount) if comparison.amount else None
+        self._steps.append(HintStep("hint", register, value, amount, planned.uses(known), lazy))
         return ("reg", register)
 
     def _absent(self, place: int, atom: ir.Atom, relation: int) -> None:

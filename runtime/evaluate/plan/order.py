@@ -28,13 +28,16 @@ from bloomish.ir.binding import (
     ranged,
 )
 from bloomish.ir.walk import conjuncts, variables_of
-from bloomish.lattices.structure import is_optional
 from bloomish.runtime.evaluate.plan.expressions import equals_exactly, usable
-from bloomish.runtime.evaluate.plan.offsets import solved
+from bloomish.runtime.evaluate.plan.limits import present
+from bloomish.runtime.evaluate.plan.offsets import REVERSED, Comparison
+from bloomish.runtime.evaluate.plan.ranges import ranges_of, solved
 from bloomish.runtime.evaluate.plan.rule import PlannedRule
 
 _BEFORE_PARTIAL_KEYS = (2, True)
 """This rank is worse than a lookup by the whole key, and better than any other atom."""
+_ONE_ROW = 3
+"""A relation that has at most one row is narrower than a range with two sides."""
 
 
 def prefer(planned: PlannedRule, place: int, bound: Names) -> tuple[int | str, ...]:
@@ -47,8 +50,9 @@ def prefer(planned: PlannedRule, place: int, bound: Names) -> tuple[int | str, .
             return (-2,)
         if _is_guard(planned, literal):
             return (4,)
-        known = _known_columns(planned, literal, relation, bound)
-        return _worth(planned, literal, relation, known, bound)
+        if not (bindings(literal)[0].needs <= bound or planned.relations[relation].ephemeral):
+            return (-2,)  # it is a rival, but a later lookup may well be by key
+        return _worth(planned, place, literal, bound)
     pair = assigned(literal, bound)
     return (3, *firmness(pair[1])) if pair is not None and _may_bind(planned, *pair) else (-1,)
 
@@ -56,12 +60,14 @@ def prefer(planned: PlannedRule, place: int, bound: Names) -> tuple[int | str, .
 def rivals(planned: PlannedRule, place: int, waiting: Sequence[int], bound: Names) -> list[int]:
     """Return the `waiting` atoms that could run in place of the one at `place`, the best first.
 
-    A rival must be joined to that atom, so that running it first narrows the atom's lookup.
+    A rival must be joined to that atom, by a variable or by a limit.  So running it first narrows
+    the atom's lookup.
     """
-    atoms = {one: atom for one in waiting if is_positive(atom := planned.literals[one])}
+    atoms = {one: atom for one in waiting if is_positive(atom := planned.loose[one])}
     free = {one: ranged(atom) - bound for one, atom in atoms.items()}
-    joined = free.pop(place)
-    while (more := joined.union(*(names for names in free.values() if names & joined))) != joined:
+    limits = ((one.needs | one.narrows) - bound for at in atoms for one in planned.limits[at])
+    joined, links = free.pop(place), [*free.values(), *limits]
+    while (more := joined.union(*(names for names in links if names & joined))) != joined:
         joined = more
     found = [
         one
@@ -77,29 +83,26 @@ def sought(planned: PlannedRule, arg: ir.Expr, type_: ir.Type, bound: Names) -> 
     Rows can be looked up by that expression if `==` on its type means identical values.  The
     condition is still tested afterwards.
     """
-    present = type_.of if isinstance(type_, ir.Plain) and is_optional(type_) else type_
-    if not isinstance(arg, ir.Var) or arg.name in bound or not present:
+    if not isinstance(arg, ir.Var) or arg.name in bound or not equals_exactly(present(type_)):
         return None
     expressions, types = planned.callbacks.expressions, planned.rule.types
-    for literal in planned.literals if equals_exactly(present) else ():
+    for literal in planned.literals:
         for name, value in assignments(literal.test) if isinstance(literal, ir.Condition) else ():
             if name == arg.name and usable(value, bound):
-                if expressions.type(value, types) == present:
+                if expressions.type(value, types) == present(type_):
                     return value
     return None
 
 
-def bounds(planned: PlannedRule, arg: ir.Expr, bound: Names) -> dict[str, ir.Expr]:
-    """Return the known bounds that conditions put on `arg`, under the keys "least" and "most"."""
-    found = {}
+def bounds(planned: PlannedRule, arg: ir.Expr, bound: Names) -> list[Comparison]:
+    """Return the known bounds that conditions put on `arg`."""
+    found = []
     for literal in planned.literals:
         for test in conjuncts(literal.test) if isinstance(literal, ir.Condition) else ():
             if isinstance(test, ir.Binary) and test.op in ("<", "<=", ">", ">="):
-                low, high = (test.left, test.right)[:: 1 if "<" in test.op else -1]
-                for name, side, value in (("most", low, high), ("least", high, low)):
-                    if side == arg and usable(value, bound):
-                        found[name] = value
-    return found
+                found.append(Comparison(test.left, test.op, test.right))
+                found.append(Comparison(test.right, REVERSED[test.op], test.left))
+    return [one for one in found if one.value == arg and usable(one.known, bound)]
 
 
 def _is_guard(planned: PlannedRule, atom: ir.Atom) -> bool:
@@ -111,43 +114,42 @@ def _is_guard(planned: PlannedRule, atom: ir.Atom) -> bool:
 
 def _completes_a_key(planned: PlannedRule, each: ir.Each, bound: Names) -> bool:
     """Return whether the elements of `each` bind the rest of an atom's partly known key."""
-    for atom, relation in planned.rule.body:
+    for place, (atom, relation) in enumerate(planned.rule.body):
         if is_positive(atom) and not planned.relations[relation].ephemeral:
             key = set(range(planned.relations[relation].key))
-            known = _known_columns(planned, atom, relation, bound)
-            later = _known_columns(planned, atom, relation, bound | ranged(each))
+            known = _known_columns(planned, place, atom, bound)
+            later = _known_columns(planned, place, atom, bound | ranged(each))
             if known and not key <= known and key <= later:
                 return True
     return False
 
 
-def _known_columns(
-    planned: PlannedRule, atom: ir.Atom, relation: int, bound: Names
-) -> frozenset[int]:
-    types = planned.column_types(atom, relation)
+def _known_columns(planned: PlannedRule, place: int, atom: ir.Atom, bound: Names) -> frozenset[int]:
+    types = planned.column_types(atom, planned.rule.body[place][1])
     return frozenset(
         column
         for column, arg in enumerate(atom.args)
         if usable(arg, bound)
         or sought(planned, arg, types[column], bound) is not None
-        or solved(planned, arg, types[column], bound) is not None
+        or solved(planned, place, arg, bound) is not None
     )
 
 
-def _worth(
-    planned: PlannedRule, atom: ir.Atom, relation: int, known: frozenset[int], bound: Names
-) -> tuple[int, ...]:
-    """Rank an atom: prefer a lookup by key, then a join, then many known columns, then few rows.
+def _worth(planned: PlannedRule, place: int, atom: ir.Atom, bound: Names) -> tuple[int, ...]:
+    """Rank an atom: prefer a lookup by key, a join, a range, many known columns, and few rows.
 
     A recursive relation tends to have more rows than the relations that it is derived from.
     """
-    spec = planned.relations[relation]
+    relation = planned.rule.body[place][1]
+    spec, known = planned.relations[relation], _known_columns(planned, place, atom, bound)
     by_key = spec.key > 0 and known.issuperset(range(spec.key))
     joins = bool(known) and (spec.ephemeral or any(_varies(planned, atom.args[n]) for n in known))
     is_early = bool(known) and (by_key or joins or not _awaits_event(planned, bound))
     is_call = spec.ephemeral and not known
+    ranges = () if by_key else ranges_of(planned, place, bound, known)
+    narrowness = _ONE_ROW if spec.key == 0 else max((one.sides for one in ranges), default=0)
     is_below = relation not in planned.stratum
-    return 2 * is_early, by_key, joins, is_call, len(known), spec.ephemeral, is_below
+    return 2 * is_early, by_key, joins, is_call, narrowness, len(known), spec.ephemeral, is_below
 
 
 def _varies(planned: PlannedRule, arg: ir.Expr) -> bool:

@@ -64,7 +64,6 @@ from bloomish.runtime.evaluate.plan.joins import (
     twin_plan,
 )
 from bloomish.runtime.evaluate.plan.rule import PlannedRule
-from bloomish.runtime.evaluate.plan.spellings import with_spellings
 from bloomish.runtime.evaluate.plan.totals import TOTALS_OF, totals_rules
 from bloomish.runtime.evaluate.plan.types import type_data
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
@@ -493,13 +492,12 @@ class _Planner:
         return [sorted(map(int, group)) for group in components(nodes, reads)]
 
     def _add_parts(self) -> None:
-        """Add views for the partial results of long recursive joins, and for normalised texts."""
+        """Add views for the partial results of long recursive joins."""
         group_of = {relation: group for group in self._groups() for relation in group}
         relations, callbacks, rules = self._plan.relations, self._callbacks, self._rules
         self._rules = []
         for rule in rules:
-            *parts, rest = split_chain(rule, group_of[rule.head], relations, callbacks)
-            self._rules += parts + with_spellings(rest, group_of[rule.head], relations, callbacks)
+            self._rules += split_chain(rule, group_of[rule.head], relations, callbacks)
 
     def _add_totals(self) -> None:
         """Add the rules that keep totals for the aggregates over events."""

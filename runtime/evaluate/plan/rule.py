@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from functools import cached_property
 
 from bloomish import ir
@@ -13,17 +14,15 @@ from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluate.plan.callbacks import CallbackTable
 from bloomish.runtime.evaluate.plan.data import Data, RelationPlan, RelationRule
 from bloomish.runtime.evaluate.plan.expressions import ANY, Compiler
+from bloomish.runtime.evaluate.plan.limits import (
+    Column,
+    Limit,
+    Limits,
+    column_name,
+    computed_columns,
+    head_name,
+)
 from bloomish.runtime.evaluate.plan.types import type_data
-
-
-def column_name(literal: int, column: int) -> str:
-    """Return the variable for the value in a column, if the atom has an expression there."""
-    return f"${literal}.{column}"
-
-
-def head_name(column: int) -> str:
-    """Return the variable for the value in a column of the head, in a backward query."""
-    return f"$head.{column}"
 
 
 class PlannedRule:
@@ -60,10 +59,7 @@ class PlannedRule:
             if isinstance(arg, ir.Var)
         }
         """Variables, each with the type of a column that it comes from."""
-        stored = {arg for arg, type_ in self.forms if rule.types.get(arg.name) == type_}
-        self.compile = Compiler(
-            callbacks, rule.types, rule.name, self.register, self._all_values, stored
-        )
+        self.compile = self.compiler(self.register)
         self._values = values
         self._named: dict[str, int] = {}
         self._row_values: dict[tuple[int, int], int] = {}
@@ -77,48 +73,62 @@ class PlannedRule:
         return frozenset(found)
 
     @cached_property
-    def comparisons(self) -> list[tuple[int, str, ir.Expr, ir.Expr]]:
-        """The literal, the operator and the sides of each comparison that every match passes.
-
-        An argument such as `at + 1` counts as equal to the variable that `column_name` names, or
-        `head_name`.  The head has the place -1.
-        """
-        found: list[tuple[int, str, ir.Expr, ir.Expr]] = [
-            (-1, "==", ir.Var(head_name(n)), arg) for n, arg in self.solved_columns.items()
+    def limits(self) -> list[list[Limit]]:
+        """For each literal: what the comparisons say about its rows."""
+        rule, expressions = self.rule, self.callbacks.expressions
+        types = [
+            self.column_types(one, relation) if isinstance(one, ir.Atom) else ()
+            for one, relation in rule.body
         ]
+        columns = [*self._head_columns()]
         for place, literal in enumerate(self.literals):
-            match literal:
-                case ir.Condition(ir.Binary("==" | "<" | "<=" | ">" | ">=" as op, left, right)):
-                    found.append((place, op, left, right))
-                case ir.Atom(args=args):
-                    sums = ((n, arg) for n, arg in enumerate(args) if isinstance(arg, ir.Binary))
-                    found += ((place, "==", ir.Var(column_name(place, n)), arg) for n, arg in sums)
-        return found
+            if isinstance(literal, ir.Atom):
+                columns += computed_columns(place, literal, types[place])
+        found = Limits(self.literals, columns, rule.types, expressions)
+        return [*map(found.of, self.literals, types)]
+
+    def _head_columns(self) -> Iterator[Column]:
+        """Yield the columns that a backward query gives, and that no row of the body has."""
+        rule = self.rule
+        for place, arg in enumerate(() if rule.each_tick else rule.args):
+            if isinstance(arg, (ir.Aggregate, ir.Const)) or variables_of(arg) - rule.types.keys():
+                continue
+            if rule.raw and not (isinstance(arg, ir.Var) and arg.name in self.ranged):
+                yield Column(
+                    head_name(place), arg, self.callbacks.expressions.type(arg, rule.types)
+                )
+            elif not rule.raw and (arg, rule.head_types[place]) not in self.forms:
+                yield Column(head_name(place), arg, rule.head_types[place])
 
     @cached_property
-    def computed_columns(self) -> dict[str, ir.Type]:
-        """The types of the variables that `column_name` names."""
-        return {
-            column_name(place, column): type_
-            for place, (atom, relation) in enumerate(self.rule.body)
-            if isinstance(atom, ir.Atom)
-            for column, type_ in enumerate(self.column_types(atom, relation))
-        }
+    def limiting(self) -> frozenset[str]:
+        """The variables that some limit needs."""
+        return frozenset[str]().union(*(one.needs for some in self.limits for one in some))
 
     @cached_property
-    def solved_columns(self) -> dict[int, ir.Binary]:
-        """The sums in the head by which a backward query may look rows up.
+    def is_advised(self) -> bool:
+        """Whether the compiler of a service has said in which order to read a table."""
+        return any(isinstance(one, ir.Atom) and one.order for one in self.literals)
 
-        Only a recursion needs that.  For any other rule, the engine can keep the matches.
+    @cached_property
+    def loose(self) -> list[ir.Literal]:
+        """The literals as they are ordered.
+
+        An atom need not wait for a computed argument, if its column can find the other rows.
         """
-        if self.rule.raw or not self.is_recursive:
-            return {}
-        columns = enumerate(zip(self.rule.args, self.rule.head_types, strict=True))
-        return {
-            column: arg
-            for column, (arg, type_) in columns
-            if isinstance(arg, ir.Binary) and arg.op in ("+", "-") and type_ == ir.Plain("int")
-        }
+        if self.is_advised or self.needs_all_values:
+            return self.literals
+
+        def loosened(place: int, atom: ir.Atom) -> ir.Atom:
+            names = (column_name(place, column) for column in range(len(atom.args)))
+            pairs = zip(names, atom.args, strict=True)
+            args = tuple(ir.Var(name) if name in self.limiting else arg for name, arg in pairs)
+            return atom if args == atom.args else replace(atom, args=args)
+
+        return [
+            loosened(place, one) if self.limiting and is_positive(one) else one
+            for place, one in enumerate(self.literals)
+        ]
 
     @cached_property
     def is_recursive(self) -> bool:
@@ -126,6 +136,12 @@ class PlannedRule:
         return any(relation in self.stratum for _, relation in self.rule.body)
 
     # ------------------------------------------------------------ registers
+
+    def compiler(self, register: Callable[[str], int]) -> Compiler:
+        """Return a compiler of the rule's expressions.  `register` places each variable."""
+        rule = self.rule
+        stored = {arg for arg, type_ in self.forms if rule.types.get(arg.name) == type_}
+        return Compiler(self.callbacks, rule.types, rule.name, register, self._all_values, stored)
 
     def register(self, name: str) -> int:
         """Return the register of a variable."""

@@ -18,14 +18,17 @@ from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.text import value_text
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.cost.notes import notes_on, rules_that_run
+from bloomish.runtime.evaluate.cost.sizes import cells
 from bloomish.runtime.evaluate.cost.sources import source_of, written_names
 from bloomish.runtime.evaluate.plan import data
 from bloomish.runtime.evaluate.plan.data import (
     AtomStep,
+    Bound,
     Data,
     EachStep,
     ForkStep,
-    OffsetStep,
+    HintStep,
+    Order,
     Plan,
     RelationPlan,
     RulePlan,
@@ -166,7 +169,7 @@ class _Text:
             else:
                 yield f"{margin}{self._step(step)}"
 
-    def _step(self, step: AtomStep | EachStep | TestStep | ValueStep | OffsetStep) -> str:
+    def _step(self, step: AtomStep | EachStep | TestStep | ValueStep | HintStep) -> str:
         match step:
             case AtomStep():
                 return self._atom(step)
@@ -179,14 +182,10 @@ class _Text:
                 return f"each ({', '.join(items)}) of {self._expr(step.source)}"
             case TestStep():
                 return f"test {self._expr(step.test)}"
-            case ValueStep("let"):
+            case ValueStep("let") | HintStep():
                 return f"let {self._register(step.register)} = {self._expr(step.value)}"
             case ValueStep():
                 return f"test {self._register(step.register)} is {self._expr(step.value)}"
-            case OffsetStep():
-                factor = "" if step.times == 1 else f" * {step.times}"
-                total = f"({self._expr(step.value)}{factor} + {step.by})"
-                return f"let {self._register(step.register)} = {total}"
             case _:
                 assert_never(step)
 
@@ -210,20 +209,33 @@ class _Text:
                 verb, by = "find", " by key"
             case _:
                 verb, by = "find", f" by {_columns(step.columns)}"
-        if (order := step.order) is not None:
-            by += f", with {_columns([order.column])}"
-            down, up = order.shift[:2] if order.shift else (0, 0)
-            if order.least:
-                by += f" from {self._bound(order.least, down)}"
-            if order.most:
-                by += f" {'to' if order.least else 'up to'} {self._bound(order.most, up)}"
-            if order.first:
-                direction = "descending" if order.descending else "ascending"
-                by += f" {direction}, until the rule has {counted(order.first, 'row')}"
+        if step.order is not None:
+            by += self._order(step, step.order)
         return f"{'no' if step.kind == 'absent' else verb} {atom}{by}"
 
-    def _bound(self, value: Data, shift: float) -> str:
-        return f"({self._expr(value)} + {shift:.15g})" if shift else self._expr(value)
+    def _order(self, step: AtomStep, order: Order) -> str:
+        relation = self._plan.relations[step.relation]
+        if order.column < relation.arity:
+            text = f", with {_columns([order.column])}"
+        else:
+            computed, names = relation.computed[order.column - relation.arity], self._names
+            self._names = {column: self._expr(value) for column, value in cells(step)}
+            text = f", with {self._exprs([value for value, _ in computed.values])}"
+            self._names = names
+        if order.equal:
+            text += f" equal to {self._exprs([*order.equal])}"
+        if order.least:
+            text += f" from {self._bounds(order.least)}"
+        if order.most:
+            text += f" {'to' if order.least else 'up to'} {self._bounds(order.most)}"
+        if order.first:
+            direction = "descending" if order.descending else "ascending"
+            text += f" {direction}, until the rule has {counted(order.first, 'row')}"
+        return text
+
+    def _bounds(self, bounds: Sequence[Bound]) -> str:
+        values = ((self._expr(one.value), one.shift) for one in bounds)
+        return " and ".join(f"({text} + {by:.15g})" if by else text for text, by in values)
 
     # ---------------------------------------------------------- expressions
 

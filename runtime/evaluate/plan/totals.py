@@ -26,9 +26,9 @@ from bloomish.ir.binding import Names, assigned, assignments, is_positive, range
 from bloomish.ir.walk import LEAVES, mentions, variables_of
 from bloomish.runtime.evaluate.plan.aggregates import grouping_of
 from bloomish.runtime.evaluate.plan.callbacks import CallbackTable
-from bloomish.runtime.evaluate.plan.cuts import MOMENTARY, per_of
+from bloomish.runtime.evaluate.plan.cuts import per_of
 from bloomish.runtime.evaluate.plan.data import NO_RELATION, RelationPlan, RelationRule
-from bloomish.runtime.evaluate.plan.expressions import equals_exactly
+from bloomish.runtime.evaluate.plan.expressions import MOMENTARY, equals_exactly
 
 TOTALS_OF = "totals of "
 """The prefix of the name of the rule, and of the view, that keep the totals."""

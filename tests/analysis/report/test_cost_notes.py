@@ -41,12 +41,12 @@ class Desk(Program):
     {rules}
 """
 LINE = SOURCE.count("\n")
-SEARCH = "out(k, n) <= ask(t) & tickets(k, t, n) & (n % 7 == t)"
+SEARCH = "out(k, n) <= ask(t) & tickets(k, t, n) & (n % t == 7)"
 NOTED = {
     "search": (SEARCH, "all rows of tickets with one tenant for each row of ask, and tests", True),
     "scan": ("out(k, 0) <= ask(_) & tickets(k, _, _) & notin(closed(k))", "against closed", True),
-    "clock": ("out(k, 0) <= tickets(k, _, n) & (n < now())", "at each tick", True),
-    "view": ("out(k, x) <= closed(x) & tickets(k, _, n) & (n * k == x)", "change of closed", True),
+    "clock": ("out(k, 0) <= tickets(k, _, n) & (n * now() < 9)", "at each tick", True),
+    "view": ("out(k, x) <= closed(x) & tickets(k, _, n) & (n * x == 6)", "for each change", True),
     "join": ("out(k, 0) <= ask(t) & tickets(k, t, _) & closed(k)", "closed may match few", False),
     "projection": ("out(n, 0) <= ask(t) & tickets(_, t, n)", "may give the same row", False),
     "through a scratch": (
@@ -79,6 +79,9 @@ CHEAP = {
     "kept totals": "h(t, max_(n)) <= tickets(_, t, n); out(t, n) <= ask(t) & h(t, n) & (n > 3)",
     "short range": "out(k, x) <= ask(x) & tickets(k, _, _) & (x <= k) & (k < x + 5)",
     "one bound": "out(k, x) <= ask(x) & tickets(k, _, n) & (x <= n)",
+    "the clock": "out(k, 0) <= tickets(k, _, n) & (n < now())",
+    "computed": "out(k, n) <= ask(t) & tickets(k, t, n) & (n % 7 == t)",
+    "one bound in a view": "out(k, x) <= closed(x) & tickets(k, _, n) & (n > x)",
     "quotient": "out(k, x) <= closed(x) & tickets(k, _, n) & (n // 60 == x)",
     "threshold": "h(t, count()) <= tickets(_, t, _); "
     "out(k, t) <= tickets(k, t, _) & h(t, n) & (n > 9)",

@@ -162,6 +162,14 @@ VIEWS = {
     "quotient": "out(k, x) <= b(x, _) & a(k, _, _) & (k // 6 == x)",
     "quotient in an atom": "out(k, y) <= a(k, _, _) & b(k // 6, y)",
     "quotient under notin": "out(k, 0) <= a(k, _, _) & notin(b(k // 6, _))",
+    "remainder": "out(k, x) <= b(x, _) & a(k, _, v) & (k % 100_000 == x)",
+    "product in an atom": "out(k, y) <= a(k, _, _) & b(k * 2 - 20, y)",
+    "product under notin": "out(k, 0) <= a(k, _, _) & notin(b(k * k, _))",
+    "two computed sides": "out(k, x) <= b(x, _) & a(k, _, _) & (k * 2 == x * 3)",
+    "assigned product": "out(k, x) <= b(x, _) & a(k, _, _) & (w == k * 2) & (w >= x) & (w < x + 9)",
+    "one bound in a view": "out(k, x) <= b(x, _) & a(k, _, _) & (k < x)",
+    "sum of two rows": "out(k, x) <= b(x, y) & a(k, _, _) & (k + y == x)",
+    "guarded quotient": "out(k, x) <= b(x, _) & a(k, g, _) & (g != 0) & (k // g == x); out <= b",
     "second row under notin": "out(k, 0) <= a(k, g, _) & notin(b(_, g + 1)); "
     "rest = scratch(k=int); rest(k) <= a(k, g, _) & notin(b(_, g))",
     "threshold": "h = scratch(g=int, n=int); h(g, count()) <= a(_, g, _); "
@@ -223,12 +231,66 @@ def test_a_recursion_that_counts_upward_finds_the_row_before_a_lost_one(tmp_path
     assert_flat(cost)
 
 
-@pytest.mark.parametrize("test", ["(k < x)", "(k + 2 <= x)", "(x > k) & (v >= 0)"])
+RECURSIONS = {
+    "product": "out(0, n * 2) <= out(0, n) & (n % 4 > 0)",
+    "sum of two rows": "out(g, n + v) <= out(k, n) & a(k, g, v)",
+    "range": "out(1, k) <= out(0, n) & b(_, k) & (n <= k) & (k < n + 3)",
+}
+
+
+@pytest.mark.parametrize("rule", RECURSIONS.values(), ids=RECURSIONS)
+def test_a_recursion_that_computes_finds_the_rows_behind_a_lost_one(tmp_path, rule):
+    def cost(size):
+        node = evaluator(tmp_path, f"out <= b; {rule}", columns="one=int, other=int")
+        work(node, put_b=[(0, 2 * n + 1) for n in range(size)], put_a=[(0, 1, 2), (-1, 1, 4)])
+        before, visits = node.count("out"), work(node, drop_b=[(0, 41)])
+        assert node.count("out") < before - 1
+        return visits
+
+    assert_flat(cost)
+
+
+def test_a_view_counts_the_derivations_of_a_join_of_many_rows_with_many(tmp_path):
+    def cost(size):
+        node = evaluator(tmp_path, "out(k * x, 0) <= a(k, g, _) & b(x, g)")
+        many = size // 20
+        work(node, put_a=[(n, n % 2, 0) for n in range(many)], put_b=[(n, 0) for n in range(many)])
+        work(node, put_a=[(-1, 7, 0)])
+        return [work(node, **{verb: [(1, 7)]}) for verb in ("put_b", "drop_b") * 6][-1]
+
+    assert_flat(cost)
+
+
+BOUNDS = ("(k < x)", "(k + 2 <= x)", "(x > k) & (v >= 0)", "(k * 2 < x)", "(k - x < g)")
+TWO_BOUNDS = ("(k < x)", "(k < x + 99_999)"), ("(v > g - 1)", "(k < x)"), ("(v < x)", "(k >= g)")
+
+
+@pytest.mark.parametrize(
+    "test", [*BOUNDS, *(" & ".join(one) for pair in TWO_BOUNDS for one in permutations(pair))]
+)
 def test_an_event_reads_only_the_rows_on_one_side_of_its_bound(tmp_path, test):
     def cost(size):
         node = evaluator(tmp_path, f"out(k, v) <= ask(x, g) & a(k, g, v) & {test}")
         work(node, put_a=[row(n) for n in range(size)])
         return work(node, ask=[(5, 0)])
+
+    assert_flat(cost)
+
+
+def test_an_event_reads_no_row_that_equals_its_strict_bound_or_is_none(tmp_path):
+    def cost(size):
+        node = evaluator(tmp_path, "out(k, v) <= ask(x, _) & a(k, _, v) & (v > x)", "int | None")
+        work(node, put_a=[(-1, 0, 6), *((n, 0, 5 if n % 2 else None) for n in range(size))])
+        return work(node, ask=[(5, 0)])
+
+    assert_flat(cost)
+
+
+def test_an_event_finds_the_rows_whose_computed_argument_its_other_atom_has(tmp_path):
+    def cost(size):
+        node = evaluator(tmp_path, "out(k, y) <= a(k, _, _) & ask(y, _) & b(k * 3, y)")
+        work(node, put_a=[row(n) for n in range(size)], put_b=[(n, n) for n in range(size)])
+        return work(node, ask=[(6, 0)])
 
     assert_flat(cost)
 
@@ -418,10 +480,12 @@ MORE = {
 ALL = VIEWS | AGGREGATES | CALLS | MORE | REPLACED
 
 
-def outcome(node):
+def outcome(node, errors=None):
     try:
         node.tick()
-    except TickFailed:
+    except TickFailed as failure:
+        if errors is not None:
+            errors.append(failure.message)
         return None
     return node.contents("out")
 

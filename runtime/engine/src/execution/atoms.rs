@@ -1,17 +1,14 @@
 //! The steps of a join plan that read a relation: scans, deltas and lookups, and their negations.
 
 use crate::execution::batch::{Batch, Found, Registers, Trail};
+use crate::execution::env::Env;
 use crate::execution::exec::{Delta, Exec, Mode, Run, ALL};
-use crate::plan::steps::{Access, Atom, Branch, Operand, Order};
+use crate::plan::steps::{Access, Atom, Branch, Order, UsedIndex};
 use crate::relations::lanes::{Lanes, LANES};
 use crate::relations::relation::Relation;
-use crate::relations::sorted;
-use crate::values::interner::Interner;
 use crate::values::word::{hash_words, unrolled, Word};
 use std::collections::BTreeSet;
-use std::ops::{Range, RangeInclusive};
-
-type Ranks = RangeInclusive<u64>;
+use std::ops::Range;
 
 /// The most columns that a lookup uses.
 const WIDEST: usize = 16;
@@ -119,50 +116,34 @@ impl Search<'_> {
     }
 }
 
-impl Order {
-    /// Return the ranges of ranks that a match must read, lowest first, and the rank of `start`.
-    fn ranks(&self, interner: &Interner, regs: Registers) -> ([Ranks; 3], Option<u64>) {
-        const NO_RANKS: Ranks = RangeInclusive::new(1, 0);
-        let value = |bound: Option<Operand>| bound.map(|bound| regs.operand(bound));
-        let Some(shift) = self.shift else {
-            let rank = |bound| sorted::rank(interner, value(bound)?);
-            let (least, most, start) =
-                (rank(self.least), rank(self.most).unwrap_or(u64::MAX), rank(self.start));
-            let ranks = match self.descending {
-                true => least.unwrap_or(0)..=most.min(start.unwrap_or(u64::MAX)),
-                false => least.max(start).unwrap_or(0)..=most,
-            };
-            return ([NO_RANKS, ranks, NO_RANKS], start);
-        };
-        let rank = |bound, by, outward| {
-            shift.moved(sorted::number(interner, value(bound)?)?, by, outward).map(sorted::of_float)
-        };
-        let (lowest, highest) = (sorted::of_float(shift.lowest), sorted::of_float(shift.highest));
-        let least = rank(self.least, shift.least, -1.0).unwrap_or(0).max(lowest + 1);
-        let most = rank(self.most, shift.most, 1.0).unwrap_or(u64::MAX).min(highest - 1);
-        ([0..=lowest, least..=most, highest..=u64::MAX], None)
-    }
-}
-
 impl Atom {
     /// Return the most rows that the atom reads for any match.
     #[inline(always)]
     pub fn most_rows(&self, relations: &[Relation]) -> usize {
         match self.access {
-            Access::Index(slot) => relations[self.relation].longest(slot),
-            Access::Scan => relations[self.relation].live(),
+            Access::Index(slot) if !self.key.is_empty() => relations[self.relation].longest(slot),
+            Access::Index(_) | Access::Scan => relations[self.relation].live(),
             Access::Primary | Access::Delta => 1,
         }
     }
 
-    /// Return how many rows the atom reads for one match.
-    fn rows_for(&self, relations: &[Relation], regs: Registers) -> usize {
+    /// Return how many rows the atom reads for one match. A range is counted only up to `limit`.
+    #[inline(always)]
+    fn rows_for(&self, relations: &[Relation], env: &Env, regs: Registers, limit: usize) -> usize {
         let Access::Index(slot) = self.access else {
             return self.most_rows(relations);
         };
-        let mut room = [0; WIDEST];
+        let (relation, mut room) = (&relations[self.relation], [0; WIDEST]);
         room.iter_mut().zip(&self.key[..]).for_each(|(word, &part)| *word = regs.operand(part));
-        relations[self.relation].rows_of(slot, &room[..self.key.len()]).len()
+        let key = &room[..self.key.len()];
+        let Some(order) = &self.order else {
+            return relation.rows_of(slot, key).len();
+        };
+        match order.rows(relation, (slot, key), ALL, regs, env) {
+            Some(ids) => ids.take(limit).count(),
+            None if key.is_empty() => relation.live(),
+            None => relation.rows_of(slot, key).len(),
+        }
     }
 
     /// Return the lanes that match `row`, and bind the row's values in these lanes.
@@ -217,18 +198,31 @@ impl<'a> Exec<'a, '_> {
         }
         // A bucket may have grown since the run began. The branches then lack their indexes.
         let mut indexes = branches.iter().flat_map(|branch| &branch.indexes);
-        if !indexes.all(|index| relations[index.relation].has_index(index.slot, None)) {
+        let is_ready = |index: &UsedIndex| {
+            index.columns.is_empty() || relations[index.relation].has_index(index.slot, None)
+        };
+        if !indexes.all(is_ready) {
             return Ok(Some(staying));
         }
+        let rivals = || branches.iter().map(|one| steps.atom(one.start));
+        let has_ranges = rivals().chain([usual]).any(|atom| atom.order.is_some());
         let mut chosen = [usize::MAX; LANES];
         for lane in batch.lanes {
             let regs = batch.lane(lane);
-            let rows = usual.rows_for(relations, regs);
-            if rows > few {
-                let sizes =
-                    branches.iter().map(|one| steps.atom(one.start).rows_for(relations, regs));
-                let best = sizes.zip(0..).min().filter(|&(least, _)| 2 * least < rows);
-                chosen[lane] = best.map_or(usize::MAX, |(_, number)| number);
+            // Counting a range takes as long as reading it. So count only as far as the least.
+            let mut limit = if has_ranges { few } else { usize::MAX / 4 };
+            loop {
+                let rows = usual.rows_for(relations, self.env, regs, 2 * limit + 1);
+                if rows <= few {
+                    break;
+                }
+                let sizes = rivals().map(|one| one.rows_for(relations, self.env, regs, limit + 1));
+                let (least, number) = sizes.zip(0..).min().unwrap_or((rows, 0));
+                if least <= limit || rows <= 2 * limit {
+                    chosen[lane] = if 2 * least < rows { number } else { usize::MAX };
+                    break;
+                }
+                limit = 4 * limit + 1;
             }
         }
         for (number, branch) in branches.iter().enumerate() {
@@ -264,13 +258,47 @@ impl<'a> Exec<'a, '_> {
             || seen == Seen::Alive && atom.access != Access::Delta && relation.live() == 1;
         let mut search = Search { atom, relation, seen, cap, single };
         search.single |= search.is_by_key();
-        if let (Some(order), Access::Index(slot), false) = (&atom.order, atom.access, search.single)
-        {
-            return self.in_order(at, &search, slot, order, batch);
-        }
         let mut found = Found::new();
-        Ok(self.search(at, &search, &mut batch, &mut found)?
-            || found.count > 0 && self.take(at, &search, &mut batch, &found)?)
+        let is_over = match (&atom.order, atom.access) {
+            (Some(order), Access::Index(slot)) if order.first > 0 && !search.single => {
+                return self.in_order(at, &search, slot, order, batch);
+            }
+            (Some(order), Access::Index(slot)) => {
+                self.in_range(at, &search, (slot, order), &mut batch, &mut found)?
+            }
+            _ => self.search(at, &search, &mut batch, &mut found)?,
+        };
+        Ok(is_over || found.count > 0 && self.take(at, &search, &mut batch, &found)?)
+    }
+
+    /// Like `search`, but read only a range of each bucket that has an order.
+    #[inline(never)]
+    fn in_range(
+        &mut self,
+        at: usize,
+        search: &Search,
+        (slot, order): (usize, &Order),
+        batch: &mut Batch,
+        found: &mut Found,
+    ) -> Run<bool> {
+        let (relation, mut room) = (search.relation, [0; WIDEST]);
+        for lane in batch.lanes {
+            let key = search.key(batch.lane(lane), &mut room);
+            let range = order.rows(relation, (slot, key), search.cap, batch.lane(lane), self.env);
+            let mut step = Gathering { exec: self, at, search, batch, lane, found };
+            let fits = |regs: Registers, id| search.is_visible(id) && search.passes(regs, id);
+            let mut visited = 0;
+            let over = match range {
+                Some(ids) => step.gather(ids.inspect(|_| visited += 1), fits),
+                None if key.is_empty() => step.among(relation.span(), fits),
+                None => step.among(relation.rows_of(slot, key).iter().copied(), fits),
+            };
+            self.env.visited += visited;
+            if over? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Run the next steps with the rows of an ordered index, for one match after the other.

@@ -15,7 +15,7 @@ use crate::execution::eval::{self, Eval};
 use crate::execution::limits::Role;
 use crate::plan::expr::Expr;
 use crate::plan::program::{RulePlan, RULES};
-use crate::plan::steps::{Access, Atom, Computed, Each, Head, Operand, Step, Steps};
+use crate::plan::steps::{Access, Atom, Computed, Each, Head, Hint, Operand, Step, Steps};
 use crate::relations::lanes::{Lanes, LANES};
 use crate::relations::relation::Relation;
 use crate::values::lattice::Type;
@@ -268,12 +268,11 @@ impl Exec<'_, '_> {
                     Some(lanes) => lanes,
                     None => return Ok(true),
                 },
-                &Step::Offset { reg, of, times, by } => {
-                    match self.offset(reg, of, times, by, &mut batch) {
-                        Some(()) => continue,
-                        None => return self.skip(at, &[reg], batch),
-                    }
-                }
+                Step::Hint(hint) if hint.is_idle(self.relations, self.env.few) => continue,
+                Step::Hint(hint) => match self.hint(at, hint, &mut batch)? {
+                    Some(lanes) => lanes,
+                    None => return Ok(true),
+                },
                 Step::Absent(atom) if self.blocks_nothing(atom) => continue,
                 Step::Absent(atom) => match self.lone_row(at, atom) {
                     Some(row) => batch.lanes.without(atom.take_row(row, &mut batch)),
@@ -322,27 +321,21 @@ impl Exec<'_, '_> {
         }
     }
 
-    /// Set a register to `of * times + by`. Return `None` if a lookup by it might miss a row.
-    ///
-    /// That is so if some int is near an overflow: its row fails the tick, whatever `of` is.
-    fn offset(
-        &mut self,
-        reg: u16,
-        of: Operand,
-        times: i64,
-        by: i64,
-        batch: &mut Batch,
-    ) -> Option<()> {
-        if self.env.interner.has_extreme_ints {
-            return None;
-        }
+    /// Set the register of a hint, and return the lanes in which it has a value. Run the other
+    /// matches without that value. Return `None` if the run is over.
+    #[inline(never)]
+    fn hint(&mut self, at: usize, hint: &Hint, batch: &mut Batch) -> Run<Option<Lanes>> {
+        let mut without = Lanes::default();
         for lane in batch.lanes {
-            let Value::Int(int) = self.env.interner.value(batch.lane(lane).operand(of)) else {
-                return None;
-            };
-            batch.set(reg, lane, self.env.interner.int(int.checked_mul(times)?.checked_add(by)?));
+            let value = hint.eval(batch.lane(lane), self.env);
+            self.keep_time(batch, lane)?;
+            match value {
+                Some(word) => batch.set(hint.reg, lane, word),
+                None => without.add_if(true, lane),
+            }
         }
-        Some(())
+        let is_over = !without.is_empty() && self.skip(at, &[hint.reg], batch.part(without))?;
+        Ok((!is_over).then(|| batch.lanes.without(without)))
     }
 
     /// Return the lanes that pass a step. `binds` lists the registers that the step sets.
@@ -633,8 +626,8 @@ impl Exec<'_, '_> {
             Step::Test { uses, .. }
             | Step::Same { uses, .. }
             | Step::Let { uses, .. }
+            | Step::Hint(Hint { uses, .. })
             | Step::Each(Each { uses, .. }) => uses.iter().any(|reg| self.unknown.contains(reg)),
-            Step::Offset { of, .. } => self.is_unknown(*of),
             Step::Fork(_) | Step::End => false,
         }
     }

@@ -10,7 +10,8 @@ use crate::plan::steps::Step;
 use crate::relations::relation::Relation;
 use crate::values::word::Word;
 
-/// All groups of a rule are kept only if it has at most this many matches for each row it reads.
+/// An attempt to keep all groups gives up at this many matches for each row that the rule reads.
+/// Each further attempt goes this many times as far, once as many more rows were visited in vain.
 const MATCHES_PER_ROW: usize = 4;
 
 impl Fixpoint<'_, '_> {
@@ -102,7 +103,7 @@ impl Fixpoint<'_, '_> {
         }
         if let Some(matches) = &mut self.work.matches[rule] {
             matches.upkeep += self.work.visited[rule] - before;
-            if matches.upkeep > 4 * MATCHES_PER_ROW * rows {
+            if matches.upkeep > 4 * MATCHES_PER_ROW * rows.max(matches.size) {
                 self.forget(rule);
             }
         }
@@ -126,16 +127,16 @@ impl Fixpoint<'_, '_> {
         let rows = self.rows_read(spec);
         let matches = self.kept(rule);
         matches.waste += waste as i64;
-        if matches.is_whole || 2 * matches.waste < rows as i64 {
+        let size = rows.max(matches.size);
+        if matches.is_whole || 2 * matches.waste < size as i64 {
             return;
         }
         self.prepare(&spec.full, true);
-        let most = (MATCHES_PER_ROW * rows + plan.few) * spec.args.len();
-        let all = self.matches_of(&Job { counts: true, most, ..Job::new(rule, spec, &spec.full) });
-        *self.kept(rule) = match all {
-            Ok(_) => Matches { is_whole: true, ..Matches::default() },
-            Err(_) => Matches { waste: -4 * (MATCHES_PER_ROW * rows) as i64, ..Matches::default() },
-        };
+        let (size, width) = (MATCHES_PER_ROW * size + plan.few, spec.args.len());
+        let job = Job { counts: true, most: size * width, ..Job::new(rule, spec, &spec.full) };
+        let all = self.matches_of(&job);
+        let size = all.as_ref().map_or(size, |all| all.len() / width);
+        *self.kept(rule) = Matches { is_whole: all.is_ok(), size, ..Matches::default() };
         self.kept(rule).tick = self.env.tick;
         self.keep(rule, &all.unwrap_or_default(), 1);
     }

@@ -31,9 +31,8 @@ use crate::maintenance::agenda::{Agenda, Work};
 use crate::plan::program::{
     origin_name, BoundPlan, DeltaPlan, Kind, Plan, RulePlan, StratumPlan, RULES, TABLE,
 };
-use crate::plan::steps::{Access, Branch, Step, Steps};
+use crate::plan::steps::{Access, Step, Steps};
 use crate::relations::relation::Relation;
-use crate::relations::sorted;
 use crate::values::lattice::{Lattice, Type};
 use crate::values::word::{cmp_at_sight, same_words, Word};
 use std::cmp::Ordering;
@@ -267,42 +266,6 @@ impl Fixpoint<'_, '_> {
         match stratum.rules.iter().find(computes) {
             Some(&rule) => Err(Fail::beyond(rule, &self.env.externals.limits.too_many_rounds)),
             None => Ok(()),
-        }
-    }
-
-    /// Build the indexes that a plan reads. If `lone` is set, skip relations with at most one row.
-    pub fn prepare(&mut self, steps: &Steps, lone: bool) {
-        self.prepare_branch(steps, &steps.main, lone, false);
-    }
-
-    /// Build the indexes of a branch, and of its own branches if a match could take them.
-    #[inline(always)]
-    fn prepare_branch(&mut self, steps: &Steps, branch: &Branch, lone: bool, is_bulk: bool) {
-        if !(branch.indexes.is_empty() && branch.forks.is_empty()) {
-            self.build_indexes(steps, branch, lone, is_bulk);
-        }
-    }
-
-    fn build_indexes(&mut self, steps: &Steps, branch: &Branch, lone: bool, is_bulk: bool) {
-        for index in &branch.indexes {
-            let relation = &self.relations[index.relation];
-            if lone && (relation.is_empty() || relation.lone().is_some()) {
-                continue;
-            }
-            self.relations[index.relation].ensure_index(index.slot, &index.columns);
-            if let Some(column) = index.order {
-                let rank = |word| sorted::rank(self.env.interner, word).unwrap_or(u64::MAX);
-                self.relations[index.relation].sort(index.slot, column, rank);
-            }
-        }
-        for &at in &branch.forks {
-            let may_divert =
-                steps.atom(at + 1).most_rows(self.relations) > self.env.small_bucket(is_bulk);
-            if let (Step::Fork(branches), true) = (&steps[at], may_divert) {
-                branches
-                    .iter()
-                    .for_each(|branch| self.prepare_branch(steps, branch, false, is_bulk));
-            }
         }
     }
 

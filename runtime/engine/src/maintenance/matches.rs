@@ -22,9 +22,11 @@ pub struct Matches {
     pub groups: HashMap<Box<[Word]>, Group, Mixer>,
     /// Set if `groups` has every group of the rule.
     pub is_whole: bool,
-    /// How many rows the backward queries have visited in vain. After a failed attempt to keep all
-    /// groups, this begins below zero.
+    /// How many rows the backward queries have visited in vain. After a failed attempt to keep
+    /// totals, this begins below zero.
     pub waste: i64,
+    /// How many matches the last attempt to keep all groups has found, or has given up at.
+    pub size: usize,
     /// How many rows were visited to keep the groups up to date, since one was last read.
     pub upkeep: usize,
     /// The number of the last tick that has touched these matches.

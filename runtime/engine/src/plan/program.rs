@@ -2,6 +2,7 @@
 //!
 //! This file holds data only. `read` makes it from what Python hands over.
 
+use crate::plan::expr::Expr;
 use crate::plan::steps::{Head, Steps};
 use crate::values::lattice::{Lattice, Type};
 use crate::values::word::Word;
@@ -49,8 +50,22 @@ pub struct RelationPlan {
     pub plain: Vec<usize>,
     pub merges: Vec<(usize, Lattice)>,
     pub indexes: Vec<Vec<u16>>,
+    /// The columns from `arity` on, which exist only in ordered indexes.
+    pub computed: Vec<ComputedColumn>,
     pub types: Vec<Type>,
     pub name: String,
+}
+
+/// What an ordered index computes from each row. The registers are the row's columns.
+pub struct ComputedColumn {
+    /// A row is left out if one of these is false.
+    pub tests: Vec<Expr>,
+    /// Each value is converted to its type, if it fits.
+    pub values: Vec<(Expr, Type)>,
+    /// Set if the rows are ranked by a hash of the values. Otherwise there is only one value.
+    pub is_hashed: bool,
+    /// Set if it calls a function for a call with a time limit.
+    pub is_timed: bool,
 }
 
 pub struct DeltaPlan {

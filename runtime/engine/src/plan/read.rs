@@ -2,10 +2,12 @@
 
 use crate::plan::expr::{Expr, Field, Packing};
 use crate::plan::program::{
-    AggregateColumn, AggregateName, AggregatePlan, BoundPlan, DeltaPlan, FactsPlan, Kind, Plan,
-    RelationPlan, RulePlan, TwinPlan,
+    AggregateColumn, AggregateName, AggregatePlan, BoundPlan, ComputedColumn, DeltaPlan, FactsPlan,
+    Kind, Plan, RelationPlan, RulePlan, TwinPlan,
 };
-use crate::plan::steps::{Access, Atom, Branch, Each, Head, HeadArg, Operand, Order, Step, Steps};
+use crate::plan::steps::{
+    self, Access, Atom, Branch, Each, Head, HeadArg, Hint, Operand, Order, Step, Steps,
+};
 use crate::values::convert::from_python;
 use crate::values::interner::Interner;
 use crate::values::lattice::{Lattice, Type};
@@ -224,19 +226,41 @@ fn read_order(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Option<Or
     if value.is_none() {
         return Ok(None);
     }
-    let mut bound = |name: &str| -> PyResult<Option<Operand>> {
-        let bound = value.getattr(name)?;
-        (!bound.is_none()).then(|| read_operand(&bound, interner)).transpose()
+    let mut bounds = |name: &str| -> PyResult<Box<[steps::Bound]>> {
+        let given: Vec<(Bound<'_, PyAny>, bool, f64)> = value.getattr(name)?.extract()?;
+        let read = |(value, is_strict, shift)| {
+            Ok(steps::Bound { value: read_operand(&value, interner)?, is_strict, shift })
+        };
+        given.into_iter().map(read).collect()
     };
+    let (least, most) = (bounds("least")?, bounds("most")?);
+    let (equal, start) = (list(&field!(value, "equal")?)?, field!(value, "start")?);
     Ok(Some(Order {
         column: field!(value, "column")?.extract()?,
         descending: field!(value, "descending")?.extract()?,
         first: field!(value, "first")?.extract()?,
-        least: bound("least")?,
-        most: bound("most")?,
-        start: bound("start")?,
-        shift: field!(value, "shift")?.extract()?,
+        least,
+        most,
+        equal: equal.iter().map(|one| read_operand(one, interner)).collect::<PyResult<_>>()?,
+        start: (!start.is_none()).then(|| read_operand(&start, interner)).transpose()?,
+        safe: field!(value, "safe")?.extract()?,
+        is_lazy: field!(value, "is_lazy")?.extract()?,
     }))
+}
+
+fn read_computed(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<ComputedColumn> {
+    let mut values = Vec::new();
+    for pair in list(&field!(value, "values")?)? {
+        let (expr, type_): (Bound<'_, PyAny>, Bound<'_, PyAny>) = pair.extract()?;
+        values.push((read_expr(&expr, interner)?, read_type(&type_, interner)?));
+    }
+    let tests = list(&field!(value, "tests")?)?;
+    Ok(ComputedColumn {
+        tests: tests.iter().map(|test| read_expr(test, interner)).collect::<PyResult<_>>()?,
+        values,
+        is_hashed: field!(value, "is_hashed")?.extract()?,
+        is_timed: field!(value, "is_timed")?.extract()?,
+    })
 }
 
 fn read_each(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Each> {
@@ -267,12 +291,16 @@ fn read_step(step: Any<'_, '_>, interner: &mut Interner) -> PyResult<Step> {
             uses: numbers(&field!(step, "uses")?)?,
         },
         "fork" => Step::Fork(Vec::new()),
-        "offset" => Step::Offset {
-            reg: field!(step, "register")?.extract()?,
-            of: read_operand(&field!(step, "value")?, interner)?,
-            times: field!(step, "times")?.extract()?,
-            by: field!(step, "by")?.extract()?,
-        },
+        "hint" => {
+            let amount = field!(step, "amount")?;
+            Step::Hint(Hint {
+                reg: field!(step, "register")?.extract()?,
+                value: read_expr(&field!(step, "value")?, interner)?,
+                relation: field!(step, "relation")?.extract()?,
+                amount: (!amount.is_none()).then(|| read_expr(&amount, interner)).transpose()?,
+                uses: numbers(&field!(step, "uses")?)?,
+            })
+        }
         "same" | "let" => {
             let reg = field!(step, "register")?.extract()?;
             let value = read_expr(&field!(step, "value")?, interner)?;
@@ -325,6 +353,10 @@ fn read_relation(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Relati
     for type_ in list(&field!(value, "types")?)? {
         types.push(read_type(&type_, interner)?);
     }
+    let mut computed = Vec::new();
+    for column in list(&field!(value, "computed")?)? {
+        computed.push(read_computed(&column, interner)?);
+    }
     Ok(RelationPlan {
         name: field!(value, "name")?.extract()?,
         arity: field!(value, "arity")?.extract()?,
@@ -344,6 +376,7 @@ fn read_relation(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Relati
         plain: field!(value, "plain")?.extract()?,
         merges,
         indexes: field!(value, "indexes")?.extract()?,
+        computed,
         types,
     })
 }

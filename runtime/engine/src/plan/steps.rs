@@ -46,37 +46,37 @@ pub struct Atom {
 /// Lets an atom read its index in the order of a column, and skip rows that are not needed.
 #[derive(Clone, Debug)]
 pub struct Order {
+    /// A column of the relation, or one of its computed columns.
     pub column: u16,
     pub descending: bool,
     /// Stop the scan once it has derived this many head rows. 0 means no limit.
     pub first: usize,
-    /// Bounds on the column. Later steps would drop any row below `least` or above `most`.
-    pub least: Option<Operand>,
-    pub most: Option<Operand>,
+    /// Later steps would drop any row below one of `least`, or above one of `most`.
+    pub least: Box<[Bound]>,
+    pub most: Box<[Bound]>,
+    /// The values of a hashed column, in place of bounds.
+    pub equal: Box<[Operand]>,
     /// The scan may start at this value. Rows with exactly this value do not count towards `first`.
     pub start: Option<Operand>,
-    pub shift: Option<Shift>,
+    /// Set if a bound has a shift.
+    pub safe: Option<Safe>,
+    /// Set if a small bucket is read as a whole.
+    pub is_lazy: bool,
 }
 
-/// Constants that are added to the bounds of an `Order`, in the units of `sorted::number`.
+#[derive(Clone, Copy, Debug)]
+pub struct Bound {
+    pub value: Operand,
+    /// Set if a row with exactly this value is dropped, too.
+    pub is_strict: bool,
+    /// A constant that is added to the value, in the units of `sorted::number`.
+    pub shift: f64,
+}
+
+/// The comparisons with a shift cannot fail for values between these two. Any other row is read in
+/// any case, and any other bound is ignored.
 #[derive(Clone, Copy, Debug, FromPyObject)]
-pub struct Shift {
-    pub least: f64,
-    pub most: f64,
-    /// The comparisons cannot fail for values between these two. Any other row is read in any case,
-    /// and any other bound is ignored.
-    pub lowest: f64,
-    pub highest: f64,
-}
-
-impl Shift {
-    /// Return a number beyond `bound + by`, so far that no rounding matters. `outward` is -1 for a
-    /// lower bound, and 1 for an upper one.
-    pub fn moved(&self, bound: f64, by: f64, outward: f64) -> Option<f64> {
-        let slack = (bound.abs() + by.abs()) * 16.0 * f64::EPSILON;
-        (self.lowest < bound && bound < self.highest).then_some(bound + by + outward * slack)
-    }
-}
+pub struct Safe(pub f64, pub f64);
 
 #[derive(Clone, Debug)]
 #[repr(u8)] // a plain tag is quicker to test
@@ -101,19 +101,25 @@ pub enum Step {
         uses: Box<[u16]>,
     },
     Each(Each),
-    /// Set a register to the int `of * times + by`, by which a later step finds its rows. Those
-    /// rows are still tested. So the register may stay unknown, and that step then reads all rows.
-    Offset {
-        reg: u16,
-        of: Operand,
-        times: i64,
-        by: i64,
-    },
+    Hint(Hint),
     /// The next step reads an atom. A match takes one of these branches instead, if the first atom
     /// of that branch has far fewer rows for it. All branches find the same matches.
     Fork(Vec<Branch>),
     /// The match is complete. The steps after this one belong to a branch.
     End,
+}
+
+/// A value by which a later step finds its rows. Those rows are still tested. So the register may
+/// stay unknown, and that step then reads all rows.
+#[derive(Clone, Debug)]
+pub struct Hint {
+    pub reg: u16,
+    pub value: Expr,
+    /// The int that the test adds to a row's value, or subtracts, if `value` undoes that.
+    pub amount: Option<Expr>,
+    /// The value is not needed while this relation has few rows.
+    pub relation: Option<usize>,
+    pub uses: Box<[u16]>,
 }
 
 /// The steps from `start` to the next `End`.
@@ -168,6 +174,8 @@ pub struct UsedIndex {
     pub columns: Box<[u16]>,
     /// The column in whose order the plan reads it.
     pub order: Option<u16>,
+    /// See `Order::is_lazy`.
+    pub is_lazy: bool,
 }
 
 /// A join plan.
@@ -264,9 +272,10 @@ fn keep_needed_registers(steps: &mut [Step], head: &[HeadArg]) {
             Step::Rows(atom) | Step::Absent(atom) => {
                 atom.carried = needed[..].into();
                 needed.extend(atom.operands().filter_map(Operand::register));
-                let bounds =
-                    atom.order.iter().flat_map(|order| [order.least, order.most, order.start]);
-                needed.extend(bounds.flatten().filter_map(Operand::register));
+                if let Some(order) = &atom.order {
+                    let bounds = order.least.iter().chain(&order.most).map(|bound| bound.value);
+                    needed.extend(bounds.chain(order.start).filter_map(Operand::register));
+                }
             }
             Step::Each(each) => {
                 each.carried = needed[..].into();
@@ -279,7 +288,7 @@ fn keep_needed_registers(steps: &mut [Step], head: &[HeadArg]) {
                 value.reads(&mut needed);
             }
             Step::Test { test: value, .. } | Step::Let { value, .. } => value.reads(&mut needed),
-            Step::Offset { of, .. } => needed.extend(of.register()),
+            Step::Hint(hint) => needed.extend(&hint.uses),
             Step::End => {
                 of_branches.push((at + 1, std::mem::replace(&mut needed, of_head.clone())))
             }
@@ -307,12 +316,15 @@ impl Atom {
             return None;
         };
         let order = self.order.as_ref().map(|order| order.column);
-        Some(UsedIndex { relation: self.relation, slot, columns: self.columns.clone(), order })
+        let is_lazy = self.order.as_ref().is_some_and(|order| order.is_lazy);
+        let columns = self.columns.clone();
+        Some(UsedIndex { relation: self.relation, slot, columns, order, is_lazy })
     }
 
     /// Return the values that the atom's rows must have.
     pub fn operands(&self) -> impl Iterator<Item = Operand> + '_ {
-        self.key.iter().copied().chain(self.checks.iter().map(|check| check.1))
+        let hashed = self.order.iter().flat_map(|order| &order.equal);
+        self.key.iter().chain(hashed).copied().chain(self.checks.iter().map(|check| check.1))
     }
 }
 
@@ -322,7 +334,7 @@ impl Step {
         match self {
             Step::Rows(atom) => atom.binds.iter().map(|bind| bind.1).collect(),
             Step::Each(each) => each.binds.iter().map(|bind| bind.1).collect(),
-            Step::Let { reg, .. } | Step::Offset { reg, .. } => vec![*reg],
+            Step::Let { reg, .. } | Step::Hint(Hint { reg, .. }) => vec![*reg],
             Step::Absent(_) | Step::Test { .. } | Step::Same { .. } => Vec::new(),
             Step::Fork(_) | Step::End => Vec::new(),
         }

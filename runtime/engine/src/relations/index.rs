@@ -6,7 +6,7 @@
 //! take constant time, however many rows share a key.
 
 use crate::relations::lanes::LANES;
-use crate::relations::sorted::Sorted;
+use crate::relations::sorted::{Ranking, Sorted};
 use crate::relations::table::Table;
 use crate::values::word::{hash_words, Word};
 use std::hint::black_box;
@@ -200,7 +200,13 @@ impl Index {
     }
 
     /// Update the ordered index on `column`. The first call builds it.
-    pub fn sort(&mut self, data: &[Word], arity: usize, column: u16, rank: impl Fn(Word) -> u64) {
+    pub fn sort(
+        &mut self,
+        data: &[Word],
+        arity: usize,
+        column: u16,
+        rank: impl FnMut(&[Word]) -> Ranking,
+    ) {
         let at = self.orders.iter().position(|order| order.column == column).unwrap_or_else(|| {
             let mut order = Sorted::new(column);
             for (bucket, number) in self.buckets.iter().zip(0..) {

@@ -8,7 +8,7 @@
 
 use crate::relations::index::Index;
 use crate::relations::lanes::{Lanes, LANES};
-use crate::relations::sorted::Sorted;
+use crate::relations::sorted::{Ranking, Sorted};
 use crate::relations::table::Table;
 use crate::values::word::{hash_words, same_words, unrolled, Word};
 use std::borrow::Cow;
@@ -786,7 +786,7 @@ impl Relation {
     }
 
     /// Update the ordered index on `column` of the index in `slot`.
-    pub fn sort(&mut self, slot: usize, column: u16, rank: impl Fn(Word) -> u64) {
+    pub fn sort(&mut self, slot: usize, column: u16, rank: impl FnMut(&[Word]) -> Ranking) {
         if let Some(index) = &mut self.indexes[slot] {
             index.sort(&self.data, self.arity, column, rank);
         }

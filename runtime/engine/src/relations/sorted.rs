@@ -2,11 +2,24 @@
 //!
 //! Ranking a float or a string mostly needs the interner, to which a relation has no access. So a
 //! new row waits in a list, and enters the tree only when a plan is about to read the index.
+//!
+//! The column may be computed from the row: see `ComputedColumn`. The tree holds only ranks, so a
+//! computed value need not stay in the interner.
 
 use crate::values::interner::Interner;
-use crate::values::word::{Value, Word};
+use crate::values::scalar::DECIMAL;
+use crate::values::word::{Value, Word, NONE};
 use std::collections::BTreeSet;
-use std::ops::RangeInclusive;
+use std::ops::{ControlFlow, RangeInclusive};
+
+pub type Ranks = RangeInclusive<u64>;
+/// The rank of a row, or `None` if no reader needs that row. `Break` lets all further rows wait.
+pub type Ranking = ControlFlow<(), Option<u64>>;
+
+/// The rank of a bottom.
+pub const BOTTOM: u64 = u64::MAX - 1;
+/// The rank of a row whose value is unknown, or has no order. Each range includes such rows.
+pub const FAILED: u64 = u64::MAX;
 
 /// Map a value to a number, and keep the order: `a < b` implies `rank(a) <= rank(b)`.
 pub fn rank(interner: &Interner, word: Word) -> Option<u64> {
@@ -18,6 +31,30 @@ pub fn rank(interner: &Interner, word: Word) -> Option<u64> {
         }
         _ => number(interner, word).map(of_float),
     }
+}
+
+/// Return the rank under which an index holds a value.
+pub fn rank_in_index(interner: &Interner, word: Word) -> u64 {
+    rank(interner, word).unwrap_or(if word == NONE { BOTTOM } else { FAILED })
+}
+
+/// Return whether each value that is greater or less than this one also has another rank.
+pub fn has_own_rank(interner: &Interner, word: Word) -> bool {
+    const EXACT: f64 = (1u64 << 53) as f64;
+    !is_decimal(interner, word) && number(interner, word).is_some_and(|float| float.abs() < EXACT)
+}
+
+/// Return a number that is the same for values which are equal by `==`, such as 1 and 1.0.
+pub fn hash(interner: &Interner, word: Word) -> u64 {
+    let is_number = matches!(interner.value(word), Value::Int(_) | Value::Float(_));
+    match is_number || is_decimal(interner, word) {
+        true => rank_in_index(interner, word),
+        false => interner.content_hash(word),
+    }
+}
+
+fn is_decimal(interner: &Interner, word: Word) -> bool {
+    matches!(interner.value(word), Value::Scalar(_)) && interner.scalar(word).code == DECIMAL
 }
 
 /// Return the float by which a number or a time is ranked. Dates count days, other times count
@@ -55,6 +92,10 @@ pub struct Sorted {
     tree: BTreeSet<(u32, u64, u32)>,
     places: Vec<Place>,
     waiting: Vec<u32>,
+    /// The least id in `waiting`.
+    first_waiting: Option<u32>,
+    /// Set once a row has had the rank `FAILED`.
+    has_failed: bool,
 }
 
 impl Sorted {
@@ -68,6 +109,7 @@ impl Sorted {
         }
         self.places[id as usize] = Place::Waiting(bucket);
         self.waiting.push(id);
+        self.first_waiting = Some(self.first_waiting.map_or(id, |first| first.min(id)));
     }
 
     pub fn unlink(&mut self, id: u32) {
@@ -77,25 +119,49 @@ impl Sorted {
     }
 
     /// Insert the waiting rows into the tree.
-    pub fn catch_up(&mut self, data: &[Word], arity: usize, rank: impl Fn(Word) -> u64) {
-        for id in std::mem::take(&mut self.waiting) {
+    pub fn catch_up(
+        &mut self,
+        data: &[Word],
+        arity: usize,
+        mut rank: impl FnMut(&[Word]) -> Ranking,
+    ) {
+        let (mut entries, mut waiting) = (Vec::new(), std::mem::take(&mut self.waiting));
+        let mut done = 0;
+        for &id in &waiting {
             if let Place::Waiting(bucket) = self.places[id as usize] {
-                let rank = rank(data[id as usize * arity + usize::from(self.column)]);
-                self.places[id as usize] = Place::At(bucket, rank);
-                self.tree.insert((bucket, rank, id));
+                let ControlFlow::Continue(rank) = rank(&data[id as usize * arity..][..arity])
+                else {
+                    break;
+                };
+                self.places[id as usize] =
+                    rank.map_or(Place::Absent, |rank| Place::At(bucket, rank));
+                self.has_failed |= rank == Some(FAILED);
+                entries.extend(rank.map(|rank| (bucket, rank, id)));
             }
+            done += 1;
         }
+        self.waiting = waiting.split_off(done);
+        self.first_waiting = self.waiting.iter().copied().min();
+        match self.tree.is_empty() {
+            true => self.tree = entries.into_iter().collect(), // this is quicker than insertions
+            false => self.tree.extend(entries),
+        }
+    }
+
+    /// Return whether no row with an id below `cap` is waiting.
+    pub fn has_all_below(&self, cap: u32) -> bool {
+        self.first_waiting.is_none_or(|first| first >= cap)
     }
 
     /// Return (rank, id) for each row of a bucket whose rank is in the given range, lowest first.
     pub fn rows(
         &self,
         bucket: u32,
-        ranks: RangeInclusive<u64>,
+        ranks: Ranks,
     ) -> impl DoubleEndedIterator<Item = (u64, u32)> + '_ {
-        debug_assert!(self.waiting.is_empty());
         let range = (bucket, *ranks.start(), 0)..=(bucket, *ranks.end(), u32::MAX);
-        let rows = (!ranks.is_empty()).then(|| self.tree.range(range));
+        let may_have = !ranks.is_empty() && (self.has_failed || *ranks.start() < FAILED);
+        let rows = may_have.then(|| self.tree.range(range));
         rows.into_iter().flatten().map(|&(_, rank, id)| (rank, id))
     }
 }
@@ -119,9 +185,25 @@ mod tests {
         let (mut sorted, data) = (Sorted::new(0), [30, 10, 20, 5]);
         (0..4).for_each(|id| sorted.link(u32::from(id == 3), id));
         sorted.unlink(2);
-        sorted.catch_up(&data, 1, |word| word);
+        sorted.catch_up(&data, 1, |row| ControlFlow::Continue(Some(row[0])));
         assert_eq!(sorted.rows(0, 0..=u64::MAX).collect::<Vec<_>>(), [(10, 1), (30, 0)]);
         sorted.unlink(1);
         assert_eq!(sorted.rows(0, 0..=29).count(), 0);
+    }
+
+    #[test]
+    fn rows_wait_while_their_ranking_is_interrupted() {
+        let (mut sorted, data) = (Sorted::new(0), [30, 0, 20, 5]);
+        (0..4).for_each(|id| sorted.link(0, id));
+        let ranked = |row: &[Word]| ControlFlow::Continue(Some(row[0]).filter(|&rank| rank > 0));
+        sorted.catch_up(
+            &data,
+            1,
+            |row| if row == [20] { ControlFlow::Break(()) } else { ranked(row) },
+        );
+        assert!(sorted.has_all_below(2) && !sorted.has_all_below(3));
+        sorted.catch_up(&data, 1, ranked);
+        assert!(sorted.has_all_below(u32::MAX));
+        assert_eq!(sorted.rows(0, 0..=FAILED).collect::<Vec<_>>(), [(5, 3), (20, 2), (30, 0)]);
     }
 }

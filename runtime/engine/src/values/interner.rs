@@ -92,9 +92,6 @@ struct Entry {
     hash: u64,
 }
 
-/// The largest constant in a sum such as `at + 1` that the planner solves for its variable.
-const LARGEST_OFFSET: u64 = 1 << 48;
-/// About how many words a small value takes.
 const WORDS_PER_VALUE: usize = 16;
 /// No sweep begins until at least this many new values have been added.
 const SWEEP_FLOOR: usize = 1 << 14;
@@ -110,8 +107,8 @@ const UNWRAPPED: u32 = u32::MAX;
 
 #[derive(Clone, Default)]
 pub struct Interner {
-    /// Set once an int has occurred that is within `LARGEST_OFFSET` of an overflow.
-    pub has_extreme_ints: bool,
+    /// The greatest magnitude of an int that has occurred, and does not fit into a word.
+    largest_int: u64,
     entries: Vec<Entry>,
     free: Vec<u32>,
     /// The handles of the values, by hash. Most lookups are for new values, and this kind of table
@@ -297,10 +294,16 @@ impl Interner {
     #[inline(always)]
     pub fn int(&mut self, value: i64) -> Word {
         small_int(value).unwrap_or_else(|| {
-            self.has_extreme_ints |= value.unsigned_abs() >= (1 << 63) - LARGEST_OFFSET;
+            self.largest_int = self.largest_int.max(value.unsigned_abs());
             let hash = mix(mix(value as u64) ^ 1);
             self.intern(hash, |obj| *obj == Obj::Int(value), || Obj::Int(value))
         })
+    }
+
+    /// Return whether no int so far can overflow in a sum or a difference with this amount.
+    pub fn can_add(&self, amount: i64) -> bool {
+        const SMALL: u64 = 1 << 60;
+        self.largest_int.max(SMALL).saturating_add(amount.unsigned_abs()) <= i64::MAX as u64
     }
 
     /// Intern a float. The caller rejects NaN. Negative zero becomes zero.

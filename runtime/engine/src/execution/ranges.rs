@@ -1,0 +1,155 @@
+//! Which rows of an ordered index a match must read, and the ranks of computed columns.
+//!
+//! A range only spares rows for which a later step would be false. So it includes each row for
+//! which that step could fail.
+
+use crate::execution::batch::{Column, Registers};
+use crate::execution::env::Env;
+use crate::plan::program::ComputedColumn;
+use crate::plan::steps::{Bound, Hint, Order, Safe};
+use crate::relations::lanes::LANES;
+use crate::relations::relation::Relation;
+use crate::relations::sorted::{self, Ranks, BOTTOM, FAILED};
+use crate::values::interner::Interner;
+use crate::values::word::{mix, Value, Word, NONE};
+
+const NO_RANKS: Ranks = Ranks::new(1, 0);
+/// The ways in which a range widens at its lower end, and at its upper end.
+const DOWN: i8 = -1;
+const UP: i8 = 1;
+
+impl Hint {
+    /// Return whether the step that reads the value ignores it in any case.
+    #[inline(always)]
+    pub fn is_idle(&self, relations: &[Relation], few: usize) -> bool {
+        self.relation.is_some_and(|relation| relations[relation].span().len() <= few)
+    }
+
+    /// Return the value, or `None` if a lookup by it might miss a row.
+    ///
+    /// That is so if some int is near an overflow: its row fails the tick, whatever the value is.
+    pub fn eval(&self, regs: Registers, env: &mut Env) -> Option<Word> {
+        let word = self.value.eval(regs, env).ok()?;
+        let Some(amount) = &self.amount else {
+            return Some(word);
+        };
+        let amount = amount.eval(regs, env).ok()?;
+        match (env.interner.value(word), env.interner.value(amount)) {
+            (Value::Int(_), Value::Int(amount)) if env.interner.can_add(amount) => Some(word),
+            _ => None,
+        }
+    }
+}
+
+impl Order {
+    /// Return the rows of a bucket that a match must read, among those with an id below `cap`.
+    /// Return `None` if the bucket is small, or its order is not known.
+    pub fn rows<'r>(
+        &self,
+        relation: &'r Relation,
+        (slot, key): (usize, &[Word]),
+        cap: u32,
+        regs: Registers,
+        env: &Env,
+    ) -> Option<impl Iterator<Item = u32> + 'r> {
+        if self.is_lazy && relation.rows_of(slot, key).len() <= env.few {
+            return None;
+        }
+        let (index, bucket) = relation.sorted(slot, key, self.column)?;
+        let ranges = index.has_all_below(cap).then(|| self.ranks(env.interner, regs).0)?;
+        Some(ranges.into_iter().flat_map(move |ranks| index.rows(bucket, ranks)).map(|row| row.1))
+    }
+
+    /// Return the ranges of ranks that a match must read, lowest first, and the rank of `start`.
+    pub fn ranks(&self, interner: &Interner, regs: Registers) -> ([Ranks; 3], Option<u64>) {
+        if !self.equal.is_empty() {
+            let values = self.equal.iter().map(|&one| regs.operand(one));
+            let rank = values.fold(0, |rank, word| with_value(interner, rank, word));
+            return ([NO_RANKS, rank..=rank, FAILED..=FAILED], None);
+        }
+        let rank = |bound: &Bound, outward| match self.safe {
+            Some(safe) => bound.shifted(interner, regs, safe, outward),
+            None => bound.rank(interner, regs, outward),
+        };
+        let least = self.least.iter().filter_map(|one| rank(one, DOWN)).max();
+        let most = self.most.iter().filter_map(|one| rank(one, UP)).min();
+        if let Some(safe) = self.safe {
+            let [lowest, highest] = [safe.0, safe.1].map(sorted::of_float);
+            let ranks =
+                least.unwrap_or(0).max(lowest + 1)..=most.unwrap_or(FAILED).min(highest - 1);
+            return ([0..=lowest, ranks, highest..=FAILED], None);
+        }
+        // A bottom passes no comparison with a value.
+        let most = most.unwrap_or(if least.is_some() { BOTTOM - 1 } else { BOTTOM });
+        let start = self.start.and_then(|start| sorted::rank(interner, regs.operand(start)));
+        let ranks = match self.descending {
+            true => least.unwrap_or(0)..=most.min(start.unwrap_or(BOTTOM)),
+            false => least.max(start).unwrap_or(0)..=most,
+        };
+        ([NO_RANKS, ranks, FAILED..=FAILED], start)
+    }
+}
+
+impl Bound {
+    /// Return the outermost rank of a value within this bound.
+    fn rank(&self, interner: &Interner, regs: Registers, outward: i8) -> Option<u64> {
+        let word = regs.operand(self.value);
+        let rank = sorted::rank(interner, word)?;
+        match self.is_strict && sorted::has_own_rank(interner, word) {
+            true => rank.checked_add_signed((-outward).into()),
+            false => Some(rank),
+        }
+    }
+
+    /// Return a rank so far beyond the shifted bound that no rounding matters.
+    fn shifted(
+        &self,
+        interner: &Interner,
+        regs: Registers,
+        safe: Safe,
+        outward: i8,
+    ) -> Option<u64> {
+        let bound = sorted::number(interner, regs.operand(self.value))?;
+        let slack = (bound.abs() + self.shift.abs()) * 16.0 * f64::EPSILON;
+        let moved = bound + self.shift + f64::from(outward) * slack;
+        (safe.0 < bound && bound < safe.1).then(|| sorted::of_float(moved))
+    }
+}
+
+/// Add a value to the rank of a hashed column.
+fn with_value(interner: &Interner, rank: u64, word: Word) -> u64 {
+    mix(rank ^ sorted::hash(interner, word)) >> 1
+}
+
+impl ComputedColumn {
+    /// Return the rank of a row, or `None` if it can be in no match. `columns` is scratch memory.
+    pub fn rank(&self, row: &[Word], columns: &mut Vec<Column>, env: &mut Env) -> Option<u64> {
+        if columns.len() < row.len() {
+            columns.resize(row.len(), [NONE; LANES]);
+        }
+        columns.iter_mut().zip(row).for_each(|(column, &word)| column[0] = word);
+        let regs = Registers { columns, lane: 0 };
+        let mut has_failed = false;
+        for test in &self.tests {
+            match test.truth(regs, env) {
+                Ok(false) => return None,
+                passed => has_failed |= passed.is_err(),
+            }
+        }
+        if has_failed {
+            return Some(FAILED);
+        }
+        let mut rank = 0;
+        for (value, type_) in &self.values {
+            let Ok(word) = value.eval(regs, env) else {
+                return Some(FAILED);
+            };
+            let word = env.shape(word, type_);
+            rank = match self.is_hashed {
+                true => with_value(env.interner, rank, word),
+                false => sorted::rank_in_index(env.interner, word),
+            };
+        }
+        Some(rank)
+    }
+}

@@ -1,0 +1,79 @@
+//! Builds the indexes that a plan is about to read, and brings the ordered ones up to date.
+//!
+//! An ordered index makes each write slower. So most are built only once a bucket is large. Until
+//! then, a step reads the whole bucket.
+
+use crate::maintenance::maintain::Fixpoint;
+use crate::plan::steps::{Branch, Step, Steps, UsedIndex};
+use crate::relations::sorted;
+use std::ops::ControlFlow::{Break, Continue};
+use std::time::{Duration, Instant};
+
+/// A call with a time limit spends at most this long on an index. Later calls go on with it.
+const SLICE: Duration = Duration::from_secs(1);
+
+impl Fixpoint<'_, '_> {
+    /// Build the indexes that a plan reads. If `lone` is set, skip relations with at most one row.
+    pub fn prepare(&mut self, steps: &Steps, lone: bool) {
+        self.prepare_branch(steps, &steps.main, lone, false);
+    }
+
+    /// Build the indexes of a branch, and of its own branches if a match could take them.
+    #[inline(always)]
+    pub fn prepare_branch(&mut self, steps: &Steps, branch: &Branch, lone: bool, is_bulk: bool) {
+        if !(branch.indexes.is_empty() && branch.forks.is_empty()) {
+            self.build_indexes(steps, branch, lone, is_bulk);
+        }
+    }
+
+    fn build_indexes(&mut self, steps: &Steps, branch: &Branch, lone: bool, is_bulk: bool) {
+        for index in &branch.indexes {
+            let relation = &mut self.relations[index.relation];
+            if lone && (relation.is_empty() || relation.lone().is_some()) {
+                continue;
+            }
+            match index.order {
+                None => relation.ensure_index(index.slot, &index.columns),
+                Some(column) => self.sort(index, column),
+            }
+        }
+        for &at in &branch.forks {
+            let may_divert =
+                steps.atom(at + 1).most_rows(self.relations) > self.env.small_bucket(is_bulk);
+            if let (Step::Fork(branches), true) = (&steps[at], may_divert) {
+                branches
+                    .iter()
+                    .for_each(|branch| self.prepare_branch(steps, branch, false, is_bulk));
+            }
+        }
+    }
+
+    /// Build an index, and its order by a column if that pays.
+    #[inline(never)]
+    fn sort(&mut self, index: &UsedIndex, column: u16) {
+        let (relation, env) = (&mut self.relations[index.relation], &mut self.env);
+        let is_small = |rows: usize| index.is_lazy && rows <= env.few;
+        if index.columns.is_empty() && is_small(relation.span().len()) {
+            return;
+        }
+        relation.ensure_index(index.slot, &index.columns);
+        if is_small(relation.longest(index.slot)) {
+            return;
+        }
+        let Some(number) = usize::from(column).checked_sub(relation.arity) else {
+            return relation.sort(index.slot, column, |row| {
+                Continue(Some(sorted::rank_in_index(env.interner, row[usize::from(column)])))
+            });
+        };
+        let computed = &self.plan.relations[index.relation].computed[number];
+        let (derived, end) = (env.derived, computed.is_timed.then(|| Instant::now() + SLICE));
+        relation.sort(index.slot, column, |row| {
+            if env.has_fault || end.is_some_and(|end| end < Instant::now()) {
+                return Break(());
+            }
+            let rank = computed.rank(row, &mut self.work.columns, env);
+            env.derived = derived; // no limit of a tick may depend on an index
+            Continue(rank)
+        });
+    }
+}

@@ -1,0 +1,167 @@
+"""What the comparisons of a rule say about the rows of each atom, once other values are known.
+
+A *limit* compares a value of one row with a value from outside that row.  The row's value is a
+column, as in `at < t`, or is computed from the columns, as in `email.lower() == name`.  An argument
+such as `at % 60` in another atom counts as equal to that atom's column.  In a backward query, a
+computed column of the head counts as equal to the given value.
+
+Limits let a step find its rows in an index.  The comparisons are still tested afterwards.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.ir import transform
+from bloomish.ir.binding import Names, assignments, is_positive, ranged
+from bloomish.ir.walk import LEAVES, mentions, variables_of
+from bloomish.lattices.structure import is_optional
+from bloomish.runtime.evaluate.plan.data import Source
+from bloomish.runtime.evaluate.plan.expressions import ANY, MOMENTARY
+from bloomish.runtime.evaluate.plan.offsets import (
+    FLOAT,
+    INT,
+    REVERSED,
+    SORTED,
+    Comparison,
+    solutions,
+)
+from bloomish.runtime.evaluate.reference.expressions import Expressions
+
+
+def column_name(literal: int, column: int) -> str:
+    """Return the variable for the value in a column, if the atom has an expression there."""
+    return f"${literal}.{column}"
+
+
+def head_name(column: int) -> str:
+    """Return the variable for the value in a column of the head, in a backward query."""
+    return f"$head.{column}"
+
+
+class Limit(NamedTuple):
+    """A comparison whose `value` depends only on one row, and whose `known` side does not."""
+
+    comparison: Comparison
+    source: Source
+    type: ir.Type
+    """The type of the value.  If the value is compared with a column: the type of that column."""
+    needs: Names
+    """The variables that must be known before the row is read."""
+    narrows: Names
+    """The variables of the row that the value depends on."""
+    replaced: Names
+    """The assigned variables whose expressions the value has in their place."""
+
+    def applies(self, bound: Names) -> bool:
+        """Return whether the limit narrows a step that follows the variables `bound`."""
+        return self.needs <= bound and not self.narrows <= bound and self.replaced.isdisjoint(bound)
+
+
+class Column(NamedTuple):
+    """An expression that must equal a column, with the variable for that column's value."""
+
+    name: str
+    value: ir.Expr
+    type: ir.Type
+
+
+def computed_columns(place: int, atom: ir.Atom, types: Sequence[ir.Type]) -> Iterator[Column]:
+    """Yield the arguments of an atom that are computed."""
+    for column, arg in enumerate(atom.args):
+        if not isinstance(arg, LEAVES) and variables_of(arg):
+            yield Column(column_name(place, column), arg, types[column])
+
+
+def own_columns(atom: ir.Atom, types: Sequence[ir.Type]) -> dict[str, int]:
+    """Return the variables of an atom, with their columns.  A lattice value changes in place."""
+    return {
+        arg.name: column
+        for column, arg in reversed([*enumerate(atom.args)])
+        if isinstance(arg, ir.Var) and not isinstance(types[column], ir.Lattice)
+    }
+
+
+class Limits:
+    """Finds the limits of one rule.  `columns` has the expressions that must equal a column."""
+
+    def __init__(
+        self,
+        body: Sequence[ir.Literal],
+        columns: Sequence[Column],
+        types: Mapping[str, ir.Type],
+        expressions: Expressions,
+    ) -> None:
+        self._expressions = expressions
+        self._types = {**types, **{one.name: one.type for one in columns}}
+        self._given: list[tuple[Comparison, Source]] = [
+            (Comparison(one.value, "==", ir.Var(one.name)), one.name) for one in columns
+        ]
+        tests = {n: one.test for n, one in enumerate(body) if isinstance(one, ir.Condition)}
+        for place, test in tests.items():
+            if isinstance(test, ir.Binary) and test.op in REVERSED:
+                self._given.append((Comparison(test.left, test.op, test.right), place))
+                self._given.append((Comparison(test.right, REVERSED[test.op], test.left), place))
+        pairs = [pair for test in tests.values() for pair in assignments(test)]
+        sources = Counter(name for name, _ in pairs)
+        sources.update(name for one in body for name in ranged(one))
+        self._assigned = {name: value for name, value in pairs if sources[name] == 1}
+
+    def of(self, atom: ir.Literal, types: Sequence[ir.Type]) -> list[Limit]:
+        """Return the limits on the rows of an atom, whatever the order of the literals is."""
+        if not self._given or not is_positive(atom):
+            return []
+        own = {name: types[column] for name, column in own_columns(atom, types).items()}
+        found = (one for given in self._given for one in self._limits(*given, own))
+        return sorted(found, key=lambda one: repr(one.comparison))
+
+    def _limits(
+        self, given: Comparison, source: Source, own: Mapping[str, ir.Type]
+    ) -> Iterator[Limit]:
+        assigned = {
+            name: self._assigned[name]
+            for name in variables_of(given.value) & self._assigned.keys()
+            if frozenset() < variables_of(self._assigned[name]) <= own.keys()
+        }
+        if assigned:
+            values: dict[ir.Expr, ir.Expr] = {ir.Var(name): one for name, one in assigned.items()}
+            given = given._replace(value=transform.expr(given.value, values.get))
+        whole = ir.TupleExpr((given.value, given.known))
+        if variables_of(given.value).isdisjoint(own) or mentions(whole, ir.Wild, ir.Random):
+            return
+        types = {**self._types, **own}
+        if not variables_of(whole) <= types.keys():
+            return
+
+        def type_of(expr: ir.Expr) -> ir.Type:
+            return self._expressions.type(expr, types)
+
+        def is_of_row(one: Comparison) -> bool:
+            names = variables_of(one.value)
+            is_own = names <= own.keys() and not names <= variables_of(one.known)
+            return is_own and not mentions(one.value, *MOMENTARY)
+
+        found = [*filter(is_of_row, solutions(given, type_of))]
+        # The whole value needs an index of its own, unless a term needs no further variable.
+        if all(variables_of(one.known) - variables_of(given.known) for one in found):
+            found += filter(is_of_row, [given])
+        for one in found:
+            is_column = one is given and isinstance(source, str)
+            type_ = type_of(one.known if is_column else one.value)
+            if one.op == "==" or _are_sorted(type_, type_of(one.known)):
+                needs, narrows = variables_of(one.known), variables_of(one.value)
+                yield Limit(one, source, type_, needs, narrows, frozenset(assigned))
+
+
+def _are_sorted(one: ir.Type, other: ir.Type) -> bool:
+    """Return whether an ordered index serves a comparison of values of two types."""
+    types = {present(one), present(other)}
+    return types == {INT, FLOAT} or (len(types) == 1 and types <= SORTED.keys())
+
+
+def present(type_: ir.Type) -> ir.Type:
+    """Return the type of the values other than None."""
+    return (type_.of or ANY) if isinstance(type_, ir.Plain) and is_optional(type_) else type_

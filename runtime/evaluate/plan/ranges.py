@@ -1,0 +1,126 @@
+"""Chooses how a step finds its rows by their limits, and which index that needs.
+
+Limits on one value from below and above give a *range* of an ordered index.  All equations together
+give one rank of an index that is ordered by the hash of their values.
+
+An index on a computed value leaves out the rows that fail the tests of their own columns.  So a
+test such as `n != 0` still protects `100 // n`.  A row whose value cannot be computed is in each
+range, because that failure counts if the other literals match.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Sequence
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.ir import transform
+from bloomish.ir.binding import Names
+from bloomish.ir.service import TIMED
+from bloomish.ir.walk import mentions, variables_of
+from bloomish.runtime.evaluate.plan.data import ComputedColumn, Data
+from bloomish.runtime.evaluate.plan.expressions import ANY, MOMENTARY
+from bloomish.runtime.evaluate.plan.limits import Limit, own_columns
+from bloomish.runtime.evaluate.plan.offsets import Comparison
+from bloomish.runtime.evaluate.plan.rule import PlannedRule
+
+
+class Range(NamedTuple):
+    """The limits that one ordered index serves."""
+
+    limits: Sequence[Limit]
+    is_hashed: bool
+    sides: int
+    """From how many sides it is bounded by values that are not the same in all matches."""
+
+
+def solved(planned: PlannedRule, place: int, arg: ir.Expr, bound: Names) -> Comparison | None:
+    """Return how to compute a free int of an atom, if an equation adds to that variable."""
+    for limit in planned.limits[place]:
+        one = limit.comparison
+        if one.op == "==" and one.amount and one.value == arg and limit.applies(bound):
+            return one
+    return None
+
+
+def ranges_of(planned: PlannedRule, place: int, bound: Names, known: Container[int]) -> list[Range]:
+    """Return the ranges of an atom's rows, the most promising first.
+
+    The step looks up the columns `known` in any case.
+    """
+    atom, relation = planned.rule.body[place]
+    if not planned.limits[place] or planned.relations[relation].ephemeral:
+        return []
+    assert isinstance(atom, ir.Atom)
+    found = {name for column, arg in enumerate(atom.args) if column in known for name in _name(arg)}
+    by_value: dict[ir.Expr | None, list[Limit]] = {}
+    for limit in planned.limits[place]:
+        if limit.applies(bound) and not limit.narrows <= bound | found:
+            one = limit.comparison
+            is_hashed = one.op == "==" and one.shift is None
+            by_value.setdefault(None if is_hashed else one.value, []).append(limit)
+    ranges = (Range(some, not value, _sides(planned, some)) for value, some in by_value.items())
+    useful = (one for one in ranges if one.sides)
+    return sorted(useful, key=lambda one: (-one.sides, not one.is_hashed, _is_computed(one)))
+
+
+def _name(arg: ir.Expr) -> tuple[str, ...]:
+    return (arg.name,) if isinstance(arg, ir.Var) else ()
+
+
+def _sides(planned: PlannedRule, limits: Sequence[Limit]) -> int:
+    ops = {
+        one.comparison.op[0]
+        for one in limits
+        if one.needs - planned.constants or mentions(one.comparison.known, *MOMENTARY)
+    }
+    return 2 if "=" in ops else len(ops)
+
+
+def _is_computed(found: Range) -> bool:
+    return found.is_hashed or not isinstance(found.limits[0].comparison.value, ir.Var)
+
+
+def column_of(planned: PlannedRule, place: int, found: Range) -> tuple[int, list[int]]:
+    """Return the column in whose order a range is read, and the tests that its index applies.
+
+    Add that column to the relation if it is computed.
+    """
+    atom, relation = planned.rule.body[place]
+    assert isinstance(atom, ir.Atom)
+    spec, types = planned.relations[relation], planned.column_types(atom, relation)
+    if not _is_computed(found):
+        return atom.args.index(found.limits[0].comparison.value), []
+    own = own_columns(atom, types)
+    tests = {
+        at: one.test
+        for at, one in enumerate(planned.literals)
+        if isinstance(one, ir.Condition) and frozenset() < variables_of(one) <= own.keys()
+        if not mentions(one, *MOMENTARY)
+    }
+    constants = [(n, arg.value) for n, arg in enumerate(atom.args) if isinstance(arg, ir.Const)]
+    values = [
+        (one.comparison.value, one.type if isinstance(one.source, str) else ANY)
+        for one in found.limits[: None if found.is_hashed else 1]
+    ]
+    whole = ir.TupleExpr((*tests.values(), *(value for value, _ in values)))
+    is_timed = planned.rule.name.startswith(TIMED) and mentions(whole, ir.Call)
+    renamed: dict[ir.Expr, ir.Expr] = {
+        ir.Var(name): ir.Var(f"{column}: {planned.rule.types.get(name)}")
+        for name, column in own.items()
+    }
+    forms = [type_ for _, type_ in values]
+    written = repr(
+        (transform.expr(whole, renamed.get), constants, forms, found.is_hashed, is_timed)
+    )
+    if written not in (known := [one.written for one in spec.computed]):
+        compiled = planned.compiler(own.__getitem__)
+        checks: list[Data] = [
+            ("binary", "==", ("reg", column), planned.constant(value, types[column]))
+            for column, value in constants
+        ]
+        checks += map(compiled, tests.values())
+        data = [(compiled(value), planned.type_data(type_)) for value, type_ in values]
+        spec.computed.append(ComputedColumn(written, checks, data, found.is_hashed, is_timed))
+        known.append(written)
+    return spec.arity + known.index(written), [*tests]
