@@ -5,8 +5,7 @@
 
 use crate::maintenance::maintain::Fixpoint;
 use crate::plan::steps::{Branch, Step, Steps, UsedIndex};
-use crate::relations::sorted;
-use std::ops::ControlFlow::{Break, Continue};
+use crate::relations::sorted::{self, Ranking};
 use std::time::{Duration, Instant};
 
 /// A call with a time limit spends at most this long on an index. Later calls go on with it.
@@ -62,18 +61,23 @@ impl Fixpoint<'_, '_> {
         }
         let Some(number) = usize::from(column).checked_sub(relation.arity) else {
             return relation.sort(index.slot, column, |row| {
-                Continue(Some(sorted::rank_in_index(env.interner, row[usize::from(column)])))
+                Ranking::At(sorted::rank_in_index(env.interner, row[usize::from(column)]))
             });
         };
         let computed = &self.plan.relations[index.relation].computed[number];
         let (derived, end) = (env.derived, computed.is_timed.then(|| Instant::now() + SLICE));
         relation.sort(index.slot, column, |row| {
             if env.has_fault || end.is_some_and(|end| end < Instant::now()) {
-                return Break(());
+                return Ranking::Later;
             }
             let rank = computed.rank(row, &mut self.work.columns, env);
             env.derived = derived; // no limit of a tick may depend on an index
-            Continue(rank)
+            match rank {
+                // The function may hang for further rows too, which no call asks for.
+                _ if env.has_fault => Ranking::GiveUp,
+                Some(rank) => Ranking::At(rank),
+                None => Ranking::Never,
+            }
         });
     }
 }

@@ -10,11 +10,20 @@ use crate::values::interner::Interner;
 use crate::values::scalar::DECIMAL;
 use crate::values::word::{Value, Word, NONE};
 use std::collections::BTreeSet;
-use std::ops::{ControlFlow, RangeInclusive};
+use std::ops::RangeInclusive;
 
 pub type Ranks = RangeInclusive<u64>;
-/// The rank of a row, or `None` if no reader needs that row. `Break` lets all further rows wait.
-pub type Ranking = ControlFlow<(), Option<u64>>;
+
+/// What becomes of a waiting row.
+pub enum Ranking {
+    At(u64),
+    /// No reader needs the row.
+    Never,
+    /// This row and all further ones go on waiting.
+    Later,
+    /// The same, and no row is ranked any more until the index is cleared.
+    GiveUp,
+}
 
 /// The rank of a bottom.
 pub const BOTTOM: u64 = u64::MAX - 1;
@@ -96,6 +105,7 @@ pub struct Sorted {
     first_waiting: Option<u32>,
     /// Set once a row has had the rank `FAILED`.
     has_failed: bool,
+    has_given_up: bool,
 }
 
 impl Sorted {
@@ -125,18 +135,25 @@ impl Sorted {
         arity: usize,
         mut rank: impl FnMut(&[Word]) -> Ranking,
     ) {
+        if self.has_given_up {
+            return;
+        }
         let (mut entries, mut waiting) = (Vec::new(), std::mem::take(&mut self.waiting));
         let mut done = 0;
         for &id in &waiting {
             if let Place::Waiting(bucket) = self.places[id as usize] {
-                let ControlFlow::Continue(rank) = rank(&data[id as usize * arity..][..arity])
-                else {
-                    break;
+                self.places[id as usize] = match rank(&data[id as usize * arity..][..arity]) {
+                    Ranking::At(rank) => {
+                        self.has_failed |= rank == FAILED;
+                        entries.push((bucket, rank, id));
+                        Place::At(bucket, rank)
+                    }
+                    Ranking::Never => Place::Absent,
+                    stop => {
+                        self.has_given_up = matches!(stop, Ranking::GiveUp);
+                        break;
+                    }
                 };
-                self.places[id as usize] =
-                    rank.map_or(Place::Absent, |rank| Place::At(bucket, rank));
-                self.has_failed |= rank == Some(FAILED);
-                entries.extend(rank.map(|rank| (bucket, rank, id)));
             }
             done += 1;
         }
@@ -185,7 +202,7 @@ mod tests {
         let (mut sorted, data) = (Sorted::new(0), [30, 10, 20, 5]);
         (0..4).for_each(|id| sorted.link(u32::from(id == 3), id));
         sorted.unlink(2);
-        sorted.catch_up(&data, 1, |row| ControlFlow::Continue(Some(row[0])));
+        sorted.catch_up(&data, 1, |row| Ranking::At(row[0]));
         assert_eq!(sorted.rows(0, 0..=u64::MAX).collect::<Vec<_>>(), [(10, 1), (30, 0)]);
         sorted.unlink(1);
         assert_eq!(sorted.rows(0, 0..=29).count(), 0);
@@ -195,12 +212,8 @@ mod tests {
     fn rows_wait_while_their_ranking_is_interrupted() {
         let (mut sorted, data) = (Sorted::new(0), [30, 0, 20, 5]);
         (0..4).for_each(|id| sorted.link(0, id));
-        let ranked = |row: &[Word]| ControlFlow::Continue(Some(row[0]).filter(|&rank| rank > 0));
-        sorted.catch_up(
-            &data,
-            1,
-            |row| if row == [20] { ControlFlow::Break(()) } else { ranked(row) },
-        );
+        let ranked = |row: &[Word]| if row == [0] { Ranking::Never } else { Ranking::At(row[0]) };
+        sorted.catch_up(&data, 1, |row| if row == [20] { Ranking::Later } else { ranked(row) });
         assert!(sorted.has_all_below(2) && !sorted.has_all_below(3));
         sorted.catch_up(&data, 1, ranked);
         assert!(sorted.has_all_below(u32::MAX));
