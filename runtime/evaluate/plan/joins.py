@@ -15,7 +15,6 @@ from typing import Literal, NamedTuple
 from bloomish import ir
 from bloomish.ir.binding import assigned, is_positive, order
 from bloomish.ir.walk import LEAVES, mentions, variables_of
-from bloomish.lattices.structure import leaves, takes_none
 from bloomish.runtime.evaluate.plan.data import (
     DELTA,
     PRIMARY,
@@ -27,7 +26,6 @@ from bloomish.runtime.evaluate.plan.data import (
     EachStep,
     Ends,
     ForkStep,
-    HeadValue,
     HintStep,
     Order,
     RelationPlan,
@@ -37,6 +35,7 @@ from bloomish.runtime.evaluate.plan.data import (
     ValueStep,
 )
 from bloomish.runtime.evaluate.plan.expressions import ANY, MOMENTARY, equals_exactly, usable
+from bloomish.runtime.evaluate.plan.heads import columns_in_form, never_converts
 from bloomish.runtime.evaluate.plan.limits import column_name, head_name
 from bloomish.runtime.evaluate.plan.offsets import Comparison, safe_range
 from bloomish.runtime.evaluate.plan.order import bounds, prefer, rivals, sought
@@ -88,12 +87,12 @@ def bound_plan(planned: PlannedRule, width: int) -> BoundPlan:
     rule = planned.rule
     start = planned.fresh(planned.relations[rule.head].arity)
     steps = _Steps(planned)
-    same_form = _columns_in_form(planned)
+    same_form = columns_in_form(planned)
     for place, arg in enumerate(rule.args[:width]):
         assert not isinstance(arg, ir.Aggregate)
         if isinstance(arg, ir.Var) and (
             same_form[place]
-            or (arg.name in planned.ranged and _never_converts(rule.head_types[place]))
+            or (arg.name in planned.ranged and never_converts(rule.head_types[place]))
         ):
             steps.given(arg, start + place)
         else:
@@ -104,15 +103,9 @@ def bound_plan(planned: PlannedRule, width: int) -> BoundPlan:
     return BoundPlan(width, start, steps.run())
 
 
-def _never_converts(type_: ir.Type) -> bool:
-    """Return whether a column takes values as they are.  Float and Decimal columns convert ints."""
-    parts = leaves(type_)
-    return all(isinstance(one, ir.Plain) and one.name not in ("float", "Decimal") for one in parts)
-
-
 def derives_once(planned: PlannedRule) -> bool:
     """Return whether a head row determines its body rows, so that it has only one derivation."""
-    pairs = zip(planned.rule.args, _columns_in_form(planned), strict=True)
+    pairs = zip(planned.rule.args, columns_in_form(planned), strict=True)
     shown = {arg for arg, in_form in pairs if in_form}
     return all(
         arg in shown or isinstance(arg, ir.Const) or (isinstance(arg, ir.Wild) and atom.negated)
@@ -136,63 +129,6 @@ def counts_changes(planned: PlannedRule) -> bool:
         for arg, type_ in zip(atom.args, planned.column_types(atom, relation), strict=True)
         if isinstance(arg, ir.Var)
     )
-
-
-def head_values(planned: PlannedRule) -> list[HeadValue]:
-    """Return the head's values: the plain columns, then the value and `by` of each aggregate."""
-    same_form = _columns_in_form(planned)
-    values: list[HeadValue] = []
-    aggregated: list[ir.Expr | None] = []
-    for place, arg in enumerate(planned.rule.args):
-        if isinstance(arg, ir.Aggregate):
-            aggregated += [arg.value, arg.by]
-        elif same_form[place]:
-            values.append(HeadValue(planned.compile(arg), known=False))
-        else:
-            values.append(_conformed(planned, place, arg))
-    for expr in aggregated:
-        data = ("const", None) if expr is None else planned.compile(expr)
-        values.append(HeadValue(data, known=False))
-    return values
-
-
-def _columns_in_form(planned: PlannedRule) -> list[bool]:
-    """Return for each head column whether its value certainly needs no conversion."""
-    rule = planned.rule
-    if rule.raw:
-        return [True] * len(rule.args)
-    return [pair in planned.forms for pair in zip(rule.args, rule.head_types, strict=True)]
-
-
-def _conformed(planned: PlannedRule, place: int, arg: ir.Expr) -> HeadValue:
-    """Return the value of a head column, converted to the column's type."""
-    source, type_ = planned.rule.source, planned.rule.head_types[place]
-    assert source is not None
-    data = planned.compile(arg)
-    if type_ == ANY or _has_form(planned, arg, type_):
-        return HeadValue(data, known=False)
-    misfit = planned.callbacks.misfit(source.head, f"{place}", type_)
-    conformed = ("conform", planned.type_data(type_), misfit, data)
-    return HeadValue(conformed, known=not takes_none(type_))
-
-
-def _has_form(planned: PlannedRule, arg: ir.Expr, type_: ir.Type) -> bool:
-    """Return whether an expression certainly gives a value of this type, and never a bottom."""
-    match arg:
-        case ir.Here():
-            return type_ == ir.Plain("Address")
-        case ir.Now():
-            return type_ == ir.Plain("float")
-        case ir.Const(value):
-            return type_ == ir.Plain(type(value).__name__)
-        case ir.TupleExpr(items) if isinstance(type_, ir.TupleOf):
-            return len(items) == len(type_.items) and all(
-                kind == ANY or (item, kind) in planned.forms or _has_form(planned, item, kind)
-                for item, kind in zip(items, type_.items, strict=True)
-            )
-        case ir.Field(of, _, ir.Plain() | ir.TupleOf() as given) if given == type_:
-            return not planned.callbacks.expressions.may_be_none(of, planned.rule.types)
-    return False
 
 
 class _Lookup(NamedTuple):
@@ -447,11 +383,8 @@ class _Steps:
         """Return how to read only a range of an atom's rows, if it has limits."""
         planned = self._planned
         by_key = known.keys() >= set(range(planned.relations[relation].key))
-        if (
-            by_key
-            or len(known) > WIDEST
-            or not (ranges := ranges_of(planned, place, self._bound, known))
-        ):
+        ranges = ranges_of(planned, place, self._bound, known)
+        if by_key or len(known) > WIDEST or not ranges:
             return None
         limits, is_hashed, _ = ranges[choice]
         column, tests = column_of(planned, place, ranges[choice])

@@ -54,13 +54,13 @@ from bloomish.runtime.evaluate.plan.data import (
     TablePlan,
     TotalsPlan,
 )
+from bloomish.runtime.evaluate.plan.heads import head_values
 from bloomish.runtime.evaluate.plan.joins import (
     bound_plan,
     counts_changes,
     delta_steps,
     derives_once,
     full_steps,
-    head_values,
     twin_plan,
 )
 from bloomish.runtime.evaluate.plan.rule import PlannedRule

@@ -1,0 +1,72 @@
+"""The values of a rule's head, and which of them need a conversion to the type of their column."""
+
+from __future__ import annotations
+
+from bloomish import ir
+from bloomish.lattices.structure import leaves, takes_none
+from bloomish.runtime.evaluate.plan.data import HeadValue
+from bloomish.runtime.evaluate.plan.expressions import ANY
+from bloomish.runtime.evaluate.plan.rule import PlannedRule
+
+
+def head_values(planned: PlannedRule) -> list[HeadValue]:
+    """Return the head's values: the plain columns, then the value and `by` of each aggregate."""
+    same_form = columns_in_form(planned)
+    values: list[HeadValue] = []
+    aggregated: list[ir.Expr | None] = []
+    for place, arg in enumerate(planned.rule.args):
+        if isinstance(arg, ir.Aggregate):
+            aggregated += [arg.value, arg.by]
+        elif same_form[place]:
+            values.append(HeadValue(planned.compile(arg), known=False))
+        else:
+            values.append(_conformed(planned, place, arg))
+    for expr in aggregated:
+        data = ("const", None) if expr is None else planned.compile(expr)
+        values.append(HeadValue(data, known=False))
+    return values
+
+
+def columns_in_form(planned: PlannedRule) -> list[bool]:
+    """Return for each head column whether its value certainly needs no conversion."""
+    rule = planned.rule
+    if rule.raw:
+        return [True] * len(rule.args)
+    return [pair in planned.forms for pair in zip(rule.args, rule.head_types, strict=True)]
+
+
+def _conformed(planned: PlannedRule, place: int, arg: ir.Expr) -> HeadValue:
+    """Return the value of a head column, converted to the column's type."""
+    source, type_ = planned.rule.source, planned.rule.head_types[place]
+    assert source is not None
+    data = planned.compile(arg)
+    if type_ == ANY or _has_form(planned, arg, type_):
+        return HeadValue(data, known=False)
+    misfit = planned.callbacks.misfit(source.head, f"{place}", type_)
+    conformed = ("conform", planned.type_data(type_), misfit, data)
+    return HeadValue(conformed, known=not takes_none(type_))
+
+
+def _has_form(planned: PlannedRule, arg: ir.Expr, type_: ir.Type) -> bool:
+    """Return whether an expression certainly gives a value of this type, and never a bottom."""
+    match arg:
+        case ir.Here():
+            return type_ == ir.Plain("Address")
+        case ir.Now():
+            return type_ == ir.Plain("float")
+        case ir.Const(value):
+            return type_ == ir.Plain(type(value).__name__)
+        case ir.TupleExpr(items) if isinstance(type_, ir.TupleOf):
+            return len(items) == len(type_.items) and all(
+                kind == ANY or (item, kind) in planned.forms or _has_form(planned, item, kind)
+                for item, kind in zip(items, type_.items, strict=True)
+            )
+        case ir.Field(of, _, ir.Plain() | ir.TupleOf() as given) if given == type_:
+            return not planned.callbacks.expressions.may_be_none(of, planned.rule.types)
+    return False
+
+
+def never_converts(type_: ir.Type) -> bool:
+    """Return whether a column takes values as they are.  Float and Decimal columns convert ints."""
+    parts = leaves(type_)
+    return all(isinstance(one, ir.Plain) and one.name not in ("float", "Decimal") for one in parts)
