@@ -25,12 +25,18 @@ fn in_huge_pages(block: *mut u8, size: usize) -> *mut u8 {
     block
 }
 
+extern "C" {
+    /// Return a block that is aligned to a word. `MiMalloc` takes a slower way, for any alignment.
+    fn mi_malloc(size: usize) -> *mut std::ffi::c_void;
+}
+
 pub struct Allocator;
 
 // SAFETY: the size of a block tells which of the two allocators owns it.
 unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         match layout.size() < LARGE {
+            true if layout.align() <= size_of::<usize>() => mi_malloc(layout.size()).cast(),
             true => MiMalloc.alloc(layout),
             false => in_huge_pages(System.alloc(layout), layout.size()),
         }

@@ -51,6 +51,7 @@ mod plan {
 
 /// Where rows are kept, and how they are found.
 mod relations {
+    pub mod cache;
     pub mod index;
     pub mod lanes;
     pub mod ordered;
@@ -87,6 +88,7 @@ mod maintenance {
     pub mod keeping;
     pub mod maintain;
     pub mod matches;
+    pub mod plan_lines;
     pub mod ranks;
     pub mod selectors;
     pub mod snapshot;

@@ -102,17 +102,16 @@ impl Search<'_> {
         })
     }
 
-    /// Prefetch the rows that a batch will look up, so that their cache misses overlap.
+    /// Prefetch the rows that a batch will look up by key, so that their cache misses overlap.
     fn read_ahead(&self, batch: &Batch) {
-        let index = if let Access::Index(slot) = self.atom.access { Some(slot) } else { None };
-        if self.atom.key.is_empty() || !self.relation.is_large(index) || batch.lanes.size() < 4 {
+        if self.atom.key.is_empty() || !self.relation.is_large() || batch.lanes.size() < 4 {
             return;
         }
         let mut hashes = [0; LANES];
         for (hash, lane) in hashes.iter_mut().zip(batch.lanes) {
             *hash = hash_words(self.atom.key.iter().map(|&part| batch.lane(lane).operand(part)));
         }
-        self.relation.read_hashes_ahead(index, &mut hashes[..batch.lanes.size()]);
+        self.relation.read_hashes_ahead(&hashes[..batch.lanes.size()]);
     }
 }
 
@@ -379,6 +378,9 @@ impl<'a> Exec<'a, '_> {
         found: &mut Found,
     ) -> Run<bool> {
         let &Search { atom, relation, cap, .. } = search;
+        if let Access::Index(slot) = atom.access {
+            return self.search_index(at, search, slot, batch, found);
+        }
         search.read_ahead(batch);
         if search.is_by_key() {
             search.by_key(batch, found);
@@ -411,11 +413,40 @@ impl<'a> Exec<'a, '_> {
                 (Access::Primary, _) => {
                     step.among(relation.find_known(key).into_iter().flatten(), fits)
                 }
-                (Access::Index(slot), _) if takes_all && relation.whole() => {
-                    step.among(relation.rows_of(slot, key).iter().copied(), |_, id| id < cap)
-                }
-                (Access::Index(slot), _) => {
-                    step.among(relation.rows_of(slot, key).iter().copied(), fits)
+                (Access::Index(_), _) => unreachable!("see `search_index`"),
+            };
+            if over? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Like `search`, for an atom that looks up an index.
+    #[inline(never)]
+    fn search_index(
+        &mut self,
+        at: usize,
+        search: &Search,
+        slot: usize,
+        batch: &mut Batch,
+        found: &mut Found,
+    ) -> Run<bool> {
+        let &Search { atom, relation, cap, .. } = search;
+        let Some(index) = relation.index(slot) else {
+            return Ok(false);
+        };
+        let takes_all = search.takes_all_alive() && relation.whole();
+        let key = |lane, place: usize| batch.lane(lane).operand(atom.key[place]);
+        let mut buckets = [0; LANES];
+        let rows = (relation.words(), relation.arity);
+        for lane in index.find_all(rows, batch.lanes, key, &mut buckets) {
+            let ids = index.ids(buckets[lane]).iter().copied();
+            let mut step = Gathering { exec: self, at, search, batch, lane, found };
+            let over = match takes_all {
+                true => step.among(ids, |_, id| id < cap),
+                false => {
+                    step.among(ids, |regs, id| search.is_visible(id) && search.passes(regs, id))
                 }
             };
             if over? {
@@ -502,13 +533,16 @@ impl Gathering<'_, '_, '_, '_> {
             return Ok(false);
         }
         let full = self.exec.job.batch_size();
-        for id in ids {
-            self.found.push_if(fits(self.batch.lane(lane), id), lane, id);
-            if self.found.count == full && self.pass_on()? {
+        loop {
+            let regs = self.batch.lane(lane);
+            self.found.fill(full, lane, &mut ids, |id| fits(regs, id));
+            if self.found.count < full {
+                return Ok(false);
+            }
+            if self.pass_on()? {
                 return Ok(true);
             }
         }
-        Ok(false)
     }
 
     /// Run the next steps with the gathered rows, and empty `found`. Return true if the run is

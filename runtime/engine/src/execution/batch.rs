@@ -116,6 +116,26 @@ impl Found {
         self.count += usize::from(fits);
     }
 
+    /// Add the ids for which `fits` holds, until there are `full` results. There must be room.
+    #[inline(always)]
+    pub fn fill(
+        &mut self,
+        full: usize,
+        lane: usize,
+        ids: impl Iterator<Item = u32>,
+        fits: impl Fn(u32) -> bool,
+    ) {
+        let mut count = self.count; // stays in a register
+        for id in ids {
+            (self.lanes[count % LANES], self.ids[count % LANES]) = (lane as u8, id);
+            count += usize::from(fits(id));
+            if count == full {
+                break;
+            }
+        }
+        self.count = count;
+    }
+
     /// Add results with consecutive ids. There must be room.
     pub fn extend(&mut self, lane: usize, ids: Range<u32>) {
         let added = self.count..self.count + ids.len();

@@ -461,8 +461,8 @@ impl Exec<'_, '_> {
         for column in &head.computed {
             self.compute(column, &mut batch)?;
         }
-        let (start, width) = (self.out.len(), head.len());
-        let end = start + batch.lanes.size() * width;
+        let (start, width, count) = (self.out.len(), head.len(), batch.lanes.size());
+        let end = start + count * width;
         if end > self.out.capacity() {
             self.make_room(end)?;
         }
@@ -473,12 +473,13 @@ impl Exec<'_, '_> {
             return Ok(false);
         }
         self.out.resize(end, 0);
-        for (place, &reg) in head.regs.iter().enumerate() {
+        let rows = &mut self.out[start..];
+        for (mut at, &reg) in head.regs.iter().enumerate() {
             let column = &batch.columns[usize::from(reg)];
-            let rows = self.out[start..].chunks_exact_mut(width);
+            let put = |word| (rows[at], at) = (word, at + width);
             match batch.lanes.has_no_gaps() {
-                true => rows.zip(column).for_each(|(row, &word)| row[place] = word),
-                false => rows.zip(batch.lanes).for_each(|(row, lane)| row[place] = column[lane]),
+                true => column[..count].iter().copied().for_each(put),
+                false => batch.lanes.map(|lane| column[lane]).for_each(put),
             }
         }
         Ok(false)

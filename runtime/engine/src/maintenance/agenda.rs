@@ -11,6 +11,7 @@ use crate::execution::batch::Column;
 use crate::execution::limits::{Followers, Role};
 use crate::execution::stopwatch::RuleClock;
 use crate::maintenance::matches::Matches;
+use crate::maintenance::plan_lines::PlanLines;
 use crate::maintenance::selectors::{bit_of, selected, shared_selectors, Selector};
 use crate::plan::program::{Kind, Plan, RulePlan, StratumPlan};
 use crate::relations::relation::Relation;
@@ -75,6 +76,7 @@ pub struct Agenda {
     pub roles: Vec<Role>,
     /// For each table plan: the views that depend on the table.
     pub followers: Vec<Followers>,
+    pub plan_lines: PlanLines,
 }
 
 impl Agenda {
@@ -154,6 +156,7 @@ impl Agenda {
             selectors,
             roles: plan.rules.iter().map(|rule| Role::of(plan, rule)).collect(),
             followers: plan.tables.iter().map(|it| Followers::of(plan, it.relation)).collect(),
+            plan_lines: PlanLines::new(plan),
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::maintenance::agenda::{Agenda, Work};
 use crate::maintenance::maintain::Fixpoint;
 use crate::maintenance::state::{recycle, Change, Next, Outcome, Snapshot};
 use crate::maintenance::tick::Mark;
-use crate::plan::program::{origin_name, Plan, TABLE};
+use crate::plan::program::{origin_name, Kind, Plan, TABLE};
 use crate::relations::relation::Relation;
 use crate::values::convert::Converted;
 use crate::values::interner::Interner;
@@ -297,8 +297,11 @@ impl Engine {
     /// Between two ticks, note whether a relation has rows, and whether the next tick must empty
     /// it.
     fn rest(&mut self, place: usize) {
-        let (spec, relation) = (&self.plan.relations[place], &self.relations[place]);
+        let (spec, relation) = (&self.plan.relations[place], &mut self.relations[place]);
         self.work.rest(place, !relation.is_empty());
+        if spec.sourced && spec.kind == Kind::Table {
+            relation.forget_origins();
+        }
         if spec.ephemeral && !relation.is_clear() {
             self.lapsing.push((place, spec.tracked));
         }

@@ -32,6 +32,8 @@ use crate::plan::program::{
     origin_name, BoundPlan, DeltaPlan, Kind, Plan, RulePlan, StratumPlan, RULES, TABLE,
 };
 use crate::plan::steps::{Access, Step, Steps};
+use crate::relations::cache::prefetch_item;
+use crate::relations::lanes::LANES;
 use crate::relations::relation::Relation;
 use crate::values::lattice::{Lattice, Type};
 use crate::values::word::{cmp_at_sight, same_words, Word};
@@ -79,6 +81,7 @@ enum Caps {
 impl Fixpoint<'_, '_> {
     /// Run a rule whose relation is empty at the start of each tick, and not recursive.
     pub fn event(&mut self, rule: usize) -> Run<()> {
+        self.load(rule);
         let spec = &self.plan.rules[rule];
         if self.has_all(spec, None) {
             match (&spec.aggregate, spec.totals) {
@@ -89,6 +92,14 @@ impl Fixpoint<'_, '_> {
             self.note(spec.head);
         }
         Ok(())
+    }
+
+    /// Begin to load what a rule will read first: see `plan_lines.rs`.
+    #[inline(always)]
+    fn load(&self, rule: usize) {
+        prefetch_item(&self.work.clocks, rule);
+        prefetch_item(&self.agenda.roles, rule);
+        self.agenda.plan_lines.load(self.plan, self.relations, rule);
     }
 
     /// Put the readers of a relation on the agenda, if it changed.
@@ -102,6 +113,8 @@ impl Fixpoint<'_, '_> {
     pub fn stratum(&mut self, stratum: &StratumPlan, first: usize) -> Run<()> {
         let plan = self.plan;
         let rules = &stratum.rules;
+        let due = rules.iter().zip(first..).filter(|&(_, place)| self.is_due(stratum, place));
+        due.for_each(|(&rule, _)| self.load(rule));
         if let [rule] = rules[..] {
             if plan.rules[rule].aggregate.is_some() && !stratum.recursive {
                 match plan.rules[rule].is_optional {
@@ -317,6 +330,9 @@ impl Fixpoint<'_, '_> {
         let Some(caps) = self.caps(steps, caps) else {
             return Ok(());
         };
+        if matches!(source, Source::All) && self.copy(rule)? {
+            return Ok(());
+        }
         let plan = self.plan;
         let is_large = match source {
             Source::All => true,
@@ -338,17 +354,48 @@ impl Fixpoint<'_, '_> {
                 }
             }
             Source::Range(mut from, to) => {
+                // In a dense recursion, a row has many matches. The job then takes fewer rows at
+                // once, so that its buffer stays in the cache.
+                let least = if steps.follows_recursion() { LANES as u32 } else { CHUNK };
+                let mut size = least.max(CHUNK / 4);
                 while from < to {
-                    let next = to.min(from.saturating_add(CHUNK));
+                    let next = to.min(from.saturating_add(size));
                     job.delta = Delta::Range(from, next);
                     from = next;
+                    let before = self.work.visited[rule];
                     failures.note(self.gather(&job, &mut buffer), &self.env)?;
+                    let is_dense = self.work.visited[rule] - before > BATCH;
+                    size = if is_dense { least.max(size / 2) } else { CHUNK.min(size * 2) };
                 }
             }
         }
         failures.note(self.flush(rule, &mut buffer), &self.env)?;
         self.work.give_back(buffer);
         failures.end()
+    }
+
+    /// If a rule only copies all rows of a relation into an empty one, do so with their hash table.
+    /// Return whether that was possible.
+    fn copy(&mut self, rule: usize) -> Run<bool> {
+        let spec = &self.plan.rules[rule];
+        let is_plain = self.agenda.roles[rule] == Role::None && spec.calls.is_empty();
+        let Some(source) = spec.full.copied.filter(|_| is_plain) else {
+            return Ok(false);
+        };
+        let (low, high) = self.relations.split_at_mut(source.max(spec.head));
+        let (from, to) = match source.cmp(&spec.head) {
+            Ordering::Less => (&low[source], &mut high[0]),
+            Ordering::Greater => (&high[0], &mut low[spec.head]),
+            Ordering::Equal => return Ok(false),
+        };
+        self.env.worked(from.live());
+        if !to.copy_all(from, self.round, RULES + rule as u32) {
+            return Ok(false);
+        }
+        let rows = to.live();
+        self.work.visited[rule] += rows;
+        self.work.fired[rule] |= rows > 0;
+        self.count_derived(rule, rows).map(|()| true)
     }
 
     /// Run a job, and add its rows to the buffer. Insert them once the buffer is large.
@@ -462,12 +509,18 @@ impl Fixpoint<'_, '_> {
             self.reserve(rule, buffer)?;
             self.put_all(head, buffer, RULES + rule as u32, self.work.hi[head])?;
         }
-        self.env.derived += (self.relations[head].len() - before) as usize * spec.arity.max(2);
-        if !self.env.allows(self.env.derived, self.relations) {
-            return Err(Fail::beyond(rule, &self.env.externals.limits.too_many_rows));
-        }
+        self.count_derived(rule, (self.relations[head].len() - before) as usize)?;
         buffer.clear();
         Ok(())
+    }
+
+    /// Count new rows of a rule towards the limit of a tick.
+    fn count_derived(&mut self, rule: usize, rows: usize) -> Run<()> {
+        self.env.derived += rows * self.relations[self.plan.rules[rule].head].arity.max(2);
+        match self.env.allows(self.env.derived, self.relations) {
+            true => Ok(()),
+            false => Err(Fail::beyond(rule, &self.env.externals.limits.too_many_rows)),
+        }
     }
 
     /// Insert or merge rows. Rows from id `fresh` on may change in place, because no other rule

@@ -189,6 +189,8 @@ pub struct Steps {
     pub recursive: bool,
     /// Set if the head can have newly computed values, which occur in no row of the body.
     pub computes: bool,
+    /// The relation whose first columns become the head unchanged, if the plan does nothing else.
+    pub copied: Option<usize>,
 }
 
 impl std::ops::Deref for Steps {
@@ -210,7 +212,13 @@ impl Steps {
         let computes = !head.iter().all(is_given)
             || path(&steps, 0).any(|step| matches!(step, Step::Let { .. } | Step::Each(_)));
         let (main, depth) = (Branch::new(&steps, 0), depth(&steps, 0));
-        Steps { steps, main, depth, recursive, computes }
+        let copied = copied(&steps, head);
+        Steps { steps, main, depth, recursive, computes, copied }
+    }
+
+    /// Does the plan begin with the changed rows of its own stratum?
+    pub fn follows_recursion(&self) -> bool {
+        matches!(self.first(), Some(Step::Rows(atom)) if atom.same && atom.access == Access::Delta)
     }
 
     /// Return the atom with which a branch begins, or which follows a fork.
@@ -239,6 +247,19 @@ impl Branch {
 /// Return the steps from `start` on, for a match that takes no further branch.
 fn path(steps: &[Step], start: usize) -> impl Iterator<Item = &Step> {
     steps[start..].iter().take_while(|step| !matches!(step, Step::End))
+}
+
+/// See `Steps::copied`.
+fn copied(steps: &[Step], head: &[HeadArg]) -> Option<usize> {
+    let ([Step::Rows(atom)] | [Step::Rows(atom), Step::End]) = steps else {
+        return None;
+    };
+    let is_copied = |(arg, column): (&HeadArg, u16)| match arg.value {
+        Expr::Reg(reg) => atom.binds.contains(&(column, reg)),
+        _ => false,
+    };
+    let takes_all = atom.access == Access::Scan && atom.checks.is_empty() && atom.equal.is_empty();
+    (takes_all && !atom.same && head.iter().zip(0..).all(is_copied)).then_some(atom.relation)
 }
 
 /// Return the most steps that a match can take from `start` on.

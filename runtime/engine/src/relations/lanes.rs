@@ -22,6 +22,10 @@ impl Lanes {
         Lanes(1 << lane)
     }
 
+    pub fn has(self, lane: usize) -> bool {
+        self.0 >> lane & 1 != 0
+    }
+
     pub fn is_empty(self) -> bool {
         self.0 == 0
     }

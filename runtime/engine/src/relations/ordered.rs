@@ -77,6 +77,9 @@ impl Ordered {
             return *entry;
         }
         let entry = Entry { pair, count: 1, rank };
+        if entries.len() == entries.capacity() {
+            entries.reserve_exact(entries.len() / 4 + 4); // doubling would leave much room unused
+        }
         entries.insert(at, entry);
         self.distinct += 1;
         if entries.len() > CHUNK {
@@ -111,6 +114,7 @@ impl Ordered {
         self.chunks.truncate(self.chunks.partition_point(|chunk| stays(&chunk[0])));
         if let Some(last) = self.chunks.last_mut() {
             last.truncate(last.partition_point(stays));
+            last.shrink_to_fit();
         }
         self.distinct = self.chunks.iter().map(Vec::len).sum();
     }

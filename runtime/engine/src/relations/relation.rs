@@ -6,13 +6,13 @@
 //! them instead, and drops the rows that came. Ids grow with time, which gives the rows of
 //! recursive views their age (see `maintain`).
 
+use crate::relations::cache::prefetch_item;
 use crate::relations::index::Index;
 use crate::relations::lanes::{Lanes, LANES};
 use crate::relations::sorted::{Ranking, Sorted};
 use crate::relations::table::Table;
 use crate::values::word::{hash_words, same_words, unrolled, Word};
 use std::borrow::Cow;
-use std::hint::black_box;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -34,6 +34,8 @@ const AHEAD: usize = LANES;
 /// A relation with fewer rows than this is probably in the processor's cache. The limit is low,
 /// because other processes share that cache.
 const CACHED: usize = 1 << 9;
+/// From this many rows on, a relation gives back the unused room of its indexes.
+const TIDY: usize = 1 << 16;
 /// A list of about this size keeps its memory for the next tick.
 const KEPT_ROOM: usize = 1024;
 
@@ -64,7 +66,8 @@ pub struct Relation {
     ranked: bool,
     sourced: bool,
     rank: Vec<u64>,
-    /// The rule or source that inserted each row, for the message about a key conflict.
+    /// The rule or source that inserted each of the last rows, for the message about a key conflict.
+    /// See `forget_origins` for the rows before these.
     origin: Vec<u32>,
     /// Cleared indexes, kept for their memory. An event builds its indexes on demand, because most
     /// ticks need few of them.
@@ -194,15 +197,25 @@ impl Relation {
         }
     }
 
-    /// Return the rule or source that inserted the row.
+    /// Return the rule or source that inserted the row, or 0 if that is not known.
     pub fn origin(&self, id: u32) -> u32 {
-        self.origin.get(id as usize).copied().unwrap_or(0)
+        self.place_of_origin(id).map_or(0, |place| self.origin[place])
     }
 
     pub fn set_origin(&mut self, id: u32, origin: u32) {
-        if self.sourced {
-            self.origin[id as usize] = origin;
+        if let Some(place) = self.place_of_origin(id) {
+            self.origin[place] = origin;
         }
+    }
+
+    fn place_of_origin(&self, id: u32) -> Option<usize> {
+        (self.origin.len() + id as usize).checked_sub(self.state.len())
+    }
+
+    /// Free the origins of all present rows. No message names the origin of a table's older rows.
+    pub fn forget_origins(&mut self) {
+        self.origin.clear();
+        self.origin.shrink_to(KEPT_ROOM);
     }
 
     /// Return a range that has the ids of all rows.
@@ -323,70 +336,89 @@ impl Relation {
     /// Insert the rows whose keys are new. Return the rows that differ from the stored row with the
     /// same key.
     pub fn insert_all(&mut self, rows: &[Word], rank: u64, origin: u32) -> Vec<Word> {
-        let (before, mut others) = (self.len(), Vec::new());
-        for rows in rows.chunks(AHEAD * self.arity) {
-            self.table.reserve(rows.len() / self.arity);
-            match (self.key, self.arity) {
-                (1, 2) => self.append(rows, 1, 2, &mut others),
-                (key, arity) if key == arity => {
-                    unrolled!(width = key, self.append(rows, width, width, &mut others))
-                }
-                (key, arity) => {
-                    unrolled!(width = key, self.append(rows, width, arity, &mut others))
-                }
+        let mut others = Vec::new();
+        let len = match (self.key, self.arity) {
+            (1, 2) => self.append(rows, 1, 2, &mut others),
+            (key, arity) if key == arity => {
+                unrolled!(width = key, self.append(rows, width, width, &mut others))
             }
-        }
-        self.register(before, rank, origin);
+            (key, arity) => unrolled!(width = key, self.append(rows, width, arity, &mut others)),
+        };
+        self.register(len, rank, origin);
         others
     }
 
-    /// Add rows to `data` and to the hash table. The compiler unrolls this for constant widths.
+    /// Take all rows of another relation, without hashing them again. Do nothing and return false
+    /// unless this relation is clear, and the other one has the same form and no gaps.
+    pub fn copy_all(&mut self, other: &Relation, rank: u64, origin: u32) -> bool {
+        let is_alike = (self.arity, self.key) == (other.arity, other.key);
+        let may = is_alike && self.is_clear() && other.state.len() == other.live;
+        if may {
+            self.data.extend_from_slice(&other.data);
+            self.table.copy(&other.table);
+            self.register(other.len(), rank, origin);
+        }
+        may
+    }
+
+    /// Add rows to `data` and to the hash table, and return the next free id. The compiler unrolls
+    /// this for constant widths.
     #[inline(always)]
-    fn append(&mut self, rows: &[Word], key: usize, arity: usize, others: &mut Vec<Word>) {
-        let count = rows.len() / arity;
-        let mut open = Lanes::first(count);
-        if self.is_large(None) {
-            open = open.without(self.there_at_sight(rows, key, arity));
-        }
-        let Relation { data, state, table, removed, .. } = self;
-        let first = data.len() / arity;
-        let mut next = first as u32;
-        // Copy all rows at once. That is faster than a copy for each row, and usually all rows are
-        // new.
-        data.extend_from_slice(rows);
-        for nth in open {
-            let row = &rows[nth * arity..][..arity];
-            let known = |id: u32| &data[id as usize * arity..][..arity];
-            let is_gone = |id: u32| state.get(id as usize).is_some_and(|state| state & GONE != 0);
-            let has_key = |id| {
-                same_words(&known(id)[..key], &row[..key]) && (removed.is_empty() || !is_gone(id))
-            };
-            match table.find_or_insert(hash_words(&row[..key]), next, has_key) {
-                None => {
-                    if next as usize != first + nth {
-                        data[next as usize * arity..][..arity].copy_from_slice(row);
-                    }
-                    next += 1;
-                }
-                Some(id) if same_words(&known(id)[key..], &row[key..]) => {}
-                Some(_) => others.extend_from_slice(row),
+    fn append(&mut self, rows: &[Word], key: usize, arity: usize, others: &mut Vec<Word>) -> u32 {
+        let (mut next, mut hashes) = (self.len(), [0; AHEAD]);
+        for rows in rows.chunks(AHEAD * arity) {
+            let (mut count, mut rest) = (0, rows);
+            while let Some((row, later)) = rest.split_at_checked(arity) {
+                hashes[count % AHEAD] = hash_words(&row[..key]) as u32;
+                self.table.prefetch(hashes[count % AHEAD].into());
+                (count, rest) = (count + 1, later);
             }
+            let mut open = Lanes::first(count);
+            if self.is_large() {
+                open = open.without(self.there_at_sight(rows, &hashes[..count], arity));
+                count = open.size();
+            }
+            self.table.reserve(count);
+            let Relation { data, state, table, removed, .. } = self;
+            let first = next as usize;
+            // Copy the rows at once. That is faster than a copy for each row, and usually all rows
+            // are new.
+            data.extend_from_slice(&rows[..count * arity]);
+            for nth in open {
+                let row = &rows[nth * arity..][..arity];
+                let known = |id: u32| &data[id as usize * arity..][..arity];
+                let is_gone = |id| state.get(id as usize).is_some_and(|state| state & GONE != 0);
+                let has_key = |id| {
+                    same_words(&known(id)[..key], &row[..key])
+                        && (removed.is_empty() || !is_gone(id))
+                };
+                match table.find_or_insert(hashes[nth].into(), next, has_key) {
+                    None => {
+                        if next as usize != first + nth {
+                            data[next as usize * arity..][..arity].copy_from_slice(row);
+                        }
+                        next += 1;
+                    }
+                    Some(id) if same_words(&known(id)[key..], &row[key..]) => {}
+                    Some(_) => others.extend_from_slice(row),
+                }
+            }
+            data.truncate(next as usize * arity);
         }
-        data.truncate(next as usize * arity);
+        next
     }
 
     /// Return the lanes of rows that the relation already has; a few may be missed. This also
     /// prefetches for the other rows.
     #[inline(always)]
-    fn there_at_sight(&self, rows: &[Word], key: usize, arity: usize) -> Lanes {
-        let mut room = [0; AHEAD];
-        let ids = &mut room[..rows.len() / arity];
-        for (nth, id) in ids.iter_mut().enumerate() {
-            *id = hash_words(&rows[nth * arity..][..key]);
+    fn there_at_sight(&self, rows: &[Word], hashes: &[u32], arity: usize) -> Lanes {
+        let mut ids = [0; AHEAD];
+        for (id, &hash) in ids.iter_mut().zip(hashes) {
+            *id = self.table.guess(hash.into()).id;
+            prefetch_item(&self.data, *id as usize * arity);
         }
-        self.read_hashes_ahead(None, ids);
         let mut there = Lanes::default();
-        for (nth, &id) in ids.iter().enumerate() {
+        for (nth, &id) in ids[..hashes.len()].iter().enumerate() {
             let known = &self.data[id as usize * arity..][..arity];
             let row = &rows[nth * arity..][..arity];
             let difference = (0..arity).fold(0, |all, place| all | known[place] ^ row[place]);
@@ -400,36 +432,31 @@ impl Relation {
         }
     }
 
-    /// Finish the insertion of the rows from the id `from` on, whose words are in `data` already.
-    fn register(&mut self, from: u32, rank: u64, origin: u32) {
-        let rows = self.data.len() / self.arity;
-        self.state.resize(rows, 0);
+    /// Finish the insertion of the rows below the id `to`, whose words are in `data` already.
+    fn register(&mut self, to: u32, rank: u64, origin: u32) {
+        let new = self.len()..to;
+        self.state.resize(to as usize, 0);
         if self.ranked {
-            self.rank.resize(rows, rank);
+            self.rank.resize(to as usize, rank);
         }
         if self.sourced {
-            self.origin.resize(rows, origin);
+            self.origin.resize(self.origin.len() + new.len(), origin);
         }
-        self.live += rows - from as usize;
-        self.came += rows - from as usize;
+        self.live += new.len();
+        self.came += new.len();
         for index in self.indexes.iter_mut().flatten() {
-            index.link_all(&self.data, self.arity, from..rows as u32);
+            index.link_all(&self.data, self.arity, new.clone());
         }
     }
 
     /// Is it worthwhile to read rows ahead of their use, so that their cache misses overlap?
-    ///
-    /// `index` is the index in which the rows will be looked up, or `None` for a lookup by key.
-    pub fn is_large(&self, index: Option<usize>) -> bool {
-        match index {
-            Some(slot) => self.indexes[slot].as_ref().is_some_and(|index| index.is_large()),
-            None => self.live >= CACHED,
-        }
+    pub fn is_large(&self) -> bool {
+        self.live >= CACHED
     }
 
     /// Prefetch the stored rows that have the same keys as `rows`.
     pub fn read_ahead(&self, rows: &[Word]) {
-        if !self.is_large(None) {
+        if !self.is_large() {
             return;
         }
         let mut hashes = [0; AHEAD];
@@ -439,21 +466,16 @@ impl Relation {
                     *hash = hash_words(&row[..width]);
                 }
             });
-            self.read_hashes_ahead(None, &mut hashes[..rows.len() / self.arity]);
+            self.read_hashes_ahead(&hashes[..rows.len() / self.arity]);
         }
     }
 
-    /// Prefetch the rows with the hashes in `found`: hashes of keys, or of the columns of `index`.
-    ///
-    /// Each pass over `found` follows one pointer for all entries. In the end, `found` holds the
-    /// probable ids of the rows.
-    pub fn read_hashes_ahead(&self, index: Option<usize>, found: &mut [u64]) {
-        match index.and_then(|slot| self.indexes[slot].as_ref()) {
-            Some(index) => index.guess(found),
-            None => self.table.guess(found),
+    /// Prefetch the rows whose keys have these hashes. The relation is not empty.
+    pub fn read_hashes_ahead(&self, hashes: &[u64]) {
+        hashes.iter().for_each(|&hash| self.table.prefetch(hash));
+        for &hash in hashes {
+            prefetch_item(&self.data, self.table.guess(hash).id as usize * self.arity);
         }
-        let word = |id: u64| self.data.get(id as usize * self.arity).unwrap_or(&0);
-        black_box(found.iter().fold(0, |seen, &id| seen ^ word(id)));
     }
 
     #[inline(always)]
@@ -580,6 +602,9 @@ impl Relation {
             while !self.alive(self.first) {
                 self.first += 1;
             }
+            if self.live >= TIDY {
+                self.indexes.iter_mut().flatten().for_each(|index| index.close_gaps());
+            }
         }
         if self.removed.len() <= KEPT_ROOM {
             self.removed.clear();
@@ -622,10 +647,10 @@ impl Relation {
             }
         }
         let kept = self.start as usize;
+        self.origin.truncate(self.place_of_origin(self.start).unwrap_or(0));
         self.data.truncate(kept * self.arity);
         self.state.truncate(kept);
         self.rank.truncate(kept);
-        self.origin.truncate(kept);
         for id in std::mem::take(&mut self.removed) {
             self.state[id as usize] = 0;
             self.live += 1;
@@ -702,6 +727,9 @@ impl Relation {
     /// Close the gaps between the live rows.
     fn compact(&mut self) {
         let (mut from, mut rows) = (0, 0);
+        if self.origin.len() < self.state.len() {
+            self.origin.clear(); // those of the older rows are forgotten already
+        }
         for run in self.state.chunk_by(|a, b| a & GONE == b & GONE) {
             let to = from + run.len();
             if run[0] & GONE == 0 {
@@ -709,7 +737,7 @@ impl Relation {
                 if self.ranked {
                     self.rank.copy_within(from..to, rows);
                 }
-                if self.sourced {
+                if !self.origin.is_empty() {
                     self.origin.copy_within(from..to, rows);
                 }
                 rows += run.len();
@@ -770,6 +798,12 @@ impl Relation {
             Some(index) => index.rows(&self.data, self.arity, key),
             None => &[],
         }
+    }
+
+    /// Return the index in `slot`, if it is built.
+    #[inline(always)]
+    pub fn index(&self, slot: usize) -> Option<&Index> {
+        self.indexes[slot].as_deref()
     }
 
     /// Use the key or an index to return a short list of ids that includes all rows with the
@@ -836,6 +870,37 @@ mod tests {
         assert_eq!(rows(&relation), before);
         assert_eq!(relation.rows_of(0, &[1]).len(), 10);
         assert!(relation.contains(&[0, 0]) && !relation.contains(&[1, 100]));
+    }
+
+    #[test]
+    fn new_rows_have_origins_after_the_older_ones_are_forgotten() {
+        let mut relation = Relation::new(2, 1, false, true, 0);
+        relation.insert_all(&[1, 1, 2, 2, 3, 3], 0, 7);
+        relation.commit();
+        relation.forget_origins();
+        relation.insert_all(&[4, 4], 0, 8);
+        relation.undo();
+        relation.insert_all(&[5, 5], 0, 9);
+        assert_eq!([0, 2, 3].map(|id| relation.origin(id)), [0, 0, 9]);
+        (0..3).for_each(|id| relation.remove(id));
+        relation.commit();
+        let id = relation.insert(&[6, 6], 0).unwrap();
+        relation.set_origin(id, 10);
+        assert_eq!((id, relation.origin(id)), (1, 10));
+    }
+
+    #[test]
+    fn a_copy_finds_its_rows_and_needs_a_source_without_gaps() {
+        let mut source = Relation::new(2, 1, false, false, 1);
+        source.insert_all(&[1, 5, 2, 5, 3, 6], 0, 0);
+        let mut copy = source.without_rows();
+        copy.ensure_index(0, &[1]);
+        assert!(copy.copy_all(&source, 0, 0) && !copy.copy_all(&source, 0, 0));
+        assert_eq!((copy.find(&[3]), copy.rows_of(0, &[5])), (Some(2), &[0, 1][..]));
+        assert_eq!(copy.insert_all(&[2, 9, 4, 4], 0, 0), [2, 9]);
+        assert!(!Relation::new(2, 2, false, false, 0).copy_all(&source, 0, 0));
+        source.remove(1);
+        assert!(!source.without_rows().copy_all(&source, 0, 0));
     }
 
     #[test]

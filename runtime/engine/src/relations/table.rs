@@ -4,7 +4,7 @@
 //! the id. So a failed lookup rarely touches a row, and a deletion can move its successors back
 //! without reading their rows.
 
-use std::hint::black_box;
+use crate::relations::cache::{filled, prefetch_item};
 
 const EMPTY: u64 = u64::MAX;
 const SMALLEST: usize = 8;
@@ -17,6 +17,14 @@ pub struct Table {
     len: usize,
     /// How many ids the table will probably get, while it has no slots.
     expected: usize,
+}
+
+/// What the first two slots for a hash tell.
+pub struct Guess {
+    /// An id with this hash, or 0 if neither slot has one.
+    pub id: u32,
+    /// Set if it is certain that no id has this hash.
+    pub is_absent: bool,
 }
 
 #[inline(always)]
@@ -54,6 +62,12 @@ impl Table {
         (self.len, self.expected) = (0, expected);
     }
 
+    /// Make this a copy of another table. Its memory is reused.
+    pub fn copy(&mut self, other: &Table) {
+        self.slots.clone_from(&other.slots);
+        (self.len, self.expected) = (other.len, 0);
+    }
+
     /// Make room for `more` ids.
     #[inline(always)]
     pub fn reserve(&mut self, more: usize) {
@@ -69,7 +83,7 @@ impl Table {
         if self.len == 0 && (size..=SMALL.max(16 * size)).contains(&self.slots.capacity()) {
             return self.slots.resize(size, EMPTY);
         }
-        let old = std::mem::replace(&mut self.slots, vec![EMPTY; size]);
+        let old = std::mem::replace(&mut self.slots, filled(EMPTY, size));
         let mask = size - 1;
         for entry in old {
             if entry != EMPTY {
@@ -176,18 +190,22 @@ impl Table {
         self.len -= 1;
     }
 
-    /// Replace each hash by the id in one of its first two slots, or by 0 if neither has this
-    /// hash. The table is not empty.
-    ///
-    /// The first loop is short and has no branch. So the processor waits for all slots at once.
+    /// Begin to load the first slot for a hash.
     #[inline(always)]
-    pub fn guess(&self, hashes: &mut [u64]) {
-        let slot = |hash: u64| self.slots[hash as usize & self.mask()];
-        black_box(hashes.iter().fold(0, |seen, &hash| seen ^ slot(hash)));
-        for hash in hashes {
-            let (first, second) =
-                (slot(*hash) ^ *hash << 32, slot(hash.wrapping_add(1)) ^ *hash << 32);
-            *hash = Some(first.min(second)).filter(|&id| id < u32::MAX.into()).unwrap_or(0);
+    pub fn prefetch(&self, hash: u64) {
+        prefetch_item(&self.slots, hash as u32 as usize & self.slots.len().saturating_sub(1));
+    }
+
+    /// Look at the first two slots for a hash, without a branch. The table is not empty.
+    #[inline(always)]
+    pub fn guess(&self, hash: u64) -> Guess {
+        let slot = |hash: u64| self.slots[hash as u32 as usize & self.mask()];
+        let (first, second) = (slot(hash), slot(hash.wrapping_add(1)));
+        let id = (first ^ hash << 32).min(second ^ hash << 32);
+        let is_found = id < u32::MAX.into();
+        Guess {
+            id: id as u32 * u32::from(is_found),
+            is_absent: !is_found & (first.max(second) == EMPTY),
         }
     }
 }
