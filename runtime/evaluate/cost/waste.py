@@ -185,7 +185,8 @@ def _may_cancel(
     The engine notices that by itself if the rows are twins, or block the same matches.
     """
     assert isinstance(step, AtomStep)
-    values = [*(arg.value for arg in rule.args), *step.key]
+    hashed = step.order.equal if step.order else ()
+    values = [*(arg.value for arg in rule.args), *step.key, *hashed]
     shown = set[int]().union(*(revealed(value, set()) for value in values))
     seen = {column for column, value in cells(change) if registers(value) <= shown}
     needed = {*range(sizes.plan.relations[change.relation].arity)}
