@@ -48,7 +48,9 @@ class Limit(NamedTuple):
     comparison: Comparison
     source: Source
     type: ir.Type
-    """The type of the value.  If the value is compared with a column: the type of that column."""
+    """The type of the value."""
+    form: ir.Type
+    """The type to which the value is converted first, if it is compared with a column."""
     needs: Names
     """The variables that must be known before the row is read."""
     narrows: Names
@@ -67,6 +69,8 @@ class Column(NamedTuple):
     name: str
     value: ir.Expr
     type: ir.Type
+    converts: bool = True
+    """Whether the value is converted to that type."""
 
 
 def computed_columns(place: int, atom: ir.Atom, types: Sequence[ir.Type]) -> Iterator[Column]:
@@ -97,6 +101,7 @@ class Limits:
     ) -> None:
         self._expressions = expressions
         self._types = {**types, **{one.name: one.type for one in columns}}
+        self._forms: dict[Source, ir.Type] = {one.name: one.type for one in columns if one.converts}
         self._given: list[tuple[Comparison, Source]] = [
             (Comparison(one.value, "==", ir.Var(one.name)), one.name) for one in columns
         ]
@@ -149,11 +154,10 @@ class Limits:
         if all(variables_of(one.known) - variables_of(given.known) for one in found):
             found += filter(is_of_row, [given])
         for one in found:
-            is_column = one is given and isinstance(source, str)
-            type_ = type_of(one.known if is_column else one.value)
+            type_, form = type_of(one.value), self._forms.get(source, ANY) if one is given else ANY
             if one.op == "==" or _are_sorted(type_, type_of(one.known)):
                 needs, narrows = variables_of(one.known), variables_of(one.value)
-                yield Limit(one, source, type_, needs, narrows, frozenset(assigned))
+                yield Limit(one, source, type_, form, needs, narrows, frozenset(assigned))
 
 
 def _are_sorted(one: ir.Type, other: ir.Type) -> bool:

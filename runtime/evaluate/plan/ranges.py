@@ -99,10 +99,8 @@ def column_of(planned: PlannedRule, place: int, found: Range) -> tuple[int, list
         if not mentions(one, *MOMENTARY)
     }
     constants = [(n, arg.value) for n, arg in enumerate(atom.args) if isinstance(arg, ir.Const)]
-    values = [
-        (one.comparison.value, one.type if isinstance(one.source, str) else ANY)
-        for one in found.limits[: None if found.is_hashed else 1]
-    ]
+    limits = found.limits if found.is_hashed else found.limits[:1]
+    values = [(one.comparison.value, one.form) for one in limits]
     whole = ir.TupleExpr((*tests.values(), *(value for value, _ in values)))
     is_timed = planned.rule.name.startswith(TIMED) and mentions(whole, ir.Call)
     renamed: dict[ir.Expr, ir.Expr] = {

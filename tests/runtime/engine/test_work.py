@@ -475,6 +475,7 @@ MORE = {
     "failing lookup beside a large one": "out(k, x) <= ask(x, g) & a(k, g, _) & b(12 // x, k)",
     "successor of a value": "out(k, n) <= b(k, _) & a(n, _, v) & (v + 1 == k)",
     "quotient of a value": "out(k, x) <= b(x, _) & a(k, _, v) & (v // 4 == x - 2)",
+    "group that is a map": "out({k % 3: g}, count()) <= a(k, g, _)",
     "one bound": "out(k, x) <= ask(x, g) & a(k, g, v) & (v + 3 > x)",
 }
 ALL = VIEWS | AGGREGATES | CALLS | MORE | REPLACED
