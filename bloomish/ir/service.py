@@ -33,6 +33,13 @@ SERVING = "serving"
 METERED, BUDGET = (f"{SERVING}.ordered.", f"{SERVING}.commit."), f"{SERVING}.budget"
 """The name prefixes of the collections that calls derive in the log, and the const that limits
 their rows."""
+FIRST_RANKS = f"{SERVING}.first_ranks"
+"""The const with the rankings of which the budget counts only the ranks that rules read."""
+AFTER, BEFORE = "after", "before__"
+"""The parts of an operation's path under which invariants read the state after a call, and the
+state before it."""
+MATCHES = "matches__"
+"""The last part of the name of a scratch that has the matches of an aggregate after a call."""
 TIMED = f"{SERVING}.viewed."
 """The name prefix of the rules that run calls outside the log.  Only these rules have a time
 limit."""
@@ -79,6 +86,11 @@ Write = OneOf["put", "drop", "add", "merge", "set"]
 def part(owner: str, name: str) -> str:
     """Return the name of a part of an operation or a counter: `pay.refuse`."""
     return f"{owner}.{name}"
+
+
+def holds_matches(name: str) -> bool:
+    """Return whether the compiler has added a collection for the matches of an aggregate."""
+    return name.startswith(f"{SERVING}.") and name.rpartition(".")[2].startswith(MATCHES)
 
 
 def result_input(task: str) -> str:

@@ -6,26 +6,32 @@ calls.  So it is exceeded at all replicas or at none, with either evaluator.  Th
 call that is to blame.
 
 The budget is a fact of the program, so replicas of one version agree on it.  Services that an
-earlier release has compiled have none.
+earlier release has compiled have none.  A replica runs such rules beside replicas of that release,
+so the program also says which rows are exempt.
 """
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.ir.service import BUDGET, METERED, SERVING
+from bloomish.ir.service import BUDGET, FIRST_RANKS, METERED, SERVING, holds_matches
+from bloomish.runtime.evaluate.plan.cuts import cuts_of, rank_column
 
 
 class Budget(NamedTuple):
     """The `metered` collections may hold `values` values, plus the number of values in `tables`.
 
-    A row counts as at least two values.  Each match of an aggregate counts as three.
+    A row counts as at least two values.  Each match of an aggregate counts as three, also if a
+    scratch holds these matches.
     """
 
     values: int
     metered: frozenset[str]
     tables: tuple[str, ...]
+    cuts: Mapping[str, tuple[int, int]]
+    """The rankings of which only the first ranks count: the rank's column, and the cut."""
 
     @property
     def message(self) -> str:
@@ -42,10 +48,21 @@ def budget_of(program: ir.Program) -> Budget | None:
     given = next((one.rows[0][0] for one in program.facts if one.collection == BUDGET), None)
     if not isinstance(given, int):
         return None
-    metered = (one.name for one in program.collections if one.name.startswith(METERED))
+    collections = {one.name: one for one in program.collections}
+    metered = (name for name in collections if name.startswith(METERED) and not holds_matches(name))
     tables = (
         one.name
         for one in program.collections
         if one.kind == "table" and one.durable and not one.name.startswith(f"{SERVING}.")
     )
-    return Budget(given, frozenset(metered), tuple(tables))
+    rankings = {
+        row[0] for one in program.facts if one.collection == FIRST_RANKS for row in one.rows
+    }
+    known = cuts_of(program, collections) if rankings else {}
+    cuts = {
+        rule.head: (place, known[rule.head])
+        for rule in program.rules
+        if rule.head in rankings and rule.head in known
+        if (place := rank_column(rule.args)) is not None
+    }
+    return Budget(given, frozenset(metered), tuple(tables), cuts)

@@ -2,9 +2,9 @@
 
 python -m tests.services.composed_rules 17      prints the program of a seed
 
-A rule is a view or follows an event in a `Program`, or belongs to a query or an operation of a
-service.  It may read a scratch, which the same grammar composes.  The program states the rule once
-for each order of its literals.
+A rule is a view or follows an event in a `Program`, or belongs to a query, an operation or an
+invariant of a service.  It may read a scratch, which the same grammar composes.  The program states
+the rule once for each order of its literals.
 """
 
 import random
@@ -21,6 +21,8 @@ TABLES = {"a": ("k", "g", "v"), "b": ("x", "y"), "c": ("k", "w")}
 OF_INTS = ("count()", "count({})", "sum_({})", "min_({})", "max_({})", "choose({})")
 OF_INTS += ("argmin({}, by={})", "argmax({}, by={})", "index({})", "index(0 - {}, per={})")
 AGGREGATES = (*OF_INTS, "avg({})", "collect({})")
+OF_INVARIANTS = tuple(one for one in AGGREGATES if not one.startswith("choose"))
+"""A choice depends on the name of its rule, so no two copies of an invariant agree on it."""
 RELATIONS = (
     *("({0} < {1})", "({0} <= {1})", "({0} >= {1})", "({0} == {1})", "({0} == {1} + 1)"),
     *("({1} <= {0}) & ({0} <= {1} + 3)", "({0} >= {1} - 2) & ({0} <= {1} + 2)"),
@@ -33,6 +35,9 @@ TESTS = (
     "either({0} == 1, {1} == 2)",
 )
 VALUES = (*["{}"] * 8, "{} // 6", "{} + 1", "{} * 2", "{} % 3", "0")
+SELECTIONS = ("a(x0, x1, _)", "a(x0, x1, x2) & (x2 < 3)", "c(x0, x1) & notin(b(x0, x1))")
+SELECTIONS += ("b(x0, x1) & c(x0, _)",)
+"""The bodies of scratches that an invariant can aggregate as if they were tables."""
 FIRST = 3
 
 
@@ -103,11 +108,11 @@ class Body:
                 is_tested = kind == "atom" and has_room and self.chance.random() < 0.6
                 self.atom(binds=kind == "atom", by_test=is_tested)
 
-    def rule(self, width, aggregates=()):
+    def rule(self, width, aggregates=(), share=0.45):
         """Return a rule with this body, which may have one of the `aggregates`."""
         names = self.fill("{} {} {}").split()
         head = [self.chance.choice(VALUES).format(name) for name in names[:width]]
-        if aggregates and self.chance.random() < 0.45:
+        if aggregates and self.chance.random() < share:
             head[-1] = self.chance.choice(aggregates).format(names[width - 1], names[0])
         return Rule(head, self.literals)
 
@@ -117,17 +122,21 @@ class Case:
 
     def __init__(self, seed, most_orders=None):
         self.chance = chance = random.Random(f"rules/{seed}")
-        self.kind = KINDS[seed % len(KINDS)]
-        self.is_service = self.kind in ("query", "operation")
+        self.kind = "invariant" if seed % 17 == 0 < seed else KINDS[seed % len(KINDS)]
+        self.is_service = self.kind in ("query", "operation", "invariant")
+        self.has_calls = self.kind not in ("view", "invariant")
         self._widths = {name: len(columns) for name, columns in TABLES.items()}
         self.helpers, self.helper_type = [], "p=int, q=int"
-        self.helper_asks = self.kind != "view" and chance.random() < 0.1
+        self.helper_asks = self.has_calls and chance.random() < 0.1
         self.has_top = has_top = seed % 11 == 9  # the rule reads the first ranks of `h`
         if has_top:
             self._add_ranking()
+        elif self.kind == "invariant" and seed % 3 == 2:
+            self.helpers.append(Rule(["x0", "x1"], chance.choice(SELECTIONS).split(" & ")))
+            self._widths |= {"h": 2}
         elif self.helper_asks or chance.random() < 0.35:
             self._add_helpers()
-        body = self._body(asks=self.kind != "view")
+        body = self._body(asks=self.has_calls)
         if has_top:
             first = (
                 chance.choice(body.bound) if body.bound and chance.random() < 0.6 else body.new()
@@ -135,8 +144,12 @@ class Case:
             body.literals += (f"h({first}, {(rank := body.new())})", f"({rank} < 3)")
         else:
             body.atom("h" * bool(self.helpers), by_test=chance.random() < 0.3)
-        body.grow(chance.choice((1, 2, 3, 3, 3, 4)))
-        self.rule = body.rule(chance.choice((2, 3)), AGGREGATES)
+        if self.kind == "invariant":  # each write checks each order, so there are only two
+            body.grow(chance.choice((1, 1, 2, 2, 3)))
+            self.rule, most_orders = body.rule(chance.choice((2, 2, 3)), OF_INVARIANTS, 0.85), 2
+        else:
+            body.grow(chance.choice((1, 2, 3, 3, 3, 4)))
+            self.rule = body.rule(chance.choice((2, 3)), AGGREGATES)
         self.by = chance.choice(((), (), ("c0",), ("-c0",), ("c0", "c1")))
         if self.kind != "query" or ("c1" in self.by and len(self.rule.head) < 3):
             self.by = ()
@@ -167,7 +180,8 @@ class Case:
 
     def _add_helpers(self):
         shape = self.chance.choice(["plain"] * 5 + ["recursive"] * 3 + ["union", "lattice"])
-        self.helpers.append(self._helper(self.helper_asks).rule(2, OF_INTS * (shape == "plain")))
+        aggregates = [one for one in OF_INTS if self.kind != "invariant" or one in OF_INVARIANTS]
+        self.helpers.append(self._helper(self.helper_asks).rule(2, aggregates * (shape == "plain")))
         if shape == "union":
             asks = self.helper_asks or (self.kind == "event" and self.chance.random() < 0.5)
             self.helpers.append(self._helper(asks).rule(2))
@@ -213,8 +227,8 @@ class Case:
         types = [*["int"] * (len(self.rule.head) - 1), last]
         columns = ", ".join(f"c{place}={one}" for place, one in enumerate(types))
         for name, order in zip(self.names, self.orders, strict=True):
-            if not self.is_service:
-                yield f"{name} = scratch({columns})", ""
+            if not self.is_service or self.kind == "invariant":
+                yield f"{name} = {'invariant' if self.is_service else 'scratch'}({columns})", ""
                 yield self.rule.text(name, order=order), name
                 continue
             lines = [(rule.text("h"), name) for rule in self.helpers * (not is_shared)]

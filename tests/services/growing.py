@@ -20,7 +20,7 @@ from itertools import pairwise
 from unittest.mock import patch
 
 from bloomish import ir
-from bloomish.analysis.services.compiler import indexes, pages
+from bloomish.analysis.services.compiler import indexes, pages, reading
 from bloomish.ir.limits import tick_limit
 from bloomish.ir.service import Written
 from bloomish.ir.walk import variables_of
@@ -84,6 +84,9 @@ class Trial:
         self._parts = {name: self._part(rule) for name, rule in self.visits.rules.items()}
 
     def _part(self, rule):
+        if self.case.kind == "invariant" and rule.head.startswith("serving."):
+            # A write checks all orders, and the work on `h` belongs to them.
+            return self.case.names[0] if rule.span.line else ""
         if not rule.head.startswith("serving."):
             return self.case.owner(rule.span.line) if rule.span.line else ""
         if rule.head.endswith(".call"):  # it reads the calls of all orders
@@ -98,6 +101,8 @@ class Trial:
             owner = self.case.owner(note.span.line)
             found |= {owner, *note.operations}
             if owner == "h" and self.case.kind == "event" and self.case.has_event_helper:
+                found |= {*self.case.names}
+            if self.case.kind == "invariant":
                 found |= {*self.case.names}
         return found & {"h", *self.case.names}
 
@@ -116,6 +121,10 @@ class Trial:
             return f"{self.visits.path(name)}of_{name}.put"
         return f"{self.visits.path(name)}answer" if self.case.is_service else name
 
+    def violations(self):
+        """Return the collections with the new rows of the invariants, for all writes."""
+        return sorted(name for name in self.visits.names if name.endswith(".violation"))
+
     def probes(self, rows):
         """Yield lists of changes or calls.  Each list leaves the tables as they were."""
         for table, stored in rows.items():
@@ -129,7 +138,7 @@ class Trial:
                         other = (*row[:place], row[place] + 1, *row[place + 1 :])
                         yield [self.change("swap", table, one) for one in (other, row)]
         calls = ((0, 0), (0, 1), (1, 0), (-FAR, 3 * FAR), (0, 3 * FAR), (3 * FAR, 0), (0, -FAR))
-        yield from ([self.call(args)] for args in calls * (self.case.kind != "view"))
+        yield from ([self.call(args)] for args in calls * self.case.has_calls)
 
     def work(self, node, probe, repetitions):
         """Return for each step of a probe the fewest visits of each part."""
@@ -149,9 +158,9 @@ class Trial:
 
         For a rule that ranks all rows, a row that only gets another rank does not count.
         """
-        case, main = self.case, self.result(self.case.names[0])
-        is_view = case.kind == "view"
-        widths = {main: -1 if is_view and case.rule.ranks else None}
+        case = self.case
+        main = self.violations() if case.kind == "invariant" else [self.result(case.names[0])]
+        widths = dict.fromkeys(main, -1 if case.kind == "view" and case.rule.ranks else None)
         if len(probe) > 1 and not case.has_event_helper:
             ranks_all = of_helper and case.helpers[0].ranks and not case.has_top
             widths["h"] = 1 if ranks_all else None
@@ -220,6 +229,10 @@ def _none(*_, **__):
     return None
 
 
+def _no(*_):
+    return False
+
+
 SWITCHES = {
     "forks": [(joins, "BRANCHES", ())],
     "kept state": [(data, "FEW", 2**60)],
@@ -230,6 +243,8 @@ SWITCHES = {
     "twins": [(planner, "twin_plan", _none)],
     "split recursions": [(planner, "split_chain", lambda rule, *_: [rule])],
     "first ranks": [(planner, "cuts_of", lambda *_: {})],
+    "changed matches": [(reading.Reader, "_matches", _none), (reading, "_only_tests", _no)],
+    "inlined scratches": [(reading, "inlined", _none)],
     "ordered indexes": [(indexes, "_advised", _none), (pages, "by_several", lambda *_: [])],
 }
 """For each optimisation: the attributes of modules that switch it off."""
@@ -250,15 +265,18 @@ def switched_off(name):
 def watching(used):
     """Add the name of each optimisation to the set `used`, once it changes a plan."""
 
-    def watched(name, function, off, *args, **options):
-        found = function(*args, **options)
-        used.update([name] * (found != off(*args, **options)))
-        return found
+    def watched(name, function, off):
+        def run(*args, **options):
+            found = function(*args, **options)
+            used.update([name] * (found != off(*args, **options)))
+            return found
+
+        return run
 
     with ExitStack() as stack:
         for name, switches in SWITCHES.items():
             for module, attribute, off in (one for one in switches if callable(one[2])):
-                function = partial(watched, name, getattr(module, attribute), off)
+                function = watched(name, getattr(module, attribute), off)
                 stack.enter_context(patch.object(module, attribute, function))
         yield
 
@@ -271,7 +289,7 @@ def history(trial, seed, which):
         drawn = ((n, *(chance.randrange(4) for _ in columns[1:])) for n in range(8))
         rows[name] = sorted({(row[0] % 3, row[1]) if name == "b" else row for row in drawn})
     node, results = trial.visits.start(rows, which), []
-    watched = [*map(trial.result, case.names)]
+    watched = trial.violations() if case.kind == "invariant" else [*map(trial.result, case.names)]
     if case.by:  # a rule may find more rows than `first` returns
         watched = [f"{trial.visits.path(name)}ranks" for name in case.names]
     for _ in range(10):
@@ -282,7 +300,11 @@ def history(trial, seed, which):
         is_new = row not in rows[table] or len(rows[table]) == 1
         rows[table] = sorted({*rows[table], row} if is_new else {*rows[table]} - {row})
         node.run(trial.change("put" if is_new else "drop", table, row), watched)
-        if case.kind != "view":
+        if case.kind == "invariant":
+            found = [row for rows in node.seen[1].values() for row in rows]
+            results += (repr([row[2] for row in found if row[1] == name]) for name in case.names)
+            continue
+        if case.has_calls:
             node.run(trial.call((chance.randrange(4), chance.randrange(4))), watched)
         for found in node.seen[2 if case.kind == "view" else 1].values():
             shown = (row[case.is_service :] for row in found)
@@ -305,7 +327,7 @@ def differing(seed, counts):
     for name in sorted(used):
         with switched_off(name):
             trial.visits.plan_anew()
-            compiles = name == "ordered indexes"
+            compiles = name in ("changed matches", "inlined scratches", "ordered indexes")
             found, other_work = history(Trial(case) if compiles else trial, seed, "engine")
         counts[name] += other_work != work or name not in ALWAYS
         yield from [f"{case}: the results differ without {name}"] * (found != wanted)

@@ -1,16 +1,33 @@
 """A call that derives too much fails alone, at the same size with each evaluator and each limit."""
 
+from dataclasses import replace
+from typing import Any
+
 import pytest
 
-from bloomish import Service, SetUnion, _, compile, count, each, operation, table, variables
+from bloomish import (
+    Service,
+    SetUnion,
+    _,
+    compile,
+    count,
+    each,
+    index,
+    invariant,
+    operation,
+    scratch,
+    table,
+    variables,
+)
 from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.ir import limits
+from bloomish.ir.service import FIRST_RANKS
 from bloomish.programs.log.interface import OFFERS, RUNS
 from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
 from bloomish.runtime.node.replica.membership import membership_inputs
 from bloomish.runtime.node.step.core import Core
 
-x, xs, y, ys = variables("x xs y ys")
+n, x, xs, y, ys = variables("n x xs y ys")
 
 
 class Squares(Service):
@@ -24,13 +41,37 @@ class Squares(Service):
     recount.answer(x, count()) <= recount(xs, _) & each(x, xs) & cells(_, y)
 
 
-@pytest.fixture(scope="module")
-def squares():
+class Columns(Service):
+    cells = table(x=int, y=int)
+    marks = table(x=int)
+    ranked = scratch(x=Any, y=int, place=int)
+    tall = invariant(x=int)
+    height = scratch(x=int, cells=int)
+    fill = operation(xs=SetUnion(int), ys=SetUnion(int), ordered=True)
+    grow = operation(xs=SetUnion(int), ys=SetUnion(int), ordered=True)
+    mark = operation(xs=SetUnion(int), ys=SetUnion(int), ordered=True)
+    first = operation(xs=SetUnion(int), ys=SetUnion(int), ordered=True).returns(y=int)
+
+    cells(x, y) <+ fill(xs, ys) & each(x, xs) & each(y, ys)  # fmt: skip
+    cells(x, y + 1000) <+ grow(xs, ys) & each(x, xs) & each(y, ys)  # fmt: skip
+    marks(x) <+ mark(xs, _) & each(x, xs)  # fmt: skip
+    ranked(x, y, index(y, per=x)) <= first(xs, _) & each(x, xs) & cells(0, y)
+    first.answer(y) <= ranked(_, y, n) & (n < 2)
+    height(x, count()) <= marks(x) & cells(0, _)
+    tall(x) <= height(x, n) & (n > 5000)
+
+
+def with_small_budget(cls):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(limits, "TICK_VALUES", 9_000)  # a budget of 3,000 values
         # A trial would catch these calls, unless the state changed before they reach the log.
         patch.setattr("bloomish.analysis.services.compiler.service.may_take_long", lambda *_: False)
-        return compile_service(compile(Squares), frozenset(), "replica")
+        return compile_service(compile(cls), frozenset(), "replica")
+
+
+@pytest.fixture(scope="module")
+def squares():
+    return with_small_budget(Squares)
 
 
 class Alone:
@@ -96,3 +137,33 @@ def test_matches_count_towards_the_budget_even_if_the_engine_keeps_their_total(s
     assert replica.call("fill", 1, 500) == "ok"
     outcomes = [replica.call("recount", width, 1) for width in (2, 2, 3, 2)]
     assert outcomes == ["ok", "ok", "failed", "ok"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("which", ["engine", "reference"])
+def test_of_a_ranking_the_matches_and_the_first_ranks_count(which):
+    if which == "engine" and not engine_built():
+        pytest.skip("the engine was not built here")
+    made = with_small_budget(Columns)
+    # The rules of an earlier release have no such facts, and there all ranks count.
+    facts = tuple(one for one in made.program.facts if one.collection != FIRST_RANKS)
+    earlier = replace(made, program=replace(made.program, facts=facts))
+    for compiled, of_two in ((made, "ok"), (earlier, "failed")):
+        replica = Alone(compiled, which)
+        assert replica.call("fill", 1, 500) == "ok"
+        outcomes = [replica.call("first", width, 1) for width in (1, 2, 2, 3, 2)]
+        assert outcomes == ["ok", of_two, of_two, "failed", of_two]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("which", ["engine", "reference"])
+def test_the_matches_of_an_invariant_count_whether_they_are_read_or_not(which):
+    if which == "engine" and not engine_built():
+        pytest.skip("the engine was not built here")
+    replica = Alone(with_small_budget(Columns), which)
+    assert replica.call("fill", 1, 500) == "ok"
+    # Each mark has 500 matches.  The budget of about 4,000 values allows those of two marks.
+    outcomes = [replica.call("mark", width, 1) for width in (2, 2, 3, 2)]
+    outcomes += [replica.call("fill", 1, height) for height in (501, 502, 502)]
+    assert outcomes == ["ok", "ok", "failed", "ok", "ok", "ok", "ok"]
+    assert replica.call("grow", 1, 400) == "failed", "902 rows for each of two marks are too many"

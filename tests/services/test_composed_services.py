@@ -92,8 +92,8 @@ def helpers_stop_early(monkeypatch):
     """Let the rule that asks for rows of a scratch stop after as many rows as its source."""
     read = reading.Reader._read
 
-    def with_stop(self, literal, places, before, rule):
-        start, found = len(self.out.rules), read(self, literal, places, before, rule)
+    def with_stop(self, literal, places, before, rule, *more):
+        start, found = len(self.out.rules), read(self, literal, places, before, rule, *more)
         helper = next(iter(self.out.rules[start:]), rule)
         if rule.stop_after and ordered_places(before) and ".wanted" in helper.head:
             stop_after = replace(rule.stop_after, head=helper.head)

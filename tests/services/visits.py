@@ -9,7 +9,7 @@ from dataclasses import replace
 from bloomish import compile, ir
 from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.checks.ephemeral import ephemeral_collections
-from bloomish.ir.service import BUDGET
+from bloomish.ir.service import BUDGET, FIRST_RANKS
 from bloomish.ir.walk import atoms_of
 from bloomish.programs.serving.records import EDIT
 from bloomish.runtime.evaluate.cost.notes import notes_on
@@ -54,7 +54,7 @@ def _with_writes(replica):
     alone = calls_alone(replica)
     tables = (one for one in replica.collections if one.name.isidentifier() and one.kind == "table")
     success = ir.Collection(SUCCESS, "input", (ir.Column("id", ir.Plain("str")),))
-    budget = (one for one in replica.collections if one.name == BUDGET)
+    budget = (one for one in replica.collections if one.name in (BUDGET, FIRST_RANKS))
     collections = {one.name: one for one in (*alone.collections, *tables, *budget, success)}
 
     def is_write(rule):

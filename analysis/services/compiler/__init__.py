@@ -9,6 +9,7 @@ The result embeds `programs/serving`, and keeps the names of the service's table
 | `calls.py` | the rules that run an operation, on the base or on the view |
 | `reading.py`, `views.py`, `states.py` | how these rules read tables and scratches |
 | `writes.py`, `invariants.py` | what a call changes, and whether it may |
+| `totals.py` | which matches of an aggregate a call changes |
 | `edits.py` | what an operator changes, and whether that is allowed |
 | `feeds.py` | what a round does to the tables that have a feed |
 | `untyped.py` | how sets in columns of `Any` survive a message |

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain
 
@@ -141,6 +141,18 @@ class Builder:
         if ordered_places(body):  # a table that the call has changed is read from a scratch
             stop_after = with_head(source, head.collection).stop_after
             self.rules[-1] = replace(self.rules[-1], stop_after=stop_after)
+
+    def types(
+        self, body: Sequence[ir.Literal], others: Mapping[str, ir.Collection]
+    ) -> dict[str, ir.Type]:
+        """Return the types of the variables that a body binds.  It may also read `others`."""
+        missing = others.keys() - self.collections.keys()
+        self.collections.update((name, others[name]) for name in missing)
+        try:
+            return self._checker.rule(ir.Rule("", "", (), "<=", tuple(body)))
+        finally:
+            for name in missing:
+                del self.collections[name]
 
     def fits(self, value: ir.Expr, column: ir.Column, body: Sequence[ir.Literal]) -> bool:
         """Return whether a rule with this body could put a value into a column."""

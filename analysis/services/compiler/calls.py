@@ -6,8 +6,6 @@ so its rules cannot fail for the others.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from bloomish import ir
 from bloomish.analysis.services.compiler.builder import (
     ANY,
@@ -241,9 +239,7 @@ class Calls:
         writes = [Writes(reader, table, rules, self._body) for table, rules in by_table.items()]
         conflicts = [(one.table, one.key, body) for one in writes for body in one.conflicts()]
         guard = self._violate("conflict", conflicts)
-        after = replace(
-            reader, path=f"{reader.path}.after", changes={one.table: one.changes for one in writes}
-        )
+        after = reader.after({one.table: one.changes for one in writes})
         self._violate(
             "violation",
             [

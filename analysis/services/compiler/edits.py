@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.builder import (
@@ -47,7 +46,7 @@ def add_edits(reader: Reader) -> None:
     conflict = out.per_call(f"{path}.conflict", _FAULT)
     fault = out.per_call(f"{path}.fault", _FAULT)
     changes = {table: _changes(reader, table, conflict) for table in service.tables}
-    after = replace(reader, path=f"{path}.after", changes=changes)
+    after = reader.after(changes)
     out.rule(fault(CALL, _REASON, _ROW), conflict(CALL, _REASON, _ROW))
     for name in service.invariants:
         row = ir.TupleExpr(fresh("v", len(service.collections[name].columns)))

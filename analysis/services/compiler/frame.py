@@ -23,7 +23,7 @@ from bloomish.analysis.services.compiler.feeds import references_in_cycles
 from bloomish.analysis.services.compiler.pages import LAST, PAGE, PAGING, SORTING, START, has_pages
 from bloomish.analysis.services.compiler.trials import may_take_long
 from bloomish.analysis.services.compiler.untyped import may_store_untyped_sets
-from bloomish.analysis.services.compiler.views import Views
+from bloomish.analysis.services.compiler.views import Views, aggregates_of
 from bloomish.ir import limits
 from bloomish.ir.embedding import embedded
 from bloomish.ir.errors import ProgramError
@@ -34,6 +34,8 @@ from bloomish.ir.service import (
     ANSWER,
     BUDGET,
     FAILED,
+    FIRST_RANKS,
+    METERED,
     SERVING,
     Written,
     boundary_input,
@@ -236,11 +238,20 @@ def add_facts(
 
 
 def add_budget(out: Builder) -> None:
-    """Add the limit on the rows of an ordered call."""
+    """Add the limit on the rows of an ordered call.  `out` must have the rules of all calls."""
     # A call gets a third of a tick's limit.  The rest is for the copies of its writes: see
     # `runtime/evaluate/budget.py`.
     out.declare(ir.Collection(BUDGET, "const", (ir.Column("values", INT),)))
     out.facts.append(ir.Facts(BUDGET, ((max(limits.TICK_VALUES, limits.tick_values()) // 3,),)))
+    rankings = [
+        (rule.head,)
+        for rule in out.rules
+        if rule.head.startswith(METERED) and rule.span != ir.Span()
+        if "index" in aggregates_of(rule)
+    ]
+    if rankings:
+        out.declare(ir.Collection(FIRST_RANKS, "const", (ir.Column("ranking", STR),)))
+        out.facts.append(ir.Facts(FIRST_RANKS, tuple(dict.fromkeys(rankings))))
 
 
 def add_snapshots(out: Builder, service: Written, protocol: type) -> None:

@@ -132,11 +132,19 @@ def for_call(service: Written, views: Views, rule: ir.Rule, given: Set[str]) -> 
 
 
 def _for_extreme(service: Written, views: Views, rule: ir.Rule, given: Set[str]) -> ir.Rule | None:
+    """Return a rule that reads only one end of an index, if its aggregates need no other rows.
+
+    An index reads all rows that tie, and totals do not.  So `argmin` and `argmax` use the index
+    only within a range, which no total covers.
+    """
     group = frozenset[str]().union(*(variables_of(rule.args[n]) for n in group_of(rule.args)))
-    match [arg for arg in rule.args if isinstance(arg, ir.Aggregate)]:
-        case [ir.Aggregate("min" | "max" as name, ir.Var() as value)] if group <= given:
-            if not views.can_fail(rule) and not service.merges(rule.head):
-                advice = ir.InOrder(0, call_variables(rule, group), name == "max")
+    aggregates = [arg for arg in rule.args if isinstance(arg, ir.Aggregate)]
+    ends = {(one.name.removeprefix("arg"), one.by or one.value) for one in aggregates}
+    match [*ends]:
+        case [("min" | "max" as end, ir.Var() as value)] if group <= given:
+            pays = [one.name for one in aggregates] == [end] or bounds_on(rule, value)
+            if pays and not views.can_fail(rule) and not service.merges(rule.head):
+                advice = ir.InOrder(0, call_variables(rule, group), end == "max")
                 return _advised(service, rule, value, advice, ir.StopAfter(rule.head, 1), given)
     return None
 
@@ -210,34 +218,36 @@ def _deadlines(low: ir.Expr, high: ir.Expr) -> Iterator[tuple[ir.Var, list[ir.Co
 
 
 def unfolded(service: Written, views: Views, rule: ir.Rule, value: ir.Var) -> ir.Rule:
-    """Inline a view into `rule`: replace the atom that binds `value` by the view's body.
+    """Inline the view that binds `value` into `rule`, if `inlined` allows that."""
+    places = (n for n, one in enumerate(rule.body) if is_positive(one) and value in one.args)
+    return next(filter(None, (inlined(service, views, rule, n, value.name) for n in places)), rule)
+
+
+def inlined(
+    service: Written, views: Views, rule: ir.Rule, place: int, suffix: str
+) -> ir.Rule | None:
+    """Replace an atom of `rule` by the body of its view, whose own variables get a `suffix`.
 
     The view may only select and join.  If `rule` counts its matches, each row of the view must also
-    come from only one match.
+    come from only one match.  Otherwise return None.
     """
     adds = (service.write_of(rule) or ("", ""))[1] == "add"
     counts = adds or bool(aggregates_of(rule) - {"min", "max"})
-    for place, literal in enumerate(rule.body):
-        if is_positive(literal) and value in literal.args and _is_plain(service, views, literal):
-            (view,) = views.rules(literal.collection)
-            if counts and not one_match_per_key(service, view, len(view.args)):
-                continue
-            names = {
-                old: new
-                for old, new in zip(view.args, literal.args, strict=True)
-                if new != ir.Wild()
-            }
+    literal = rule.body[place]
+    if not is_positive(literal) or not _is_plain(service, views, literal):
+        return None
+    (view,) = views.rules(literal.collection)
+    if counts and not one_match_per_key(service, view, len(view.args)):
+        return None
+    names = {old: new for old, new in zip(view.args, literal.args, strict=True) if new != ir.Wild()}
 
-            def renamed(expr: ir.Expr, names: dict[ir.HeadArg, ir.Expr] = names) -> ir.Expr | None:
-                return (
-                    names.get(expr, ir.Var(f"{expr.name}__{value.name}"))
-                    if isinstance(expr, ir.Var)
-                    else None
-                )
+    def renamed(expr: ir.Expr) -> ir.Expr | None:
+        if isinstance(expr, ir.Var):
+            return names.get(expr, ir.Var(f"{expr.name}__{suffix}"))
+        return None
 
-            body = (transform.literal(one, renamed) for one in view.body)
-            return replace(rule, body=(*rule.body[:place], *body, *rule.body[place + 1 :]))
-    return rule
+    body = (transform.literal(one, renamed) for one in view.body)
+    return replace(rule, body=(*rule.body[:place], *body, *rule.body[place + 1 :]))
 
 
 def _is_plain(service: Written, views: Views, literal: ir.Atom) -> bool:

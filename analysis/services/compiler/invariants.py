@@ -17,6 +17,7 @@ from bloomish import ir
 from bloomish.analysis.services.compiler.builder import CALL, WILD, Scratch, absent, fresh, unkeyed
 from bloomish.analysis.services.compiler.reading import Reader
 from bloomish.analysis.services.compiler.views import aggregates_of
+from bloomish.ir.service import BEFORE, part
 from bloomish.ir.walk import atoms_of
 
 
@@ -31,10 +32,10 @@ def new_violations(
     parts = [views]
     if before.service.service.partition is not None and not views.cycle(invariant):
         parts = [views.with_only(rule) for rule in views.rules(invariant)]
-    for part in parts:
-        read = (one.collection for rule in part.rules(invariant) for one in atoms_of(rule))
+    for some in parts:
+        read = (one.collection for rule in some.rules(invariant) for one in atoms_of(rule))
         if any(map(after.is_changed, read)):
-            readers = replace(before, views=part), replace(after, views=part)
+            readers = replace(before, views=some), replace(after, views=some)
             if (body := _Violations(*readers, *guard).of(invariant)) is not None:
                 yield body
 
@@ -68,7 +69,7 @@ class _Violations:
                 self._out.rule(rows(CALL, *rule.args), *body, source=rule)
             found = [rows(CALL, *row)]
         excused = replace(reads, body=(absent(ir.Atom(invariant, row)),))
-        earlier = replace(self._before, path=f"{self._before.path}.before__", keeps=False)
+        earlier = replace(self._before, path=part(self._before.path, BEFORE), keeps=False)
         return earlier.body(excused, *found)
 
     def _starts(self, rule: ir.Rule, gains: bool) -> Iterator[tuple[ir.Rule, ir.Atom]]:
@@ -149,9 +150,9 @@ class _Violations:
                 for some in filter(None, (changes.masked, changes.rows)):
                     yield [], [some(CALL, *(WILD for _ in some.order[1:])), *self._guard], None
             return
-        for rule in self._views.rules(view):
+        for rule in map(self._after.over_tables, self._views.rules(view)):
+            values = [rule.args[place] for place in places]
             for gains in directions:
                 reader = self._after if gains else self._before
-                for rest, seed in self._starts(rule, gains):
-                    body = reader.body(rest, seed, *self._guard)
-                    yield [rule.args[place] for place in places], body, rule
+                for rest, seed in self._starts(replace(rule, args=tuple(values)), gains):
+                    yield values, reader.body(rest, seed, *self._guard), rule

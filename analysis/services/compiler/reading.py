@@ -7,13 +7,17 @@ literal gets its own copy of the view.  So the result is stratified if the servi
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import count
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.builder import (
     CALL,
+    INT,
     NOW,
+    WILD,
     Builder,
     Scratch,
     absent,
@@ -22,15 +26,23 @@ from bloomish.analysis.services.compiler.builder import (
     unkeyed,
     unpacked,
 )
-from bloomish.analysis.services.compiler.indexes import for_call, for_due
+from bloomish.analysis.services.compiler.indexes import for_call, for_due, inlined
 from bloomish.analysis.services.compiler.sorting import VALUES
 from bloomish.analysis.services.compiler.states import Changes, State
-from bloomish.analysis.services.compiler.views import Views, computes
+from bloomish.analysis.services.compiler.totals import (
+    is_total,
+    key_of,
+    names_its_key,
+    new_matches,
+    with_named_keys,
+    written_keys,
+)
+from bloomish.analysis.services.compiler.views import Views, aggregates_of, computes
 from bloomish.ir import transform
 from bloomish.ir.binding import bindings, is_positive
-from bloomish.ir.service import DUE, Written
+from bloomish.ir.service import AFTER, DUE, MATCHES, Written, part
 from bloomish.ir.stops import ordered_places
-from bloomish.ir.walk import mentions, variables_of
+from bloomish.ir.walk import LEAVES, atoms_of, mentions, variables_of, walk
 
 Own = Callable[[ir.Atom], Sequence[ir.Literal] | None]
 """Returns what replaces an atom that belongs to the call; None for an atom about the state."""
@@ -69,14 +81,24 @@ def _within_a_call(arg: ir.HeadArg) -> ir.HeadArg:
     return replace(arg, by=ir.TupleExpr((CALL, *per)))
 
 
-def _with_named_quotients(rule: ir.Rule, places: Sequence[int]) -> ir.Rule:
+def _with_named_groups(rule: ir.Rule, places: Sequence[int]) -> ir.Rule:
     """Move the computation of some head columns into the body, so that calls can bind them."""
     args, tests = [*rule.args], []
     for place in places:
-        if isinstance(arg := args[place], ir.Binary):
+        if not isinstance(arg := args[place], ir.Aggregate) and computes(arg):
             args[place] = name = ir.Var(f"group__{place}")
             tests.append(ir.Condition(ir.Binary("==", name, arg)))
     return replace(rule, args=tuple(args), body=(*rule.body, *tests)) if tests else rule
+
+
+def _only_tests(rule: ir.Rule, literal: ir.Atom, places: Sequence[int], known: set[str]) -> bool:
+    """Return whether a rule only asks if an atom has a row with the values in some `places`."""
+    uses = Counter(one for one in walk(rule) if isinstance(one, ir.Var))
+    return (literal.negated or not aggregates_of(rule)) and all(
+        arg == WILD or (isinstance(arg, ir.Var) and uses[arg] == 1 and arg.name not in known)
+        for place, arg in enumerate(literal.args)
+        if place not in places
+    )
 
 
 def of_call(rows: Scratch, literal: ir.Atom) -> ir.Atom:
@@ -101,6 +123,10 @@ class Reader:
     clock: str
     changes: Mapping[str, Changes] = field(default_factory=dict)
     keeps: bool = True
+
+    def after(self, changes: Mapping[str, Changes]) -> Reader:
+        """Return a reader of the state after each call."""
+        return replace(self, path=part(self.path, AFTER), changes=changes)
 
     def is_changed(self, collection: str) -> bool:
         """Return whether the call may have changed a table or a view."""
@@ -139,7 +165,11 @@ class Reader:
                 best = next((one for one in earlier if variables_of(one) <= known), best)
                 before, _ = self._binding(done, guards=written_before[best])
             waiting.remove(best)
-            done.append(self._read(best, places[best], before, rule))
+            bound = set[str]().union(*map(variables_of, start))
+            is_test = best.collection in self.changes and _only_tests(
+                rule, best, places[best], bound
+            )
+            done.append(self._read(best, places[best], before, rule, is_test))
             for guards in written_before.values():
                 guards.append(done[-1])
         return done + recursive
@@ -194,7 +224,12 @@ class Reader:
         ]
 
     def _read(
-        self, literal: ir.Atom, places: list[int], before: list[ir.Literal], rule: ir.Rule
+        self,
+        literal: ir.Atom,
+        places: list[int],
+        before: list[ir.Literal],
+        rule: ir.Rule,
+        is_test: bool,
     ) -> ir.Atom:
         name, views = literal.collection, self.views
         if self.keeps and not self.is_changed(name) and views.is_safe(name):
@@ -210,6 +245,10 @@ class Reader:
         self.out.rule(wanted(CALL, *(literal.args[n] for n in places)), *before, source=rule)
         if views.is_view(name):
             return of_call(self._view(name, wanted, places), literal)
+        has_key = {*places} >= {*range(self.service.key_size(name))}
+        if is_test and not has_key and not self.service.merges(name):
+            args = (*(literal.args[place] for place in places), WILD)
+            return of_call(self._present(name, wanted, places, rule), replace(literal, args=args))
         return of_call(self._table(name, wanted, places, rule), literal)
 
     def _view(self, view: str, wanted: Scratch, places: list[int]) -> Scratch:
@@ -226,12 +265,114 @@ class Reader:
             for rule in self.views.rules(name):
                 if not places and name.endswith(f".{DUE}"):
                     rule = for_due(self.service, rule)
-                rule = _with_named_quotients(rule, places)
+                rule = _with_named_groups(rule, places)
                 demand = self._demand(wanted, [rule.args[place] for place in places])
+                rule = self.over_tables(rule)
                 rule = for_call(self.service, self.views, rule, variables_of(demand) - {CALL.name})
-                body = self.body(rule, demand, own=own)
+                matches = self._matches(rule, demand) if is_total(self.views, rule) else None
+                body = self.body(rule, demand, own=own) if matches is None else [matches]
                 self.out.rewritten(rule, rows(CALL, *head_of(rule)), body)
         return copies[view]
+
+    def over_tables(self, rule: ir.Rule) -> ir.Rule:
+        """Inline the views of an aggregate that this read cannot keep, so that it gets totals."""
+        for number in count() if is_total(self.views, rule) else ():
+            places = (
+                place
+                for place, one in enumerate(rule.body)
+                if is_positive(one) and (self.is_changed(one.collection) or not self.keeps)
+            )
+            opened = (inlined(self.service, self.views, rule, n, str(number)) for n in places)
+            if (found := next(filter(None, opened), None)) is None:
+                break
+            rule = found
+        return rule
+
+    def _matches(self, rule: ir.Rule, demand: ir.Atom) -> ir.Atom | None:
+        """Return an atom with the matches of an aggregate after the call: see `totals.py`.
+
+        Return None if the rule reads no changed group, or if its matches cannot be split.
+        """
+        service, given = self.service, variables_of(demand)
+        if any(one.order and one.collection not in self.changes for one in atoms_of(rule)):
+            return None  # an ordered index serves this rule
+        body = (replace(one, order=None) if isinstance(one, ir.Atom) else one for one in rule.body)
+        rule, keys = with_named_keys(service, replace(rule, body=tuple(body), stop_after=None))
+        written = [one for one in atoms_of(rule) if one.collection in self.changes]
+        # An atom that has one row for the whole group needs no split.
+        single = [
+            one
+            for one in written
+            if all(isinstance(arg, LEAVES) for arg in one.args)
+            and WILD not in (key := key_of(service, one))
+            and variables_of(one if one.negated else ir.TupleExpr(key)) <= given
+        ]
+        changed = [one for one in written if one not in single]
+        if not changed or not self._can_split(rule, changed):
+            return None
+        row = [*map(ir.Var, sorted(keys.union(*map(variables_of, rule.args))))]
+        if (columns := self._columns_of(rule, row, demand)) is None:
+            return None
+        head = self.out.per_call(f"{self.path}.{rule.head}.{MATCHES}", columns)(CALL, *row)
+        start = self.body(replace(rule, body=tuple(single)), demand)
+        rule = replace(rule, body=tuple(one for one in rule.body if one not in single))
+
+        def derive(writes: Sequence[ir.Atom], rest: ir.Rule, stored: Sequence[ir.Atom]) -> None:
+            def own(literal: ir.Atom) -> list[ir.Literal] | None:
+                name = self.state.name(literal.collection) if literal in stored else None
+                return None if name is None else [replace(literal, collection=name)]
+
+            self.out.rule(head, *self.body(rest, *writes, *start, own=own), source=rule)
+
+        touched = (written_keys(service, self.changes[one.collection], one) for one in changed)
+        derive([absent(one) for some in touched for one in some], rule, changed)
+        for writes, rest, stored in new_matches(service, self.changes, rule, changed):
+            derive(writes, rest, stored)
+        return head
+
+    def _can_split(self, rule: ir.Rule, changed: Sequence[ir.Atom]) -> bool:
+        """Return whether the rules of `totals.py` find the same matches and failures as `rule`."""
+        views = [one.collection for one in atoms_of(rule) if self.views.is_view(one.collection)]
+        # To read a view or a second changed table, a further rule computes which rows are wanted.
+        # It has only some of the literals, so it could fail where the whole rule does not.
+        is_risky = bool(views or changed[1:]) and any(map(computes, rule.body))
+        return (
+            not is_risky
+            and not mentions(rule, ir.Each, ir.Now)
+            and all(self.views.is_safe(one) and not self.is_changed(one) for one in views)
+            and all(names_its_key(self.service, rule, one) for one in changed)
+        )
+
+    def _columns_of(
+        self, rule: ir.Rule, row: Sequence[ir.Var], demand: ir.Atom
+    ) -> list[ir.Column] | None:
+        """Return columns that take the values of some variables unchanged, or None."""
+        stored = [one for one in rule.body if not (isinstance(one, ir.Atom) and one.negated)]
+        types = self.out.types([demand, *rule.body], self.service.collections)
+        if types != self.out.types([demand, *stored], self.service.collections):
+            return None  # the type of a negated atom's column may exclude values, such as None
+        columns = [ir.Column(one.name, types[one.name]) for one in row]
+        return None if any(isinstance(one.type, ir.Lattice) for one in columns) else columns
+
+    def _present(self, table: str, wanted: Scratch, places: list[int], rule: ir.Rule) -> Scratch:
+        """Return the wanted values that some row of a table has after the call, and a number."""
+        columns, changes = self.service.collections[table].columns, self.changes[table]
+        shown = (*unkeyed(columns[place] for place in places), ir.Column("rows", INT))
+        present = self.out.per_call(f"{self.path}.{table}.present", shown)
+        row = fresh("v", len(columns))
+        values = tuple(row[place] for place in places)
+        demand, some = wanted(CALL, *values), [one if one in values else WILD for one in row]
+        if changes.masked is not None:  # only a count tells quickly whether a row is left
+            counting = ir.Rule("", table, values, "<=", (atom(table, *some),), span=rule.span)
+            matches = self._matches(counting, demand)
+            assert matches is not None
+            self.out.rule(present(CALL, *values, ir.Aggregate("count")), matches, source=rule)
+            return present
+        head = present(CALL, *values, ir.Const(1))
+        self.out.rule(head, demand, atom(self.state.name(table), *some), source=rule)
+        if changes.rows is not None:
+            self.out.rule(head, demand, changes.rows(CALL, *some))
+        return present
 
     def _demand(self, wanted: Scratch, args: Sequence[ir.HeadArg]) -> ir.Atom:
         """Return an atom that binds `args` to the values in the scratch `wanted`.

@@ -112,7 +112,6 @@ def compile_calls(source: Compiled) -> Compiled:
     ours[AS_SENT] = lambda value: value
     externals = Externals({**ours, **source.externals.functions}, source.externals.lattices)
     out = Builder(start, Values(start.lattices, externals.lattices))
-    frame.add_budget(out)  # it decides which rankings an ordered call may cut
     compiler = _Compiler(out, service, frozenset(), frozenset())
     for name, operation in service.operations.items():
         is_query = operation.kind == "query"
@@ -120,6 +119,7 @@ def compile_calls(source: Compiled) -> Compiled:
         Calls(compiler.reader(compiler.base, path, evaluation), name, evaluation, is_query)
         if is_scheduled(operation):
             compiler.scan(name)
+    frame.add_budget(out)  # it decides which rankings an ordered call may cut
     scratches = {name for name, one in out.collections.items() if one.kind == "scratch"}
     rules = tuple(rule for rule in out.rules if rule.head in scratches)
     facts = tuple(one for one in out.program().facts if one.collection in out.collections)

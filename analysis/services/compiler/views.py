@@ -8,10 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterator
 from copy import copy
+from functools import cached_property
 
 from bloomish import ir
 from bloomish.checks.late import checks_late
 from bloomish.checks.strata import components
+from bloomish.checks.types import RuleChecker
 from bloomish.ir.binding import is_positive, ranged
 from bloomish.ir.scalars import BY_NAME
 from bloomish.ir.service import Written
@@ -20,7 +22,7 @@ from bloomish.ir.walk import Node, atoms_of, conjuncts, group_of, mentions, vari
 _ARITHMETIC = frozenset({"+", "-", "*", "/", "//", "div", "%", "|"})
 _INCREMENTAL = frozenset({"count", "min", "max"})
 _EXACT = tuple(map(ir.Plain, ("int", "str", "bytes", "Address", *BY_NAME)))
-"""The types that the items of a tuple must have, so that the tuple can be used to select rows."""
+"""The types that a computed value or the items of a tuple must have, to select rows."""
 
 
 def computes(node: Node) -> bool:
@@ -153,22 +155,26 @@ class Views:
         ]
 
     def _passes(self, rule: ir.Rule, place: int) -> bool:
-        """Return whether a rule copies a column from its body, and recursion leaves it as it is."""
+        """Return whether a value of a column restricts a rule's body, and recursion keeps it."""
         arg, type_ = rule.args[place], self._columns(rule.head)[place].type
         if any(one.collection == rule.head and one.args[place] != arg for one in atoms_of(rule)):
             return False
         if isinstance(arg, ir.TupleExpr) and isinstance(type_, ir.TupleOf):
             items = zip(arg.items, type_.items, strict=True)
             return all(one in _EXACT and self._copies(rule, item, one) for item, one in items)
-        if isinstance(arg, ir.Binary):
-            return not self.cycle(rule.head) and self._divides(rule, arg, type_)
+        if computes(arg):
+            return not self.cycle(rule.head) and self._yields(rule, arg, type_)
         return self._copies(rule, arg, type_)
 
-    def _divides(self, rule: ir.Rule, arg: ir.Binary, type_: ir.Type) -> bool:
-        """Return whether `arg` divides an int column, as in `at // 60`.  That cannot fail."""
-        size = arg.right.value if isinstance(arg.right, ir.Const) else None
-        is_whole = arg.op == "//" and type_ == ir.Plain("int") and type(size) is int and size > 0
-        return is_whole and isinstance(arg.left, ir.Var) and self._copies(rule, arg.left, type_)
+    def _yields(self, rule: ir.Rule, arg: ir.HeadArg, type_: ir.Type) -> bool:
+        """Return whether `arg` has the type `type_`, and `==` tells all values of it apart."""
+        if isinstance(arg, ir.Aggregate) or type_ not in _EXACT or mentions(arg, ir.Now):
+            return False
+        return self._checker.expr(arg, self._checker.rule(rule)) == type_
+
+    @cached_property
+    def _checker(self) -> RuleChecker:
+        return RuleChecker(self._service.program)
 
     def _copies(self, rule: ir.Rule, arg: ir.HeadArg, type_: ir.Type) -> bool:
         """Return whether `arg` is a constant, or a variable read from a column of type `type_`."""

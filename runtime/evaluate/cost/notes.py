@@ -13,7 +13,17 @@ from bloomish.analysis.loading import Loaded
 from bloomish.checks.ephemeral import SOURCES, ephemeral_collections
 from bloomish.ir.binding import is_positive
 from bloomish.ir.externals import Externals
-from bloomish.ir.service import ANSWER, DUE_ROWS, METERED, SCANNING, TIMED, Written, is_source
+from bloomish.ir.service import (
+    AFTER,
+    ANSWER,
+    BEFORE,
+    DUE_ROWS,
+    METERED,
+    SCANNING,
+    TIMED,
+    Written,
+    is_source,
+)
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.cost.sizes import Sizes, Tables, cells, tables_of
@@ -55,7 +65,7 @@ READS = {
     ),
     "invariant": (
         "to aggregate them for an invariant",
-        "test the total in a `refuse` rule of the operation, where it is one lookup",
+        "aggregate {table} itself in one rule, and look up other rows only by their keys",
     ),
     "nearest": (
         "although only the row at one end counts",
@@ -392,7 +402,7 @@ class _OfService(_Notes):
 
     def _is_demanded(self, relation: int) -> bool:
         rest = self._split(self._plan.relations[relation].name)[1]
-        return rest.removeprefix("after.") in (*self._service.views, *self._service.tables)
+        return rest.removeprefix(f"{AFTER}.") in (*self._service.views, *self._service.tables)
 
     def _operations(self, waste: Waste) -> tuple[str, ...]:
         service = self._service
@@ -417,7 +427,7 @@ class _OfService(_Notes):
 
     def _name(self, relation: int) -> str:
         owner, rest = self._split(self._plan.relations[relation].name)
-        name = rest.removeprefix("after.").removeprefix("before__.").partition(".")[0]
+        name = rest.removeprefix(f"{AFTER}.").removeprefix(f"{BEFORE}.").partition(".")[0]
         return name if owner and name in self._service.collections else super()._name(relation)
 
     def _when(self, waste: Waste) -> str:
@@ -426,7 +436,11 @@ class _OfService(_Notes):
             return super()._when(waste)
         if head.startswith(SCANNING):
             return "ten times a second"
-        return "when it refuses a call" if ".before__." in head else "in each call"
+        return "when it refuses a call" if self._reads(head, BEFORE) else "in each call"
+
+    def _reads(self, head: str, state: str) -> bool:
+        """Return whether an invariant derives a collection from the state `AFTER` or `BEFORE`."""
+        return self._split(head)[1].startswith(f"{state}.")
 
     def _reason(self, waste: Waste) -> str:
         rule = self._rule_of(waste)
@@ -457,8 +471,12 @@ class _OfService(_Notes):
     def _is_for_a_total(self, waste: Waste) -> bool:
         """Return whether rows are read to aggregate them as they will be after a call's writes."""
         rule = self._own.get(_place(self._rule_of(waste)))
-        is_after = self._split(self._rule_of(waste).head)[1].startswith("after.")
-        return is_after and rule is not None and mentions(rule, ir.Aggregate)
+        is_after = self._reads(self._rule_of(waste).head, AFTER)
+        if not is_after or rule is None:
+            return False
+        rules = (one for some in self._service.views.values() for one in some)
+        totals = [one.head for one in rules if mentions(one, ir.Aggregate)]
+        return any(one.head == rule.head for one in self._service.rules_below(totals))
 
     def _fix(self, waste: Waste, reason: str) -> str:
         if reason == "aggregate" and waste.rule.each_tick:
@@ -473,4 +491,4 @@ class _OfService(_Notes):
             return True
         if reason in ("unstopped", "invariant", "nearest"):
             return True
-        return ".before__." not in rule.head and super()._is_likely(waste, step, reason)
+        return not self._reads(rule.head, BEFORE) and super()._is_likely(waste, step, reason)

@@ -230,6 +230,8 @@ class _Events:
         """Add the reads of a rule, and pass on to its head those that it does not drop."""
         sizes, shown = self._sizes, self._sizes.shown(rule)
         steps, given = rule.full, shown
+        for number in (*rule.more, *(rule.totals.ended if rule.totals else ())):
+            self.follow(sizes.plan.rules[number])
         if rule.totals is not None:
             reading = sizes.plan.rules[rule.totals.reading]
             plain = sizes.shown(reading)[: len(shown)]

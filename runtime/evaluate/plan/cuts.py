@@ -6,6 +6,9 @@
 Here `ranking` has a *cut* of 3.  The engine stores only the rows before the cut, so a change need
 not renumber the others.  It computes all rows when a client reads the scratch itself.  A cut must
 hide no failure, so the rows behind it must need no conversion, and cannot have conflicting keys.
+
+The budget of a call counts only the rows before a cut: see `runtime/evaluate/budget.py`.  So a
+later release must find the same cuts in the rules that a replica has stored.
 """
 
 from __future__ import annotations

@@ -209,10 +209,11 @@ class AggregatePlan:
 
 @dataclass
 class TotalsPlan:
-    """The numbers of the two rules of `totals.py`.  The `reading` rule belongs to no stratum."""
+    """The numbers of the rules of `totals.py`.  Only the `keeping` rule belongs to a stratum."""
 
     keeping: int
     reading: int
+    ended: list[int]  # they find the matches in the totals that a call ends: see `overlays.py`
 
 
 @dataclass
@@ -236,6 +237,9 @@ class RulePlan:
     counts_changes: bool  # the deltas tell exactly which matches came and went
     is_optional: bool = False  # it keeps the `totals` of another rule, if the engine wants them
     totals: TotalsPlan | None = None
+    more: list[int] = field(default_factory=list)
+    """The rules, of no stratum, whose matches count for this aggregate, too.  Then `reads` has only
+    the relations that all of them read."""
 
 
 # -------------------------------------------------------------------- relations
@@ -431,3 +435,4 @@ class RelationRule:
     raw: bool = False  # the head's values are already in the form of their columns
     copy: bool = False  # it only copies rows
     grouping: Grouping | None = None  # set if the rule has aggregates
+    more: tuple[RelationRule, ...] | None = None  # further bodies: see `overlays.py`

@@ -63,6 +63,7 @@ from bloomish.runtime.evaluate.plan.joins import (
     full_steps,
     twin_plan,
 )
+from bloomish.runtime.evaluate.plan.overlays import before_the_call, with_bodies
 from bloomish.runtime.evaluate.plan.rule import PlannedRule
 from bloomish.runtime.evaluate.plan.totals import TOTALS_OF, totals_rules
 from bloomish.runtime.evaluate.plan.types import type_data
@@ -122,9 +123,10 @@ class _Planner:
         self._rules: list[RelationRule] = []
         self._results: dict[int, tuple[int, list[int]]] = {}
         """For the relation of an aggregate: the head that gets its rows, and in which order."""
-        self._totals: dict[int, tuple[int, RelationRule]] = {}
-        """For each rule that has totals: the number of the rule that keeps them, and the rule that
-        reads them."""
+        self._totals: dict[int, tuple[int, list[RelationRule]]] = {}
+        """For each rule that has totals: the number of the rule that keeps them, then the rule that
+        reads them and those that find the matches which a call ends."""
+        self._budget = budget_of(program)
         self._plan = Plan()
 
     def run(self) -> Plan:
@@ -148,6 +150,7 @@ class _Planner:
         for relation_rule in self._rules:
             self._track(relation_rule)
         self._add_parts()
+        self._rules = with_bodies(self._rules, self._plan.relations)
         self._add_totals()
         self._stratify()
         self._link_totals()
@@ -237,7 +240,7 @@ class _Planner:
         return found
 
     def _meter(self) -> None:
-        if (budget := budget_of(self._program)) is not None:
+        if (budget := self._budget) is not None:
             for name in budget.metered:
                 self._plan.relations[self._visible[name]].metered = True
             tables = [self._visible[name] for name in budget.tables]
@@ -484,7 +487,8 @@ class _Planner:
         """
         reads: dict[str, list[str]] = {}
         for rule in self._rules:
-            sources = [str(relation) for _, relation in rule.body if relation != NO_RELATION]
+            literals = (pair for one in (rule, *(rule.more or ())) for pair in one.body)
+            sources = [str(relation) for _, relation in literals if relation != NO_RELATION]
             reads.setdefault(str(rule.head), []).extend(sources)
         for number, (keeping, _) in self._totals.items():
             reads[str(self._rules[number].head)].append(str(self._rules[keeping].head))
@@ -505,23 +509,36 @@ class _Planner:
         for number, rule in enumerate(tuple(self._rules)):
             if rule.head in recursive or rule.name in lenient_rules(self._program):
                 continue
-            # The ranks of an event get a cut only together with totals.  All rows of a metered
-            # relation count towards the budget, so it gets none.
+            # The ranks of an event get a cut only together with totals.  But which rows of a
+            # metered relation exist is for the budget to say.
             if rule.grouping and rule.source and not self._plan.relations[rule.head].metered:
                 cut = self._cuts.get(rule.source.head)
                 rule = replace(rule, grouping=rule.grouping._replace(cut=cut))
-            if found := totals_rules(rule, self._plan.relations, self._callbacks):
+            elif rule.grouping and rule.source and self._budget:
+                _, cut = self._budget.cuts.get(rule.source.head, (0, None))
+                self._rules[number] = rule = replace(rule, grouping=rule.grouping._replace(cut=cut))
+            whole, ended = before_the_call(rule)
+            if found := totals_rules(whole, self._plan.relations, self._callbacks):
                 self._rules[number] = rule
-                self._totals[number] = len(self._rules), found[1]
+                self._totals[number] = len(self._rules), [found[1], *ended]
                 self._rules.append(found[0])
 
     def _link_totals(self) -> None:
-        """Plan the rules that read totals."""
+        """Plan the rules that only run on behalf of an aggregate."""
         rules = self._plan.rules
-        for number, (keeping, reading) in self._totals.items():
+
+        def added(rule: RelationRule) -> int:
+            rules.append(self._planned(rule, {rule.head}, is_alone=False))
+            return len(rules) - 1
+
+        for number, (keeping, helpers) in self._totals.items():
+            reading, *ended = map(added, helpers)
             rules[keeping].is_optional = True
-            rules[number].totals = TotalsPlan(keeping, len(rules))
-            rules.append(self._planned(reading, {reading.head}, is_alone=False))
+            rules[number].totals = TotalsPlan(keeping, reading, ended)
+        for rule, planned in zip(self._rules, rules, strict=False):
+            for other in map(added, rule.more or ()):
+                planned.more.append(other)
+                planned.reads = [read for read in planned.reads if read in rules[other].reads]
 
     def _list_cuts(self) -> None:
         """Tell the engine which collections lack the ranks behind a cut."""

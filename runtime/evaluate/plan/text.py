@@ -132,11 +132,15 @@ class _Text:
         yield f"  {rule.name}: {self._relations[rule.head]}({self._head(rule)}), {occasion}"
         yield from (f"    {remark}" for remark in remarks)
         yield from self._steps("all matches", rule.full)
+        helpers = []
         if rule.totals is not None:
-            reading = self._plan.rules[rule.totals.reading]
-            self._names = reading.names
-            yield from self._steps("or, while its totals are maintained", reading.full)
-            self._names = rule.names
+            helpers.append(("or, while its totals are maintained", rule.totals.reading))
+            helpers += (("less the matches that the call ends", one) for one in rule.totals.ended)
+        helpers += (("and the matches that the call adds", one) for one in rule.more)
+        for title, number in helpers:
+            self._names = self._plan.rules[number].names
+            yield from self._steps(title, self._plan.rules[number].full)
+        self._names = rule.names
         for delta in rule.deltas:
             yield from self._steps(f"changes of {self._relations[delta.relation]}", delta.steps)
         if rule.bound is not None:

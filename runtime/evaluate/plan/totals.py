@@ -4,7 +4,7 @@ In `answer(call, sum_(n)) <= ask(call, user) & entries(_, user, n)`, each call a
 Two more rules give the same rows with one lookup:
 
     totals(user, sum_(n), count()) <= entries(_, user, n)
-    answer(call, total, matches) <= ask(call, user) & totals(user, total, matches)
+    answer(call, total) <= ask(call, user) & totals(user, total, matches)
 
 The engine uses them only once calls have read many rows, and only while each group of the result
 comes from one row of the totals: see `maintenance/totals.rs`.  Otherwise it runs the rule itself.
@@ -55,7 +55,8 @@ def totals_rules(
 ) -> tuple[RelationRule, RelationRule] | None:
     """Return the rule that keeps the totals of a rule, and the one that reads them; or None.
 
-    Add the view of the totals to `relations`.
+    The second rule derives each row together with the row of the totals that it comes from.  Add
+    the view of the totals to `relations`.
     """
     source = rule.source
     if rule.grouping is None or not rule.each_tick or source is None or mentions(source, ir.Random):
@@ -85,14 +86,11 @@ def totals_rules(
     arity = len(args) + grouping.running
     relations.append(RelationPlan(name, arity, grouping.group, "view", [("any",)] * arity))
     callbacks.untyped.add(view)
-    results = tuple(ir.Var(f"$total {n}") for n in range(len(aggregates) + 1))
+    results = tuple(ir.Var(f"$total {n}") for n in range(arity - grouping.group))
     groups = {one: ir.Var(f"$group {n}") for n, one in enumerate(split.computed)}
-    unread = [ir.Wild()] * grouping.running
-    atom = ir.Atom(name, (*split.shared, *groups.values(), *results, *unread))
-    plain = tuple(groups.get(one, one) for one in plain)
-    reading = replace(
-        rule, args=(*plain, *results), body=(*split.rest, (atom, view)), grouping=None
-    )
+    atom = ir.Atom(name, (*split.shared, *groups.values(), *results))
+    row = (*(groups.get(one, one) for one in plain), *results[: len(aggregates)], *atom.args)
+    reading = replace(rule, args=row, body=(*split.rest, (atom, view)), grouping=None)
     return replace(keeping, grouping=grouping), reading
 
 
@@ -125,8 +123,7 @@ def _first_ranks(
     callbacks.untyped.add(view)
     rank = ir.Var("$rank")
     body = (*split.rest, (ir.Atom(name, (*columns, rank)), view))
-    # The last column would count matches for the budget of a call.  Such a call has no cut.
-    reading = replace(rule, args=(*plain, rank, ir.Const(0)), body=body, grouping=None)
+    reading = replace(rule, args=(*plain, rank, *columns, rank), body=body, grouping=None)
     return replace(keeping, grouping=grouping_of(keeping)._replace(cut=rule.grouping.cut)), reading
 
 

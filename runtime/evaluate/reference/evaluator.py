@@ -557,6 +557,10 @@ class TickRun:
             return len(self._db[name]) * max(2, len(self._db[name].schema.types))
 
         self._metered[rule.head] = values(rule.head)
+        if rule.head in budget.cuts:
+            (place, cut), ranking = budget.cuts[rule.head], self._db[rule.head]
+            first = sum(row[place] in range(cut) for row in ranking.rows.values())
+            self._metered[rule.head] = first * len(ranking.schema.types)
         used = max(sum(self._metered.values()), 3 * self._node._rules[rule.name].aggregated)
         if used > budget.values and used > budget.values + sum(map(values, budget.tables)):
             raise TickFailed(rule.name, (), budget.message, rule.span)

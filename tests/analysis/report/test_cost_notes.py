@@ -140,11 +140,14 @@ def work_of(cls, name):
 
 
 @needs_engine
-def test_an_invariant_on_a_total_gets_a_note_whose_cure_works():
-    (note,) = notes_of(service(f"{USED}over(d) <= total(d, _, x) & (x > 10**6)"))
-    assert note.is_likely and "for an invariant" in note.text and "`refuse`" in note.fix
+def test_an_invariant_on_a_total_of_two_rules_gets_a_note_whose_cure_works():
+    limit = "over(d) <= total(d, _, x) & (x > 10**6)"
+    both = "both = scratch(d=int, at=int, x=int); both(d, t, x) <= readings(d, t, x); "
+    both += "both(d, t, 0) <= readings(d, t, 7); total(d, 0, sum_(x)) <= both(d, _, x); "
+    note, *_ = notes_of(service(f"{both}ask.answer(0) <= ask(_, _); {limit}"))
+    assert note.is_likely and "for an invariant" in note.text and "readings itself" in note.fix
     assert "with one device" in note.text
-    cured = service(f"{USED}put.refuse('full') <= put(d, _, u) & total(d, _, x) & (x + u > 10**6)")
+    cured = service(USED + limit)
     small, large = work_of(cured, "put")
     assert large <= small and not notes_of(cured)
 
@@ -158,7 +161,7 @@ def test_an_invariant_on_a_total_reads_only_the_groups_that_a_call_changes():
 
 @needs_engine
 def test_a_search_for_the_last_row_before_a_time_gets_a_note_whose_cure_works():
-    (note,) = notes_of(service(f"ask.answer(argmax(x, by=u)) <= {BEFORE}"))
+    (note,) = notes_of(service(f"ask.answer(argmax(x * 2, by=u)) <= {BEFORE}"))
     assert note.is_likely and ".first(1" in note.fix
     cured = service(f"ask.answer(u, x) <= {BEFORE}", "at=int, value=int", ".first(1, by='-at')")
     small, large = work_of(cured, "ask")

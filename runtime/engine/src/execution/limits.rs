@@ -134,8 +134,9 @@ impl Followers {
 /// Estimate the bytes of the indexes that are not built yet. A rule builds an index at first use.
 pub fn unbuilt_indexes(plan: &Plan, relations: &[Relation]) -> usize {
     let mut missing = HashSet::new();
+    let totals = plan.rules.iter().filter_map(|one| one.totals.as_ref());
     let lookups: Vec<usize> =
-        plan.rules.iter().filter_map(|one| Some(one.totals?.reading as usize)).collect();
+        totals.flat_map(|one| one.ended.iter().copied().chain([one.reading])).collect();
     let rules = plan.rules.iter().enumerate();
     for (_, rule) in rules.filter(|(at, rule)| !rule.is_optional && !lookups.contains(at)) {
         let deltas = rule.deltas.iter().map(|delta| &delta.steps);

@@ -258,7 +258,8 @@ impl Fixpoint<'_, '_> {
         let Some(aggregate) = &spec.aggregate else {
             return Ok(());
         };
-        let matches = self.collect(rule, steps, driver, source, Mode::Now, (0, &[]))?;
+        let first = self.collect(rule, steps, driver, source, Mode::Now, (0, &[]));
+        let matches = if spec.more.is_empty() { first? } else { self.with_more(rule, first)? };
         let all = matches.chunks_exact(spec.args.len()).collect();
         let (width, is_empty) = (aggregate.group, self.relations[spec.head].is_empty());
         let mut rows = self.work.buffer();

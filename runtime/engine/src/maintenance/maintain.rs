@@ -84,7 +84,7 @@ impl Fixpoint<'_, '_> {
         self.load(rule);
         let spec = &self.plan.rules[rule];
         if self.has_all(spec, None) {
-            match (&spec.aggregate, spec.totals) {
+            match (&spec.aggregate, &spec.totals) {
                 (Some(_), Some(totals)) => self.count_or_look_up(rule, totals)?,
                 (Some(_), None) => self.recount(rule)?,
                 (None, _) => self.derive(rule, &spec.full, None, Source::All, Caps::Before)?,

@@ -60,6 +60,9 @@ pub fn shared_selectors(plan: &Plan) -> Vec<Selector> {
 
 /// If a rule matches only rows with one name, return the selector and that name.
 pub fn selected(plan: &Plan, rule: &RulePlan) -> Option<(Selector, Word)> {
+    if !rule.more.is_empty() {
+        return None; // another body may match other rows
+    }
     rule.full.iter().find_map(|step| match step {
         Step::Rows(atom) if plan.relations[atom.relation].ephemeral && !atom.same => {
             by_column(atom).or_else(|| rule.full.iter().find_map(|step| by_item(atom, step)))

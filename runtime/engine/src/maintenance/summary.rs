@@ -31,8 +31,8 @@ pub enum State {
 }
 
 impl Summary {
-    /// Return the summary of a group's matches, of which there is at least one. For `is_whole`, see
-    /// `Ranks::new`.
+    /// Return the summary of a group's matches. A ranking must have at least one. For `is_whole`,
+    /// see `Ranks::new`.
     pub fn of(
         env: &mut Env,
         aggregate: &AggregatePlan,
@@ -97,6 +97,25 @@ impl Summary {
             };
         }
         Some(())
+    }
+
+    /// Append the results that a group would have with some `changes`, which leave it `count`
+    /// matches. Each change is a match and its sign. The summary stays as it is, unless this fails.
+    pub fn results_with(
+        &mut self,
+        env: &mut Env,
+        aggregate: &AggregatePlan,
+        (changes, count): (&[(&[Word], i64)], i64),
+        row: &mut Vec<Word>,
+    ) -> Option<()> {
+        changes.iter().try_for_each(|&(found, sign)| self.take(env, aggregate, found, sign))?;
+        let Summary::Row(states) = self else {
+            return None;
+        };
+        for (state, column) in states.iter().zip(&aggregate.columns) {
+            row.push(state.result(env, column.name, count)?);
+        }
+        changes.iter().rev().try_for_each(|&(found, sign)| self.take(env, aggregate, found, -sign))
     }
 
     /// Keep the values of the summary from being freed.

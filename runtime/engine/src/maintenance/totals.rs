@@ -6,16 +6,31 @@
 //!
 //! In a join, one changed row may move many totals. The totals are dropped if such changes read
 //! more rows than the calls save.
+//!
+//! An invariant needs a total as it will be after a call. The engine applies the matches that the
+//! call adds and ends to the summary of the group, reads the result, and takes them back.
 
-use crate::execution::exec::{Job, Run};
+use crate::execution::exec::{Failures, Job, Run};
 use crate::maintenance::maintain::Fixpoint;
+use crate::maintenance::matches::Group;
+use crate::maintenance::summary::Summary;
 use crate::plan::program::{Totals, RULES};
-use crate::values::word::Value;
+use crate::values::word::{Mixer, Value, Word};
+use hashbrown::HashMap;
 
 /// After totals have proved useless, calls must read their table this often before the next try.
 const PATIENCE: i64 = 16;
 /// Totals are dropped once their updates have read their tables this often, beyond what calls save.
 const UPKEEP: usize = 4;
+
+/// What a call changes in one group of a result.
+#[derive(Default)]
+struct Overlay<'m> {
+    /// The matches that the group gains, with the sign 1, and those that it loses, with -1.
+    changes: Vec<(&'m [Word], i64)>,
+    /// The key of the total that has the stored matches, if there are any.
+    key: Option<&'m [Word]>,
+}
 
 impl Fixpoint<'_, '_> {
     /// Bring totals up to date, if they are in use.
@@ -50,8 +65,8 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Derive the rows of an aggregate over an event. Begin to keep its totals if that pays.
-    pub fn count_or_look_up(&mut self, rule: usize, totals: Totals) -> Run<()> {
-        let (plan, keeping) = (self.plan, totals.keeping as usize);
+    pub fn count_or_look_up(&mut self, rule: usize, totals: &Totals) -> Run<()> {
+        let (plan, keeping) = (self.plan, totals.keeping);
         let (head, rows) = (plan.rules[keeping].head, self.rows_read(&plan.rules[keeping]) as i64);
         if !self.relations[head].is_empty() {
             if self.look_up(rule, totals)? {
@@ -80,36 +95,154 @@ impl Fixpoint<'_, '_> {
         Ok(())
     }
 
-    /// Derive the rows of a rule from its totals. Return false if the totals cannot tell them.
-    fn look_up(&mut self, rule: usize, totals: Totals) -> Run<bool> {
-        let (plan, reading) = (self.plan, totals.reading as usize);
-        let (spec, head) = (&plan.rules[reading], plan.rules[rule].head);
-        self.prepare(&spec.full, true);
-        let Ok(found) =
-            self.matches_of(&Job { counts: true, ..Job::new(reading, spec, &spec.full) })
-        else {
-            return Ok(false); // the rule itself reports the failure, with its own rows
-        };
-        let (arity, mut matches) = (plan.relations[head].arity, 0);
-        for row in found.chunks_exact(arity + 1) {
-            let Ok(id) = self.relations[head].insert(&row[..arity], self.round) else {
-                // One group has several totals, and floats must not be rounded twice.
-                self.relations[head].remove_all();
-                return Ok(false);
-            };
-            self.relations[head].set_origin(id, RULES);
-            if let Value::Int(count) = self.env.interner.value(row[arity]) {
-                matches += count as usize;
-            }
+    /// Add the matches of a rule's further bodies to those of its `first` body.
+    pub fn with_more(&mut self, rule: usize, first: Run<Vec<Word>>) -> Run<Vec<Word>> {
+        let (plan, mut failures, mut all) = (self.plan, Failures::default(), Vec::new());
+        let spec = &plan.rules[rule];
+        failures.note(first.map(|found| all = found), &self.env)?;
+        for &other in &spec.more {
+            failures.note(self.add_matches(other, &mut all), &self.env)?;
         }
-        self.work.give_back(found);
-        if let Some(kept) = &mut self.work.matches[totals.keeping as usize] {
+        failures.end()?;
+        if plan.relations[spec.head].metered {
+            self.afford(rule, all.len() / spec.args.len() * 3)?;
+        }
+        Ok(all)
+    }
+
+    /// Append the matches of a rule that belongs to no stratum.
+    fn add_matches(&mut self, rule: usize, all: &mut Vec<Word>) -> Run<()> {
+        let spec = &self.plan.rules[rule];
+        if self.has_all(spec, None) {
+            self.prepare(&spec.full, true);
+            let found =
+                self.matches_of(&Job { counts: true, ..Job::new(rule, spec, &spec.full) })?;
+            all.extend_from_slice(&found);
+            self.work.give_back(found);
+        }
+        Ok(())
+    }
+
+    /// Derive the rows of a rule from its totals. Return false if the totals cannot tell them.
+    fn look_up(&mut self, rule: usize, totals: &Totals) -> Run<bool> {
+        let spec = &self.plan.rules[rule];
+        let mut found = [self.work.buffer(), Vec::new(), Vec::new()];
+        let rules = [&[totals.reading][..], &spec.more, &totals.ended];
+        // After a failure, the rule itself reports it, with its own rows.
+        let has_run = rules
+            .into_iter()
+            .zip(&mut found)
+            .all(|(rules, all)| rules.iter().all(|&one| self.add_matches(one, all).is_ok()));
+        let Some(matches) = has_run.then(|| self.put_results(rule, totals, &found)).flatten()
+        else {
+            self.relations[spec.head].remove_all();
+            return Ok(false);
+        };
+        let [rows, ..] = found;
+        self.work.give_back(rows);
+        if let Some(kept) = &mut self.work.matches[totals.keeping] {
             kept.upkeep = kept.upkeep.saturating_sub(matches);
         }
         // The budget of a call is the same with totals and without.
-        if plan.relations[head].metered {
+        if self.plan.relations[spec.head].metered {
             self.afford(rule, matches * 3)?;
         }
         Ok(true)
+    }
+
+    /// Insert the rows of a rule, and return how many matches they stand for.
+    ///
+    /// `rows` has the results before the call, each followed by its total. `came` and `left` have
+    /// the matches that the call adds and ends.
+    fn put_results(
+        &mut self,
+        rule: usize,
+        totals: &Totals,
+        [rows, came, left]: &[Vec<Word>; 3],
+    ) -> Option<usize> {
+        let plan = self.plan;
+        let (spec, keeping) = (&plan.rules[rule], &plan.rules[totals.keeping]);
+        let (aggregate, width) = (spec.aggregate.as_deref()?, keeping.aggregate.as_ref()?.group);
+        let (arity, mut matches) = (plan.relations[spec.head].arity, 0);
+        let mut overlays: HashMap<&[Word], Overlay, Mixer> = HashMap::default();
+        for (all, sign) in [(came, 1), (left, -1)] {
+            for found in all.chunks_exact(spec.args.len()) {
+                overlays.entry(&found[..aggregate.group]).or_default().changes.push((found, sign));
+            }
+        }
+        // The first row of each ranking stands for all matches of that ranking.
+        let mut first_rows: HashMap<&[Word], &[Word], Mixer> = HashMap::default();
+        for found in rows.chunks_exact(arity + plan.relations[keeping.head].arity) {
+            let (row, total) = found.split_at(arity);
+            // If one group has several totals, floats would be rounded twice.
+            if let Some(overlay) = overlays.get_mut(&row[..aggregate.group]) {
+                overlay.key.replace(&total[..width]).is_none().then_some(())?;
+                continue;
+            }
+            self.put_result(spec.head, row)?;
+            if !aggregate.ranks {
+                if let Value::Int(count) = self.env.interner.value(total[total.len() - 1]) {
+                    matches += count;
+                }
+            } else if plan.relations[spec.head].metered
+                && *first_rows.entry(&total[..width]).or_insert(total) == total
+            {
+                let group = self.borrow_group(totals.keeping, &total[..width])?;
+                matches += group.count;
+                self.return_group(totals.keeping, &total[..width], group);
+            }
+        }
+        for (named, Overlay { changes, key }) in overlays {
+            let mut group = match key {
+                Some(key) => self.borrow_group(totals.keeping, key)?,
+                None => Group::summarised(0, Summary::of(&mut self.env, aggregate, &[], false)?),
+            };
+            let count = group.count + changes.iter().map(|change| change.1).sum::<i64>();
+            if count > 0 {
+                let (mut row, summary) = (named.to_vec(), group.summary.as_mut()?);
+                summary.results_with(&mut self.env, aggregate, (&changes, count), &mut row)?;
+                self.put_result(spec.head, &row)?;
+                matches += count;
+            }
+            if let Some(key) = key {
+                self.return_group(totals.keeping, key, group);
+            }
+        }
+        Some(matches as usize)
+    }
+
+    /// Insert a row. Return `None` if its group has one already.
+    fn put_result(&mut self, head: usize, row: &[Word]) -> Option<()> {
+        let id = self.relations[head].insert(row, self.round).ok()?;
+        self.relations[head].set_origin(id, RULES);
+        Some(())
+    }
+
+    /// Take the summary out of a group of the totals, or make one. Unless `return_group` gets it
+    /// back, the totals must be dropped.
+    fn borrow_group(&mut self, keeping: usize, key: &[Word]) -> Option<Group> {
+        let spec = &self.plan.rules[keeping];
+        if let Some(group) = self.kept(keeping).groups.get_mut(key) {
+            if let Some(summary) = group.summary.take() {
+                return Some(Group::summarised(group.count as usize, summary));
+            }
+        }
+        let found = self.group_matches(keeping, spec.bound.as_ref()?, key).ok()?;
+        let matches: Vec<&[Word]> = found.chunks_exact(spec.args.len()).collect();
+        let aggregate = spec.aggregate.as_ref().filter(|_| !matches.is_empty())?;
+        let summary = Summary::of(&mut self.env, aggregate, &matches, false)?;
+        Some(Group::summarised(matches.len(), summary))
+    }
+
+    /// Keep the summary of a group, if the group is large or was kept before.
+    fn return_group(&mut self, keeping: usize, key: &[Word], group: Group) {
+        let plan = self.plan;
+        let is_wanted = group.count as usize > plan.few && plan.rules[keeping].counts_changes;
+        let groups = &mut self.kept(keeping).groups;
+        match groups.get_mut(key) {
+            Some(kept) => *kept = group,
+            None if is_wanted => drop(groups.insert(key.into(), group)),
+            None => {}
+        }
     }
 }

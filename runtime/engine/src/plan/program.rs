@@ -136,10 +136,12 @@ pub struct AggregatePlan {
 
 /// Two rules that together give the results of an aggregate that runs at each tick: see
 /// `runtime/evaluate/plan/totals.py`.
-#[derive(Clone, Copy, FromPyObject)]
+#[derive(FromPyObject)]
 pub struct Totals {
-    pub keeping: u32,
-    pub reading: u32,
+    pub keeping: usize,
+    pub reading: usize,
+    /// The rules that find the matches in the totals which a call ends.
+    pub ended: Vec<usize>,
 }
 
 /// A collection whose relation has only the first ranks of an `index`: see
@@ -167,7 +169,7 @@ pub struct RulePlan {
     pub counts_changes: bool,
     /// Set if the rule only serves another one as its `totals`. It rests while its head is empty.
     pub is_optional: bool,
-    pub totals: Option<Totals>,
+    pub totals: Option<Box<Totals>>,
     pub aggregate: Option<Box<AggregatePlan>>,
     /// The relations of the positive literals. If one is empty, there is no match.
     pub reads: Box<[usize]>,
@@ -179,6 +181,9 @@ pub struct RulePlan {
     pub bound: Option<BoundPlan>,
     /// The relation whose rows this rule copies unchanged, if it does nothing else.
     pub copies: Option<usize>,
+    /// The rules whose matches count for this aggregate, too: see
+    /// `runtime/evaluate/plan/overlays.py`. Then `reads` has only what all of them read.
+    pub more: Box<[usize]>,
     pub name: String,
 }
 

@@ -465,7 +465,8 @@ fn read_rule(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<RulePlan> 
         calls: numbers(&field!(value, "calls")?)?,
         lenient: field!(value, "lenient")?.extract()?,
         is_optional: field!(value, "is_optional")?.extract()?,
-        totals: field!(value, "totals")?.extract()?,
+        totals: field!(value, "totals")?.extract::<Option<_>>()?.map(Box::new),
+        more: numbers(&field!(value, "more")?)?,
         counts_changes: field!(value, "counts_changes")?.extract()?,
         args: head,
     })

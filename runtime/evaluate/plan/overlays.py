@@ -1,0 +1,60 @@
+"""Lets an aggregate over the state after a call read its matches where they come from.
+
+The compiler of services states these matches as a scratch with several rules: see
+`analysis/services/compiler/totals.py`.  The first rule has the stored matches that stay, and the
+others have the new matches.  The engine never fills that scratch.  It runs the aggregate over the
+body of each rule instead.
+
+If the stored matches have totals, the engine does not even run the first body.  It takes the state
+of a group, adds the new matches, and removes those that the call ends: see `maintenance/totals.rs`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from itertools import takewhile
+
+from bloomish import ir
+from bloomish.ir.service import holds_matches
+from bloomish.runtime.evaluate.plan.data import RelationPlan, RelationRule
+
+
+def with_bodies(
+    rules: Sequence[RelationRule], relations: Sequence[RelationPlan]
+) -> list[RelationRule]:
+    """Return the rules, with each scratch of matches merged into the aggregate that reads it."""
+    feeding: dict[int, list[RelationRule]] = {}
+    for rule in (one for one in rules if holds_matches(relations[one.head].name)):
+        feeding.setdefault(rule.head, []).append(rule)
+
+    def merged(rule: RelationRule) -> RelationRule:
+        if rule.grouping is None or not rule.body or rule.body[0][1] not in feeding:
+            return rule
+        staying, *others = (_with_body(rule, one) for one in feeding[rule.body[0][1]])
+        return replace(staying, name=rule.name, more=tuple(others))
+
+    return [merged(rule) for rule in rules if rule.head not in feeding]
+
+
+def _with_body(rule: RelationRule, other: RelationRule) -> RelationRule:
+    assert rule.source is not None and other.source is not None
+    source = replace(other.source, head=rule.source.head, args=rule.source.args)
+    return replace(rule, name=other.name, body=other.body, types=other.types, source=source)
+
+
+def before_the_call(rule: RelationRule) -> tuple[RelationRule, list[RelationRule]]:
+    """Return the aggregate over all stored matches, and rules for those that the call ends.
+
+    Each ended match belongs to one of these rules.
+    """
+    if rule.more is None or rule.source is None:
+        return rule, []
+    spared = [*takewhile(lambda one: isinstance(one, ir.Atom) and one.negated, rule.source.body)]
+    tests = [(one, read) for one, read in rule.body if isinstance(one, ir.Atom) and one in spared]
+    whole = replace(rule, body=tuple(one for one in rule.body if one not in tests), more=None)
+    ended = [
+        replace(whole, body=((replace(atom, negated=False), read), *tests[:place], *whole.body))
+        for place, (atom, read) in enumerate(tests)
+    ]
+    return whole, ended
