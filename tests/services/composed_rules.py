@@ -29,6 +29,8 @@ RELATIONS = (
     *("({1} <= {0}) & ({0} <= {2})", "({0} == {1} * 2)", "({0} // 6 == {1})"),
 )
 """The tests that can join two atoms."""
+COMPUTED = ("({0} % 5 == {1})", "({0} + {2} == {1})", "({1} <= {0}) & ({2} < {0})")
+"""Further such tests.  Every fifth seed joins by these instead."""
 TESTS = (
     *RELATIONS,
     *("({0} < 3)", "({0} >= 3)", "({0} == 0)", "({0} != 0)", "({0} != {1})", "({0} % 7 == 3)"),
@@ -63,6 +65,7 @@ class Body:
 
     chance: random.Random
     widths: dict[str, int]
+    relations: tuple[str, ...]
     literals: list[str] = field(default_factory=list)
     bound: list[str] = field(default_factory=list)
 
@@ -84,7 +87,7 @@ class Body:
             if known and by_test and place == joined:
                 args.append(self.new())
                 others = self.chance.sample(known * 2, 2)
-                tests.append(self.chance.choice(RELATIONS).format(args[-1], *others))
+                tests.append(self.chance.choice(self.relations).format(args[-1], *others))
             elif known and draw < (0.9 if place == joined else 0.12):
                 args.append(self.chance.choice(known) + " + 1" * (self.chance.random() < 0.15))
             elif draw > 0.93 and self.bound:
@@ -126,13 +129,15 @@ class Case:
         self.is_service = self.kind in ("query", "operation", "invariant")
         self.has_calls = self.kind not in ("view", "invariant")
         self._widths = {name: len(columns) for name, columns in TABLES.items()}
+        self._relations = COMPUTED if seed % 5 == 0 else RELATIONS
         self.helpers, self.helper_type = [], "p=int, q=int"
         self.helper_asks = self.has_calls and chance.random() < 0.1
         self.has_top = has_top = seed % 11 == 9  # the rule reads the first ranks of `h`
         if has_top:
             self._add_ranking()
         elif self.kind == "invariant" and seed % 3 == 2:
-            self.helpers.append(Rule(["x0", "x1"], chance.choice(SELECTIONS).split(" & ")))
+            head = ["x0", chance.choice(("x1", "x1", "x1 * 2", "x1 % 3"))]
+            self.helpers.append(Rule(head, chance.choice(SELECTIONS).split(" & ")))
             self._widths |= {"h": 2}
         elif self.helper_asks or chance.random() < 0.35:
             self._add_helpers()
@@ -161,7 +166,7 @@ class Case:
         """For each order: the collection that it derives, or its operation."""
 
     def _body(self, asks=False):
-        body = Body(self.chance, self._widths)
+        body = Body(self.chance, self._widths, self._relations)
         if asks:
             body.literals.append(f"ask({body.new()}, {body.new()})")
         return body

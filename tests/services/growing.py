@@ -245,9 +245,11 @@ SWITCHES = {
     "first ranks": [(planner, "cuts_of", lambda *_: {})],
     "changed matches": [(reading.Reader, "_matches", _none), (reading, "_only_tests", _no)],
     "inlined scratches": [(reading, "inlined", _none)],
+    "unwrapped scratches": [(pages, "unwrapped", lambda _service, _views, rule, *_: rule)],
     "ordered indexes": [(indexes, "_advised", _none), (pages, "by_several", lambda *_: [])],
 }
 """For each optimisation: the attributes of modules that switch it off."""
+OF_THE_COMPILER = ("changed matches", "inlined scratches", "unwrapped scratches", "ordered indexes")
 ALWAYS = [name for name, switches in SWITCHES.items() if not callable(switches[0][2])]
 """Those of which only the rows visited can tell whether they were used."""
 
@@ -327,7 +329,7 @@ def differing(seed, counts):
     for name in sorted(used):
         with switched_off(name):
             trial.visits.plan_anew()
-            compiles = name in ("changed matches", "inlined scratches", "ordered indexes")
+            compiles = name in OF_THE_COMPILER
             found, other_work = history(Trial(case) if compiles else trial, seed, "engine")
         counts[name] += other_work != work or name not in ALWAYS
         yield from [f"{case}: the results differ without {name}"] * (found != wanted)

@@ -1,6 +1,7 @@
 """An invariant on an aggregate costs the changes of a call, and sees the totals after that call."""
 
 import random
+from contextlib import ExitStack
 from decimal import Decimal
 from unittest.mock import patch
 
@@ -9,7 +10,7 @@ import pytest
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.evaluate.plan import data
 from tests.runtime.evaluate.test_agreement import needs_engine
-from tests.services.growing import switched_off
+from tests.services.growing import OF_THE_COMPILER, switched_off
 from tests.services.random_services import loaded
 from tests.services.visits import Visits, notes_of
 
@@ -29,6 +30,7 @@ class Ledger(Service):
     voided = table(id=int)
     accounts = table(account=Key(int), rate=int)
     valid = scratch(id=int, account=int, n={type})
+    doubled = scratch(id=int, account=int, n={type})
     total = scratch(account=int, v={result})
     shown = invariant(account=int, v={result})
 
@@ -51,6 +53,7 @@ class Ledger(Service):
     entries(id, a, n) <+- open(id, a, n)
 
     valid(id, a, n) <= entries(id, a, n) & notin(voided(id))
+    doubled(id, a, {doubled}) <= entries(id, a, n)
     {head} <= {body}
     shown(a, v) <= total(a, v)
 """
@@ -77,6 +80,9 @@ SHAPES = [
     ("int", "argmax(n, by=id)", "entries(id, a, n)"),
     ("int", "sum_(n * 2)", f"{ENTRIES} & (n != 5)"),
     ("int", "sum_(n)", "valid(_, a, n)"),
+    ("int", "sum_(n)", "doubled(_, a, n)"),
+    ("float", "max_(n)", "doubled(_, a, n)"),
+    ("int", "count()", "doubled(_, a, _)"),
     ("int", "count()", "entries(id, a, _) & notin(voided(id))"),
     ("int", "sum_(n)", f"accounts(a, _) & or_zero({ENTRIES})"),
     ("int", "sum_(n)", f"accounts(a, 1) & {ENTRIES}"),
@@ -85,7 +91,8 @@ SHAPES = [
 
 def ledger(type_, aggregate, body):
     result = "int" if "count" in aggregate else type_
-    text = LEDGER.format(type=type_, result=result, head=f"total(a, {aggregate})", body=body)
+    head, doubled = f"total(a, {aggregate})", "n * 2" if "doubled" in body else "n"
+    text = LEDGER.format(type=type_, result=result, head=head, body=body, doubled=doubled)
     return loaded(text, "Ledger")
 
 
@@ -137,7 +144,9 @@ def history(visits, values, which):
 @pytest.mark.parametrize(("type_", "aggregate", "body"), SHAPES)
 def test_the_totals_are_those_of_the_whole_group_after_the_call(type_, aggregate, body):
     cls, values = ledger(type_, aggregate, body), VALUES[type_]
-    with switched_off("changed matches"), switched_off("inlined scratches"):
+    with ExitStack() as stack:
+        for name in OF_THE_COMPILER:
+            stack.enter_context(switched_off(name))
         wanted = history(Visits(cls), values, "reference")
     assert sum("'shown'" in one for one in wanted) >= 8
     visits = Visits(cls)

@@ -16,6 +16,7 @@ from bloomish.analysis.services.compiler.builder import ANY, WILD, atom, fresh, 
 from bloomish.analysis.services.compiler.indexes import for_call, for_first, is_advised, rows_needed
 from bloomish.analysis.services.compiler.sorting import VALUES, by_several, declaration
 from bloomish.analysis.services.compiler.untyped import as_sent, may_have_sets
+from bloomish.analysis.services.compiler.unwrapping import unwrapped
 from bloomish.analysis.services.compiler.views import Views, aggregates_of
 from bloomish.ir.binding import is_positive
 from bloomish.ir.service import ANSWER, Written, part, sort_columns, sort_places
@@ -48,7 +49,8 @@ def has_pages(operation: ir.Operation) -> bool:
 
 def with_indexes(service: Written) -> Written:
     """Return a service whose rules use ordered indexes, and whose queries have pages."""
-    views, rules = Views(service), [r for some in service.views.values() for r in some]
+    views = Views(service)
+    rules = [unwrapped(service, views, rule) for some in service.views.values() for rule in some]
     collections, operations = dict(service.collections), []
     for operation in service.operations.values():
         own = indexed_rules(service, views, operation)
@@ -72,6 +74,8 @@ def with_indexes(service: Written) -> Written:
 def indexed_rules(service: Written, views: Views, operation: ir.Operation) -> list[ir.Rule]:
     """Return the rules of an operation, and those of the windows and views that they need."""
     rules = {rule.name: rule for rule in service.rules_of(operation.name)}
+    if not operation.first:
+        rules = {name: unwrapped(service, views, r, operation.name) for name, r in rules.items()}
     answers = [rule for rule in rules.values() if rule.head == part(operation.name, ANSWER)]
     for rule in answers if operation.first else ():
         if rules[rule.name] is rule:

@@ -151,10 +151,10 @@ class Views:
         return [
             place
             for place in self.identity(name)
-            if len(cycle) <= 1 and all(self._passes(rule, place) for rule in self.rules(name))
+            if len(cycle) <= 1 and all(self.passes(rule, place) for rule in self.rules(name))
         ]
 
-    def _passes(self, rule: ir.Rule, place: int) -> bool:
+    def passes(self, rule: ir.Rule, place: int) -> bool:
         """Return whether a value of a column restricts a rule's body, and recursion keeps it."""
         arg, type_ = rule.args[place], self._columns(rule.head)[place].type
         if any(one.collection == rule.head and one.args[place] != arg for one in atoms_of(rule)):
@@ -163,14 +163,14 @@ class Views:
             items = zip(arg.items, type_.items, strict=True)
             return all(one in _EXACT and self._copies(rule, item, one) for item, one in items)
         if computes(arg):
-            return not self.cycle(rule.head) and self._yields(rule, arg, type_)
+            is_exact = type_ in _EXACT and self.type_of(rule, arg) == type_
+            return is_exact and not self.cycle(rule.head) and not mentions(arg, ir.Now)
         return self._copies(rule, arg, type_)
 
-    def _yields(self, rule: ir.Rule, arg: ir.HeadArg, type_: ir.Type) -> bool:
-        """Return whether `arg` has the type `type_`, and `==` tells all values of it apart."""
-        if isinstance(arg, ir.Aggregate) or type_ not in _EXACT or mentions(arg, ir.Now):
-            return False
-        return self._checker.expr(arg, self._checker.rule(rule)) == type_
+    def type_of(self, rule: ir.Rule, arg: ir.HeadArg) -> ir.Type:
+        """Return the type of a value in a rule's head, before its column converts it."""
+        assert not isinstance(arg, ir.Aggregate)
+        return self._checker.expr(arg, self._checker.rule(rule))
 
     @cached_property
     def _checker(self) -> RuleChecker:
