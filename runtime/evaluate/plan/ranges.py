@@ -19,7 +19,7 @@ from bloomish.ir.binding import Names
 from bloomish.ir.service import TIMED
 from bloomish.ir.walk import mentions, variables_of
 from bloomish.runtime.evaluate.plan.data import ComputedColumn, Data
-from bloomish.runtime.evaluate.plan.expressions import ANY, MOMENTARY
+from bloomish.runtime.evaluate.plan.expressions import MOMENTARY
 from bloomish.runtime.evaluate.plan.limits import Limit, own_columns
 from bloomish.runtime.evaluate.plan.offsets import Comparison
 from bloomish.runtime.evaluate.plan.rule import PlannedRule
