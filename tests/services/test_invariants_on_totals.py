@@ -157,7 +157,7 @@ def test_the_totals_are_those_of_the_whole_group_after_the_call(type_, aggregate
             assert history(visits, values, "engine") == wanted
 
 
-@pytest.mark.slow(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("type_", "aggregate", "body"), SHAPES)
 def test_a_call_reads_as_few_rows_in_a_large_group_as_in_a_small_one(type_, aggregate, body):
     cls, make = ledger(type_, aggregate, body), type(VALUES[type_][-1])
