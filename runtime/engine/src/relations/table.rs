@@ -83,16 +83,20 @@ impl Table {
         if self.len == 0 && (size..=SMALL.max(16 * size)).contains(&self.slots.capacity()) {
             return self.slots.resize(size, EMPTY);
         }
-        let old = std::mem::replace(&mut self.slots, filled(EMPTY, size));
+        let mut old = std::mem::replace(&mut self.slots, filled(EMPTY, size));
+        // Gather the entries without a branch, which the processor could not predict.
+        let mut count = 0;
+        for at in 0..old.len() {
+            old[count] = old[at];
+            count += usize::from(old[at] != EMPTY);
+        }
         let mask = size - 1;
-        for entry in old {
-            if entry != EMPTY {
-                let mut at = (entry >> 32) as usize & mask;
-                while self.slots[at] != EMPTY {
-                    at = (at + 1) & mask;
-                }
-                self.slots[at] = entry;
+        for &entry in &old[..count] {
+            let mut at = (entry >> 32) as usize & mask;
+            while self.slots[at] != EMPTY {
+                at = (at + 1) & mask;
             }
+            self.slots[at] = entry;
         }
     }
 
@@ -117,6 +121,9 @@ impl Table {
     }
 
     /// Return the first id that `same` accepts, or insert `id`. The caller has reserved room.
+    ///
+    /// An id that is found moves to the first slot for its hash. A row that is derived twice will
+    /// often be derived again, and `guess` then finds it.
     #[inline(always)]
     pub fn find_or_insert(
         &mut self,
@@ -134,6 +141,7 @@ impl Table {
                 return None;
             }
             if entry >> 32 == tag && same(entry as u32) {
+                self.slots.swap(at, tag as usize & mask);
                 return Some(entry as u32);
             }
             at = (at + 1) & mask;
@@ -220,6 +228,9 @@ mod tests {
         let hash = |id: u32| u64::from(id % 97) << 3;
         for id in 0..5000 {
             table.insert(hash(id), id);
+        }
+        for id in (0..5000).step_by(7) {
+            assert_eq!(table.find_or_insert(hash(id), 0, |other| other == id), Some(id));
         }
         for id in (0..5000).filter(|id| id % 3 == 0) {
             table.remove(hash(id), id);
