@@ -201,6 +201,12 @@ class Case:
             self.helpers.append(Rule(["x0", f"x{len(links)}"], body))
 
     @property
+    def reads_first_ranks(self):
+        """Whether the rule reads `h` only where its second column is small."""
+        atoms = (one.rstrip(")") for one in self.rule.body if "h(" in one)
+        return self.has_top or all(one.endswith(", 0") for one in atoms)
+
+    @property
     def has_event_helper(self):
         return any("ask(" in rule.text("h") for rule in self.helpers)
 

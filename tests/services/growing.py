@@ -162,7 +162,7 @@ class Trial:
         main = self.violations() if case.kind == "invariant" else [self.result(case.names[0])]
         widths = dict.fromkeys(main, -1 if case.kind == "view" and case.rule.ranks else None)
         if len(probe) > 1 and not case.has_event_helper:
-            ranks_all = of_helper and case.helpers[0].ranks and not case.has_top
+            ranks_all = of_helper and case.helpers[0].ranks and not case.reads_first_ranks
             widths["h"] = 1 if ranks_all else None
         widths |= dict.fromkeys(("part0", "part1") * (len(probe) > 1))
         found = []
