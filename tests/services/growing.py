@@ -236,6 +236,7 @@ def _no(*_):
 SWITCHES = {
     "forks": [(joins, "BRANCHES", ())],
     "kept state": [(data, "FEW", 2**60)],
+    "narrowed invariants": [(reading, "narrowing_tests", lambda *_: [])],
     "totals": [(planner, "totals_rules", _none)],
     "lookups by equations": [(joins, "sought", _none), (order, "sought", _none)],
     "offsets": [(joins, "solved", _none), (order, "solved", _none)],
@@ -249,7 +250,13 @@ SWITCHES = {
     "ordered indexes": [(indexes, "_advised", _none), (pages, "by_several", lambda *_: [])],
 }
 """For each optimisation: the attributes of modules that switch it off."""
-OF_THE_COMPILER = ("changed matches", "inlined scratches", "unwrapped scratches", "ordered indexes")
+OF_THE_COMPILER = (
+    "narrowed invariants",
+    "changed matches",
+    "inlined scratches",
+    "unwrapped scratches",
+    "ordered indexes",
+)
 ALWAYS = [name for name, switches in SWITCHES.items() if not callable(switches[0][2])]
 """Those of which only the rows visited can tell whether they were used."""
 

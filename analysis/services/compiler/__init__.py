@@ -10,6 +10,7 @@ The result embeds `programs/serving`, and keeps the names of the service's table
 | `reading.py`, `views.py`, `states.py` | how these rules read tables and scratches |
 | `writes.py`, `invariants.py` | what a call changes, and whether it may |
 | `totals.py` | which matches of an aggregate a call changes |
+| `narrowing.py` | which tests narrow the rows that an invariant reads |
 | `unwrapping.py` | how an aggregate over a scratch that computes gets totals |
 | `edits.py` | what an operator changes, and whether that is allowed |
 | `feeds.py` | what a round does to the tables that have a feed |

@@ -115,10 +115,25 @@ class _Violations:
             return
         changes, size = self._after.changes[name], self._service.key_size(name)
         key, merges = literal.args[:size], self._service.merges(name)
+        if WILD in key and not merges:  # a written key would not say which matches change
+            if (rows := changes.rows if gains else self._lost_rows(name)) is not None:
+                yield rows(CALL, *literal.args)
+            return
         if changes.rows is not None and (gains or merges):
             yield changes.rows(CALL, *key, *(WILD for _ in literal.args[size:]))
         if changes.masked is not None and not gains:
             yield changes.masked(CALL, *key)
+
+    def _lost_rows(self, table: str) -> Scratch | None:
+        """Return a scratch with the stored rows that the call deletes or replaces."""
+        if (masked := self._after.changes[table].masked) is None:
+            return None
+        columns = self._service.collections[table].columns
+        lost = self._out.per_call(f"{self._after.path}.{table}.lost", unkeyed(columns))
+        row = fresh("v", len(columns))
+        key, stored = row[: self._service.key_size(table)], self._before.state.name(table)
+        self._out.rule(lost(CALL, *row), masked(CALL, *key), ir.Atom(stored, row))
+        return lost
 
     def _changed_rows(self, view: str, places: list[int], gains: bool) -> Scratch | None:
         """Return a scratch with some columns of each row that a view may gain, or lose.

@@ -27,6 +27,7 @@ from bloomish.analysis.services.compiler.builder import (
     unpacked,
 )
 from bloomish.analysis.services.compiler.indexes import for_call, for_due, inlined
+from bloomish.analysis.services.compiler.narrowing import narrowing_tests
 from bloomish.analysis.services.compiler.sorting import VALUES
 from bloomish.analysis.services.compiler.states import Changes, State
 from bloomish.analysis.services.compiler.totals import (
@@ -169,7 +170,9 @@ class Reader:
             is_test = best.collection in self.changes and _only_tests(
                 rule, best, places[best], bound
             )
-            done.append(self._read(best, places[best], before, rule, is_test))
+            others = [*done, *waiting, *recursive]
+            narrowed = self._narrowed(best, places[best], before, others, rule)
+            done.append(narrowed or self._read(best, places[best], before, rule, is_test))
             for guards in written_before.values():
                 guards.append(done[-1])
         return done + recursive
@@ -249,7 +252,55 @@ class Reader:
         if is_test and not has_key and not self.service.merges(name):
             args = (*(literal.args[place] for place in places), WILD)
             return of_call(self._present(name, wanted, places, rule), replace(literal, args=args))
-        return of_call(self._table(name, wanted, places, rule), literal)
+        row = fresh("v", len(columns))
+        demand = wanted(CALL, *(row[place] for place in places))
+        return of_call(self._table(name, row, demand, (), rule), literal)
+
+    def _narrowed(
+        self,
+        literal: ir.Atom,
+        places: list[int],
+        before: list[ir.Literal],
+        others: list[ir.Literal],
+        rule: ir.Rule,
+    ) -> ir.Atom | None:
+        """Return an atom over a changed table that has only the stored rows which pass some tests.
+
+        Return None if no test narrows these rows: see `narrowing.py`.
+        """
+        name, service = literal.collection, self.service
+        if literal.negated or name not in self.changes or service.merges(name):
+            return None
+        known = self._binding(before, guards=before)[1]
+        given = [
+            n for n, arg in enumerate(literal.args) if arg != WILD and variables_of(arg) <= known
+        ]
+        tests = narrowing_tests(literal, others, before, known)
+        if not tests or given != places or {*places} >= {*range(service.key_size(name))}:
+            return None
+        columns = unkeyed(service.collections[name].columns)
+        unnamed = zip(fresh("column__", len(columns)), literal.args, strict=True)
+        row = [
+            arg
+            if isinstance(arg, ir.Var) and n not in places and arg not in literal.args[:n]
+            else one
+            for n, (one, arg) in enumerate(unnamed)
+        ]
+        tested = frozenset[str]().union(*map(variables_of, tests))
+        whole = self.out.types([*others, literal], service.collections)
+        types = self.out.types(before, service.collections)
+        passed = [ir.Column(one, types[one]) for one in sorted(tested & known)]
+        types |= {arg.name: column.type for arg, column in zip(row, columns, strict=True)}
+        # Another literal may narrow the type of a variable, and a test may need that type.
+        if any(types[one] != whole[one] or isinstance(types[one], ir.Lattice) for one in tested):
+            return None
+        values = [ir.Var(one.name) for one in passed]
+        shown = (*(columns[place] for place in places), *passed)
+        wanted = self.out.per_call(f"{self.path}.{name}.wanted", shown)
+        head = wanted(CALL, *(literal.args[place] for place in places), *values)
+        self.out.rule(head, *before, source=rule)
+        demand = wanted(CALL, *(row[place] for place in places), *values)
+        return of_call(self._table(name, row, demand, tests, rule), literal)
 
     def _view(self, view: str, wanted: Scratch, places: list[int]) -> Scratch:
         copies = {
@@ -393,15 +444,21 @@ class Reader:
         self.out.rule(flat(CALL, *(value for _, value, _ in parts)), wanted(CALL, *row))
         return flat(CALL, *(arg for arg, _, _ in parts))
 
-    def _table(self, table: str, wanted: Scratch, places: list[int], rule: ir.Rule) -> Scratch:
+    def _table(
+        self,
+        table: str,
+        row: Sequence[ir.Var],
+        demand: ir.Atom,
+        tests: Sequence[ir.Literal],
+        rule: ir.Rule,
+    ) -> Scratch:
+        """Return the rows that a table has after the call, if they match `demand` and `tests`."""
         columns, changes = self.service.collections[table].columns, self.changes[table]
         after = self.out.per_call(f"{self.path}.{table}", unkeyed(columns))
-        row = fresh("v", len(columns))
         key = row[: self.service.key_size(table)]
-        demand = wanted(CALL, *(row[place] for place in places))
         stays = () if changes.masked is None else (absent(changes.masked(CALL, *key)),)
         stored = atom(self.state.name(table), *row)
-        self.out.rule(after(CALL, *row), demand, stored, *stays, source=rule)
+        self.out.rule(after(CALL, *row), demand, stored, *stays, *tests, source=rule)
         if changes.rows is not None:
-            self.out.rule(after(CALL, *row), demand, changes.rows(CALL, *row))
+            self.out.rule(after(CALL, *row), demand, changes.rows(CALL, *row), *tests, source=rule)
         return after

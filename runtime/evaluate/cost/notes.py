@@ -44,7 +44,7 @@ READS = {
     ),
     "range": (
         "and compares each",
-        "an index serves one column that is compared with an argument, as in `at > mark`",
+        "bound one column from both sides, as in `(t - 60 <= at) & (at <= t)`; only one narrows",
     ),
     "negation": (
         "and tests each against {other}",
@@ -211,7 +211,7 @@ class _Notes:
 
     def notes(self) -> tuple[CostNote, ...]:
         """Return at most one note for each statement of the source."""
-        found = [*wastes(self._sizes, self._is_result, self._is_demanded)]
+        found = [*wastes(self._sizes, self)]
         needed = {self._identity(one) for one in found if one.is_needed}
         notes: dict[object, list[CostNote]] = {}
         wasted = (one for one in found if self._identity(one) not in needed)
@@ -247,11 +247,14 @@ class _Notes:
     def _reads_an_event(self, rule: ir.Rule) -> bool:
         return any(one.collection in self._events for one in filter(is_positive, rule.body))
 
-    def _is_result(self, relation: int) -> bool:
+    def is_result(self, relation: int) -> bool:
         name = self._plan.relations[relation].name
         return self._kinds.get(name) != "scratch" or name not in self._read
 
-    def _is_demanded(self, relation: int) -> bool:
+    def is_demanded(self, relation: int) -> bool:
+        return False
+
+    def is_changed_table(self, relation: int) -> bool:
         return False
 
     def _operations(self, waste: Waste) -> tuple[str, ...]:
@@ -378,7 +381,7 @@ class _OfService(_Notes):
             return owner, rest if is_declared else re.sub(r"_\d+$", "", rest)
         return "", name
 
-    def _is_result(self, relation: int) -> bool:
+    def is_result(self, relation: int) -> bool:
         owner, rest = self._split(self._plan.relations[relation].name)
         if rest == ANSWER and owner:
             return not self._service.operations[owner].first
@@ -400,9 +403,13 @@ class _OfService(_Notes):
         lookup = (waste.relation, *waste.step.columns, *variables, waste.stops)
         return rule.span, self._operations(waste), lookup
 
-    def _is_demanded(self, relation: int) -> bool:
+    def is_demanded(self, relation: int) -> bool:
         rest = self._split(self._plan.relations[relation].name)[1]
         return rest.removeprefix(f"{AFTER}.") in (*self._service.views, *self._service.tables)
+
+    def is_changed_table(self, relation: int) -> bool:
+        rest = self._split(self._plan.relations[relation].name)[1]
+        return rest.removeprefix(f"{AFTER}.") in self._service.tables
 
     def _operations(self, waste: Waste) -> tuple[str, ...]:
         service = self._service

@@ -10,9 +10,9 @@ large groups, and the matches of a computed column.  See `docs/explanation/engin
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Literal
+from typing import Literal, Protocol
 
 from bloomish import ir
 from bloomish.runtime.evaluate.cost.sizes import Sizes, cells, registers, revealed
@@ -88,15 +88,22 @@ class _Many:
                 waste.why, waste.other, waste.is_local = why, other, is_local
 
 
-def wastes(
-    sizes: Sizes, is_result: Callable[[int], bool], is_demanded: Callable[[int], bool]
-) -> Iterator[Waste]:
-    """Yield all waste of a plan, and the reads of events that are needed.
+class Roles(Protocol):
+    """Says what the events of a plan are for."""
 
-    `is_result` says which events the user asks for.  `is_demanded` says which events have only rows
-    that the rule which reads them has asked for.
-    """
-    plan, events = sizes.plan, _Events(sizes, is_demanded)
+    def is_result(self, relation: int) -> bool:
+        """Return whether the user asks for its rows."""
+
+    def is_demanded(self, relation: int) -> bool:
+        """Return whether it has only rows that the rule which reads it has asked for."""
+
+    def is_changed_table(self, relation: int) -> bool:
+        """Return whether it has such rows of a table, as they are after a call."""
+
+
+def wastes(sizes: Sizes, roles: Roles) -> Iterator[Waste]:
+    """Yield all waste of a plan, and the reads of events that are needed."""
+    plan, events = sizes.plan, _Events(sizes, roles)
     for stratum in plan.strata:
         for rule in (plan.rules[number] for number in stratum.rules):
             if any(delta.same for delta in rule.deltas):
@@ -108,7 +115,7 @@ def wastes(
             elif not sizes.is_few(rule.copies, ()):
                 yield Waste(rule, rule.copies, why="copy")
     for one in events.wastes:
-        is_result_row = one.why != "bound" and any(map(is_result, one.reached))
+        is_result_row = one.why != "bound" and any(map(roles.is_result, one.reached))
         one.is_needed = is_result_row or (one.stops and one.why == "unused")
         yield one
 
@@ -200,8 +207,8 @@ def _may_cancel(
 class _Events:
     """Follows the rows that events read, from rule to rule."""
 
-    def __init__(self, sizes: Sizes, is_demanded: Callable[[int], bool]) -> None:
-        self._sizes, self.is_demanded = sizes, is_demanded
+    def __init__(self, sizes: Sizes, roles: Roles) -> None:
+        self._sizes, self.roles = sizes, roles
         self.wastes: list[Waste] = []
         self.carried: dict[int, list[Waste]] = {}
         """For each event: the reads for whose rows it has a row."""
@@ -225,6 +232,11 @@ class _Events:
             if cell == value and relations[step.relation].ephemeral
             for source in self.sources(step.relation, column)
         }
+
+    def is_narrowed(self, relation: int) -> bool:
+        """Return whether an event has only the stored rows in the range that its reader wants."""
+        reads = (one.step for one in self.carried.get(relation, ()))
+        return self.roles.is_changed_table(relation) and all(one and one.order for one in reads)
 
     def follow(self, rule: RulePlan) -> None:
         """Add the reads of a rule, and pass on to its head those that it does not drop."""
@@ -285,6 +297,16 @@ class _Join:
         driver: int | None,
         events: _Events | None = None,
     ) -> None:
+
+        def as_it_counts(step: Step) -> Step:
+            """Drop the range of an event.  It spares no earlier read, because the rows exist."""
+            if not isinstance(step, AtomStep) or not sizes.plan.relations[step.relation].ephemeral:
+                return step
+            return (
+                step if events and events.is_narrowed(step.relation) else step._replace(order=None)
+            )
+
+        steps = [*map(as_it_counts, steps)]
         self._sizes, self._rule, self._steps = sizes, rule, steps
         self._driver, self._events = driver, events
         self._has_filtered = False
@@ -384,7 +406,8 @@ class _Join:
         if is_event and not any(many.varying & used for many in self.open):
             pass  # such as a lookup by the id of the call
         elif step.kind == "absent":
-            self._drop("negation", used, step.relation)
+            if not (is_event and self._blocks_few(step)):
+                self._drop("negation", used, step.relation)
         elif (step.columns or step.checks or step.order) and not self._has_partner(place, step):
             self._drop("join", used, step.relation)
         self._has_filtered |= not is_event or bool(step.kind == "absent" or step.checks)
@@ -397,6 +420,17 @@ class _Join:
             self._read_event(place, step, has_filtered)
         else:
             self._read_stored(place, step)
+
+    def _blocks_few(self, step: AtomStep) -> bool:
+        """Return whether a negated event has few rows, each of which drops few of the rows read."""
+        used = registers([step.key, step.checks])
+        for many in self.open:
+            read = self._steps[many.place]
+            assert isinstance(read, AtomStep)
+            columns = {column for column, value in cells(read) if registers(value) <= used}
+            if not self._sizes.is_few(read.relation, {*read.columns, *columns}):
+                return False
+        return self._sizes.is_few(step.relation, ())
 
     def _has_partner(self, place: int, step: AtomStep) -> bool:
         """Return whether a lookup finds a row for each match so far."""
@@ -472,7 +506,7 @@ class _Join:
             events.sources(step.relation, column) & events.sources_of(value, self._steps[:place])
             for column, value in tested
         )
-        if finds_them or events.is_demanded(step.relation):
+        if finds_them or events.roles.is_demanded(step.relation):
             self._open(place, step, found)
 
 

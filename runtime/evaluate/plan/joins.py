@@ -169,7 +169,7 @@ class _Steps:
             # A changed row of a negated atom does not prove that no row matches, so test the atom,
             # too.
             done = (driver,) if is_positive(planned.literals[driver]) else ()
-        return self._finish(done, () if planned.is_advised else BRANCHES)
+        return self._finish(done, () if planned.stop_after else BRANCHES)
 
     def only(self, driver: int, tests: Sequence[int]) -> list[Step]:
         """Return the steps that apply some conditions to the changed rows of a literal."""
@@ -343,12 +343,14 @@ class _Steps:
                 first[name := column_name(place, column)] = column
                 binds.append((column, planned.register(name)))
                 self.compare_later(planned.register(name), arg, types[column], name)
-        in_order = None
-        if not driven:
-            in_order = self._order(atom, spec, known) or self._range(place, relation, known, choice)
-        self._bound |= first.keys()
         # Reading the rows of an event once is quicker than building an index for them.
         read_once = planned.rule.each_tick and spec.ephemeral and not self._is_in_loop
+        in_order = None
+        if not (driven or read_once):
+            in_order = self._order(atom, spec, known) if planned.stop_after else None
+            in_order = in_order or self._range(place, relation, known, choice)
+            in_order = in_order or self._order(atom, spec, known)
+        self._bound |= first.keys()
         if driven or read_once:
             lookup = _Lookup(DELTA if driven else SCAN, [], [], list(known.items()))
         elif in_order is not None:
@@ -388,11 +390,16 @@ class _Steps:
             return None
         limits, is_hashed, _ = ranges[choice]
         column, tests = column_of(planned, place, ranges[choice])
-        order = Order(column, is_lazy=True, solves=(*tests, *(one.source for one in limits)))
+        atom, solves = planned.literals[place], (*tests, *(one.source for one in limits))
+        is_asked_for = isinstance(atom, ir.Atom) and atom.order and atom.order.column == column
+        order, lazy = (
+            Order(column, is_lazy=not is_asked_for, solves=solves),
+            None if is_asked_for else relation,
+        )
         comparisons = [one.comparison for one in limits]
         if is_hashed:
-            return order._replace(equal=tuple(self._hint(one, relation) for one in comparisons))
-        least, most = self._bounds(comparisons, relation)
+            return order._replace(equal=tuple(self._hint(one, lazy) for one in comparisons))
+        least, most = self._bounds(comparisons, lazy)
         shifts = [one.shift for one in comparisons if one.shift is not None]
         safe = safe_range(limits[0].type, shifts) if shifts else None
         return order._replace(least=least, most=most, safe=safe)

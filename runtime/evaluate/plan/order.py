@@ -146,7 +146,7 @@ def _worth(planned: PlannedRule, place: int, atom: ir.Atom, bound: Names) -> tup
     joins = bool(known) and (spec.ephemeral or any(_varies(planned, atom.args[n]) for n in known))
     is_early = bool(known) and (by_key or joins or not _awaits_event(planned, bound))
     is_call = spec.ephemeral and not known
-    ranges = () if by_key else ranges_of(planned, place, bound, known)
+    ranges = () if by_key or spec.ephemeral else ranges_of(planned, place, bound, known)
     narrowness = _ONE_ROW if spec.key == 0 else max((one.sides for one in ranges), default=0)
     is_below = relation not in planned.stratum
     return 2 * is_early, by_key, joins, is_call, narrowness, len(known), spec.ephemeral, is_below

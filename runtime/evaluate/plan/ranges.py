@@ -48,8 +48,8 @@ def ranges_of(planned: PlannedRule, place: int, bound: Names, known: Container[i
 
     The step looks up the columns `known` in any case.
     """
-    atom, relation = planned.rule.body[place]
-    if not planned.limits[place] or planned.relations[relation].ephemeral:
+    atom = planned.literals[place]
+    if not planned.limits[place]:
         return []
     assert isinstance(atom, ir.Atom)
     found = {name for column, arg in enumerate(atom.args) if column in known for name in _name(arg)}
@@ -60,7 +60,14 @@ def ranges_of(planned: PlannedRule, place: int, bound: Names, known: Container[i
             is_hashed = one.op == "==" and one.shift is None
             by_value.setdefault(None if is_hashed else one.value, []).append(limit)
     ranges = (Range(some, not value, _sides(planned, some)) for value, some in by_value.items())
-    useful = (one for one in ranges if one.sides)
+    useful = [one for one in ranges if one.sides]
+    # A value such as `at + 60` is not worth an index if `at` has bounds itself.
+    columns = {one.limits[0].narrows for one in useful if not _is_computed(one)}
+    useful = [
+        one
+        for one in useful
+        if one.is_hashed or not _is_computed(one) or one.limits[0].narrows not in columns
+    ]
     return sorted(useful, key=lambda one: (-one.sides, not one.is_hashed, _is_computed(one)))
 
 

@@ -105,17 +105,12 @@ class PlannedRule:
         return frozenset[str]().union(*(one.needs for some in self.limits for one in some))
 
     @cached_property
-    def is_advised(self) -> bool:
-        """Whether the compiler of a service has said in which order to read a table."""
-        return any(isinstance(one, ir.Atom) and one.order for one in self.literals)
-
-    @cached_property
     def loose(self) -> list[ir.Literal]:
         """The literals as they are ordered.
 
         An atom need not wait for a computed argument, if its column can find the other rows.
         """
-        if self.is_advised or self.needs_all_values:
+        if self.stop_after or self.needs_all_values:
             return self.literals
 
         def loosened(place: int, atom: ir.Atom) -> ir.Atom:

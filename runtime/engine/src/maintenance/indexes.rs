@@ -51,7 +51,10 @@ impl Fixpoint<'_, '_> {
     #[inline(never)]
     fn sort(&mut self, index: &UsedIndex, column: u16) {
         let (relation, env) = (&mut self.relations[index.relation], &mut self.env);
-        let is_small = |rows: usize| index.is_lazy && rows <= env.few;
+        // The index of an event serves only one tick, which may have few matches that read it.
+        let is_event = self.plan.relations[index.relation].ephemeral;
+        let few = if is_event { env.few.saturating_mul(env.few) } else { env.few };
+        let is_small = |rows: usize| index.is_lazy && rows <= few;
         if index.columns.is_empty() && is_small(relation.span().len()) {
             return;
         }
