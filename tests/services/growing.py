@@ -20,7 +20,7 @@ from itertools import pairwise
 from unittest.mock import patch
 
 from bloomish import ir
-from bloomish.analysis.services.compiler import indexes, pages, reading
+from bloomish.analysis.services.compiler import indexes, pages, reading, views
 from bloomish.ir.limits import tick_limit
 from bloomish.ir.service import Written
 from bloomish.ir.walk import variables_of
@@ -245,6 +245,7 @@ SWITCHES = {
     "split recursions": [(planner, "split_chain", lambda rule, *_: [rule])],
     "first ranks": [(planner, "cuts_of", lambda *_: {})],
     "changed matches": [(reading.Reader, "_matches", _none), (reading, "_only_tests", _no)],
+    "ranked totals": [(views.Views, "can_be_ranked", _no)],
     "inlined scratches": [(reading, "inlined", _none)],
     "unwrapped scratches": [(pages, "unwrapped", lambda _service, _views, rule, *_: rule)],
     "ordered indexes": [(indexes, "_advised", _none), (pages, "by_several", lambda *_: [])],
@@ -252,6 +253,7 @@ SWITCHES = {
 """For each optimisation: the attributes of modules that switch it off."""
 OF_THE_COMPILER = (
     "narrowed invariants",
+    "ranked totals",
     "changed matches",
     "inlined scratches",
     "unwrapped scratches",

@@ -17,7 +17,10 @@ from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.evaluate.plan.shared import SharedPlans
 
 SUCCESS = "serving.logged.success"
-OF_CALLS = tuple(f"serving.{one}." for one in ("ordered", "viewed", "scan", "view", "values"))
+OF_CALLS = tuple(
+    f"serving.{one}."
+    for one in ("ordered", "viewed", "scan", "view", "values", "sums", "known_sums")
+)
 
 
 def notes_of(cls):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Set
+from collections.abc import Iterable, Iterator, Sequence, Set
 from dataclasses import replace
 from datetime import timedelta
 
@@ -21,10 +21,16 @@ from bloomish.lattices.structure import is_optional
 SORTABLE = tuple(map(ir.Plain, ("int", "float", "str", "Address", *BY_NAME)))
 
 
-def _place_of(service: Written, rule: ir.Rule, by: ir.HeadArg, stops: bool = False) -> int | None:
-    """Return the index of the first atom that has `by` in a column that an index can sort."""
-    for place, literal in enumerate(rule.body):
-        if is_positive(literal) and literal.collection in service.tables and by in literal.args:
+def _place_of(
+    service: Written, rule: ir.Rule, by: ir.HeadArg, stops: bool = False, kept: Sequence[str] = ()
+) -> int | None:
+    """Return the index of the first atom that has `by` in a column that an index can sort.
+
+    It reads a table, or else one of the `kept` views.
+    """
+    atoms = [(place, one) for place, one in enumerate(rule.body) if is_positive(one)]
+    for place, literal in sorted(atoms, key=lambda pair: pair[1].collection in kept):
+        if literal.collection in (*service.tables, *kept) and by in literal.args:
             type_ = service.collections[literal.collection].columns[literal.args.index(by)].type
             if not stops and isinstance(type_, ir.Plain) and is_optional(type_):
                 type_ = type_.of or type_  # None is never due, and the index sorts it last
@@ -40,13 +46,14 @@ def _advised(
     advice: ir.InOrder,
     stop_after: ir.StopAfter | None = None,
     given: Set[str] = frozenset(),
+    kept: Sequence[str] = (),
 ) -> ir.Rule | None:
     """Return a rule that reads a table in the order of `by`, or None if no table has `by`.
 
     The rule first computes the bounds on `by` that do not depend on the table, and then reads the
     table.
     """
-    if (place := _place_of(service, rule, by, stop_after is not None)) is None:
+    if (place := _place_of(service, rule, by, stop_after is not None, kept)) is None:
         return None
     literal = rule.body[place]
     assert isinstance(literal, ir.Atom)
@@ -93,7 +100,7 @@ def _tied(service: Written, rule: ir.Rule, literal: ir.Atom, given: Set[str]) ->
 
 
 def for_first(
-    service: Written, operation: ir.Operation, rule: ir.Rule, by: ir.Var, start: str
+    service: Written, views: Views, operation: ir.Operation, rule: ir.Rule, by: ir.Var, start: str
 ) -> ir.Rule:
     """Rewrite `rule` to read rows in the order of `by`, and to stop once it has enough rows.
 
@@ -103,7 +110,8 @@ def for_first(
     after = call_variables(rule, filter(None, [start]))
     advice = ir.InOrder(0, after, operation.descending)
     stop_after = ir.StopAfter(rule.head, rows_needed(operation), start)
-    return _advised(service, rule, by, advice, stop_after) or rule
+    kept = [one.collection for one in atoms_of(rule) if views.can_be_ranked(one.collection)]
+    return _advised(service, rule, by, advice, stop_after, kept=kept) or rule
 
 
 def rows_needed(operation: ir.Operation) -> int:

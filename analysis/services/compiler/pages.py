@@ -120,7 +120,7 @@ def _limited(
         return
     by = keys[0]
     if not aggregates_of(rule) and not service.merges(rule.head):
-        yield from _stopping(service, operation, rule, keys, order)
+        yield from _stopping(service, views, operation, rule, keys, order)
         return
     reads_lattices = any(service.merges(one.collection) for one in filter(is_positive, rule.body))
     if aggregates_of(rule) - {"count", "sum", "collect"} or reads_lattices:
@@ -130,7 +130,7 @@ def _limited(
     zeros = family[-1]  # it has `rule`'s variables in the same columns, or else other groups
     keys = [*takewhile(lambda key: zeros.args[rule.args.index(key)] == key, keys)]
     window = replace(groups, name=name, head=name, args=tuple(keys))
-    window, *values = _stopping(service, operation, window, keys, order)
+    window, *values = _stopping(service, views, operation, window, keys, order)
     if is_advised(window):
         yield from (window, *values)
         yield from (replace(one, body=(atom(name, *keys), *one.body)) for one in family)
@@ -138,6 +138,7 @@ def _limited(
 
 def _stopping(
     service: Written,
+    views: Views,
     operation: ir.Operation,
     rule: ir.Rule,
     keys: Sequence[ir.Var],
@@ -157,7 +158,7 @@ def _stopping(
     found = by_several(
         service, rule, directed, given, rows_needed(operation), start if is_paged else None
     )
-    return found or [for_first(service, operation, rule, keys[0], START.name * is_paged)]
+    return found or [for_first(service, views, operation, rule, keys[0], START.name * is_paged)]
 
 
 def _with_zeros(

@@ -41,7 +41,7 @@ from bloomish.analysis.services.compiler.totals import (
 from bloomish.analysis.services.compiler.views import Views, aggregates_of, computes
 from bloomish.ir import transform
 from bloomish.ir.binding import bindings, is_positive
-from bloomish.ir.service import AFTER, DUE, MATCHES, Written, part
+from bloomish.ir.service import AFTER, DUE, FAILING, MATCHES, Written, part
 from bloomish.ir.stops import ordered_places
 from bloomish.ir.walk import LEAVES, atoms_of, mentions, variables_of, walk
 
@@ -241,11 +241,10 @@ class Reader:
             is_scan = rule.stop_after is not None and bool(ordered_places(before))
             if not places or views.is_worth_keeping(name) or (is_scan and views.is_small(name)):
                 return replace(literal, collection=self.state.name(name))
+        if (kept := self._ranked_sums(literal, places, before, rule)) is not None:
+            return kept
         columns = self.service.collections[name].columns
-        wanted = self.out.per_call(
-            f"{self.path}.{name}.wanted", unkeyed(columns[place] for place in places)
-        )
-        self.out.rule(wanted(CALL, *(literal.args[n] for n in places)), *before, source=rule)
+        wanted = self._wanted(literal, places, before, rule)
         if views.is_view(name):
             return of_call(self._view(name, wanted, places), literal)
         has_key = {*places} >= {*range(self.service.key_size(name))}
@@ -255,6 +254,38 @@ class Reader:
         row = fresh("v", len(columns))
         demand = wanted(CALL, *(row[place] for place in places))
         return of_call(self._table(name, row, demand, (), rule), literal)
+
+    def _wanted(
+        self, literal: ir.Atom, places: list[int], before: Sequence[ir.Literal], rule: ir.Rule
+    ) -> Scratch:
+        """Return a scratch with the values that each call looks up in some columns of an atom."""
+        columns = self.service.collections[literal.collection].columns
+        shown = unkeyed(columns[place] for place in places)
+        wanted = self.out.per_call(f"{self.path}.{literal.collection}.wanted", shown)
+        self.out.rule(wanted(CALL, *(literal.args[n] for n in places)), *before, source=rule)
+        return wanted
+
+    def _ranked_sums(
+        self, literal: ir.Atom, places: list[int], before: list[ir.Literal], rule: ir.Rule
+    ) -> ir.Atom | None:
+        """Return an atom over kept sums, if a rule ranks the sums of many groups.
+
+        If one of the wanted sums has failed, the call computes them all, and so it fails.
+        """
+        name, views = literal.collection, self.views
+        if not self.keeps or not (literal.order or "index" in aggregates_of(rule)):
+            return None
+        if self.is_changed(name) or not views.can_be_ranked(name):
+            return None
+        if (place := views.fragile_sum(name)) is None:
+            return None
+        every, known = self.state.sums(name, place)
+        args = [arg if n in places else WILD for n, arg in enumerate(literal.args)]
+        args[place] = ir.Const(None)
+        failing = replace(self, path=part(self.path, FAILING))
+        wanted = failing._wanted(literal, places, [*before, atom(every, *args)], rule)
+        failing._view(name, wanted, places)
+        return replace(literal, collection=known)
 
     def _narrowed(
         self,

@@ -28,7 +28,7 @@ from bloomish.analysis.services.compiler.builder import (
 from bloomish.analysis.services.compiler.untyped import unmarked
 from bloomish.analysis.services.compiler.views import Views
 from bloomish.ir.hidden import HIDDEN_ROWS, HIDDEN_SHAPES
-from bloomish.ir.service import Write, Written
+from bloomish.ir.service import SUMS, Write, Written
 
 _NUMBER, _WRITE, _LAST, _AMOUNT, _VALUE = map(
     ir.Var, ("number", "write", "last", "amount", "value")
@@ -242,6 +242,30 @@ class State:
     def _keep(self, view: str) -> None:
         name = self._names[view] = view if self._base is None else serving(f"view.{view}")
         self._out.declare(replace(self._service.collections[view], name=name, kind="scratch"))
+        self._derive(view, name)
+
+    def sums(self, view: str, place: int) -> tuple[str, str]:
+        """Return two kept scratches for a view whose sum, in the column `place`, may fail.
+
+        In the first, a sum that fails is None.  The second has the other rows.
+        """
+        out, service = self._out, self._service
+        if self._base is not None and service.tables_below(view).isdisjoint(self._pending):
+            return self._base.sums(view, place)
+        path = view if self._base is None else f"view.{view}"
+        every, known = f"{SUMS}{path}", serving(f"known_sums.{path}")
+        if every not in out.collections:
+            columns = unkeyed(service.collections[view].columns)
+            optional = replace(columns[place], type=ir.Plain("Optional", columns[place].type))
+            out.scratch(every, (*columns[:place], optional, *columns[place + 1 :]))
+            out.declare(replace(service.collections[view], name=known, kind="scratch"))
+            self._derive(view, every)
+            row = fresh("v", len(columns))
+            out.rule(atom(known, *row), atom(every, *row), test("!=", row[place], ir.Const(None)))
+        return every, known
+
+    def _derive(self, view: str, name: str) -> None:
+        """Add the rules of a view, with the head `name`."""
         for rule in self._views.rules(view):
             body = (
                 replace(one, collection=self.name(one.collection))

@@ -1,7 +1,7 @@
 """Which views of a service are kept up to date, and which are computed for each call.
 
 A view that is kept changes in the tick after a write.  If that tick failed, there would be no
-command to skip.  So a view that can fail is never kept.
+command to skip.  So a view that can fail is never kept as it is.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from bloomish.ir.walk import Node, atoms_of, conjuncts, group_of, mentions, vari
 
 _ARITHMETIC = frozenset({"+", "-", "*", "/", "//", "div", "%", "|"})
 _INCREMENTAL = frozenset({"count", "min", "max"})
+_SUMMED = tuple(map(ir.Plain, ("int", "float", "Decimal", "timedelta")))
 _EXACT = tuple(map(ir.Plain, ("int", "str", "bytes", "Address", *BY_NAME)))
 """The types that a computed value or the items of a tuple must have, to select rows."""
 
@@ -115,6 +116,44 @@ class Views:
                 and all(self.is_safe(one) for one in below if self.is_view(one))
             )
         return self._safe[name]
+
+    def fragile_sum(self, name: str) -> int | None:
+        """Return the column of a view's `sum_` or `avg`, if nothing else makes the view unsafe.
+
+        A replica can keep such a view in a form that never fails: see `State.sums`.
+        """
+        if len(self.rules(name)) != 1 or self.cycle(name) or self._service.merges(name):
+            return None
+        (rule,) = self.rules(name)
+        sums = [
+            (place, arg)
+            for place, arg in enumerate(rule.args)
+            if isinstance(arg, ir.Aggregate) and arg.name in ("sum", "avg")
+        ]
+        if len(sums) != 1 or not aggregates_of(rule) <= _INCREMENTAL | {"sum", "avg"}:
+            return None
+        ((place, total),) = sums
+        others = (*rule.args[:place], *rule.args[place + 1 :], *rule.body)
+        own = {one.name for one in self._service.program.lattices}
+        is_fragile = (
+            not (any(map(computes, others)) or mentions(total, ir.Call) or mentions(rule, ir.Now))
+            and not checks_late(rule, self._service.collections, own)
+            and self._columns(name)[place].type in _SUMMED
+            and self._keeps_its_key(name)
+            and all(
+                self.is_safe(a.collection) for a in atoms_of(rule) if self.is_view(a.collection)
+            )
+            and all(one.collection != name for one in self._service.program.facts)
+        )
+        return place if is_fragile else None
+
+    def can_be_ranked(self, name: str) -> bool:
+        """Return whether the replica keeps the totals of a view, once a call ranks them."""
+        rules = self.rules(name)
+        if not rules or not all(map(aggregates_of, rules)) or any(map(_joins_by_range, rules)):
+            return False
+        is_kept = self.is_safe(name) and self.is_worth_keeping(name)
+        return is_kept or self.fragile_sum(name) is not None
 
     def is_worth_keeping(self, name: str) -> bool:
         """Return whether updating a view on each write is cheaper than computing it on demand."""

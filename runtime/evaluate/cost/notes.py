@@ -18,6 +18,7 @@ from bloomish.ir.service import (
     ANSWER,
     BEFORE,
     DUE_ROWS,
+    FAILING,
     METERED,
     SCANNING,
     TIMED,
@@ -85,7 +86,7 @@ READS = {
     ),
     "first": (
         "although `first` returns few",
-        "sort by a column of that table, with no aggregate but `count`, `sum_` and `collect`",
+        "sort by a column of that table; to sort by a total, put that total into a scratch",
     ),
     "unstopped": (
         "because a scratch that joins or computes keeps it from stopping early",
@@ -214,7 +215,8 @@ class _Notes:
         found = [*wastes(self._sizes, self)]
         needed = {self._identity(one) for one in found if one.is_needed}
         notes: dict[object, list[CostNote]] = {}
-        wasted = (one for one in found if self._identity(one) not in needed)
+        usual = (one for one in found if not self._is_for_a_failure(one))
+        wasted = (one for one in usual if self._identity(one) not in needed)
         for waste in sorted(wasted, key=self._rank):
             if (rule := self._own.get(place := _place(self._rule_of(waste)))) is not None:
                 notes.setdefault(place, []).append(self._note(waste, rule))
@@ -226,6 +228,10 @@ class _Notes:
             for some in notes.values()
         )
         return likely_first(sorted(best, key=lambda one: (one.span.file, one.span.line)))
+
+    def _is_for_a_failure(self, waste: Waste) -> bool:
+        """Return whether rows are read only to find out why a kept sum has failed."""
+        return False
 
     def _rank(self, waste: Waste) -> tuple[object, ...]:
         """Rank the wastes of a statement.  Its note is about the first likely one, or the first.
@@ -444,6 +450,9 @@ class _OfService(_Notes):
         if head.startswith(SCANNING):
             return "ten times a second"
         return "when it refuses a call" if self._reads(head, BEFORE) else "in each call"
+
+    def _is_for_a_failure(self, waste: Waste) -> bool:
+        return f".{FAILING}." in self._rule_of(waste).head
 
     def _reads(self, head: str, state: str) -> bool:
         """Return whether an invariant derives a collection from the state `AFTER` or `BEFORE`."""

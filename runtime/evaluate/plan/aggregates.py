@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
+from bloomish.ir.service import SUMS
 from bloomish.ir.walk import group_of
 from bloomish.runtime.evaluate.plan.cuts import per_of, rank_column
 from bloomish.runtime.evaluate.plan.data import (
@@ -63,8 +64,9 @@ def aggregate_plan(rule: RelationRule, grouping: Grouping, number: int) -> Aggre
             in_head_order.append(
                 next(at for at in plain if args[at] == arg and at not in in_head_order)
             )
+    never_fails = rule.source.head.startswith(SUMS)
     return AggregatePlan(
-        grouping.group, in_head_order, columns, number, grouping.running, grouping.cut
+        grouping.group, in_head_order, columns, number, grouping.running, grouping.cut, never_fails
     )
 
 

@@ -205,6 +205,7 @@ class AggregatePlan:
     rule: int
     running: bool  # results are updated from changes; a last column counts the group's matches
     cut: int | None = None  # only rows with a lower rank are derived: see `cuts.py`
+    never_fails: bool = False  # a result that fails is a bottom: see `ir.service.SUMS`
 
 
 @dataclass

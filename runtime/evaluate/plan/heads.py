@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from bloomish import ir
+from bloomish.ir.service import SUMS
+from bloomish.ir.walk import LEAVES
 from bloomish.lattices.structure import leaves, takes_none
 from bloomish.runtime.evaluate.plan.data import HeadValue
 from bloomish.runtime.evaluate.plan.expressions import ANY
@@ -21,8 +23,12 @@ def head_values(planned: PlannedRule) -> list[HeadValue]:
             values.append(HeadValue(planned.compile(arg), known=False))
         else:
             values.append(_conformed(planned, place, arg))
+    source = planned.rule.source
+    never_fails = source is not None and source.head.startswith(SUMS)
     for expr in aggregated:
         data = ("const", None) if expr is None else planned.compile(expr)
+        if never_fails and not (expr is None or isinstance(expr, LEAVES)):
+            data = ("tried", data)
         values.append(HeadValue(data, known=False))
     return values
 

@@ -19,6 +19,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir import limits
 from bloomish.ir.order import order_key
+from bloomish.ir.service import SUMS
 from bloomish.ir.walk import mentions
 from bloomish.lattices.structure import takes_none
 from bloomish.lattices.values import Misfit
@@ -38,6 +39,8 @@ from bloomish.runtime.evaluate.reference.relation import CollectionSchema, Relat
 
 MOMENTARY = (ir.Now, ir.TickNumber, ir.Random)
 """The expressions whose value can differ from tick to tick, even if no row changes."""
+NO_NUMBER = "failed"
+"""Stands for a term of a kept sum that cannot be computed, so that the whole sum fails."""
 
 
 def too_many_matches(rule: ir.Rule) -> TickFailed:
@@ -140,6 +143,8 @@ class RuleEvaluator:
                 try:
                     return compiled(at)
                 except Failure as failure:
+                    if self.rule.head.startswith(SUMS):
+                        return NO_NUMBER, None
                     raise self.failed(failure, plan, match) from failure
 
             yield guarded
@@ -195,6 +200,8 @@ class RuleEvaluator:
         try:
             return aggregate(arg.name, pairs, priority)
         except Failure as failure:
+            if self.rule.head.startswith(SUMS):
+                return None
             raise self.failed(failure, plan, match) from failure
 
     def _ranks(self, rows: Sequence[list[Any]]) -> dict[int, Callable[[list[Any]], int]]:

@@ -94,6 +94,7 @@ impl Expr {
                 let value = operand.truth(regs, env)?;
                 Ok(bool_word(!value))
             }
+            Expr::Tried(inner) => Ok(inner.eval(regs, env).unwrap_or(TRUE)),
             Expr::And(left, right) => {
                 Ok(bool_word(left.truth(regs, env)? && right.truth(regs, env)?))
             }

@@ -578,9 +578,11 @@ fn one_row(
 ) -> Run<()> {
     row.extend_from_slice(&matches[0][..aggregate.plain.len()]);
     for column in &aggregate.columns {
-        let value = fold(env, aggregate, column, matches)
-            .map_err(|error| Fail::of(rule, Vec::new(), *error))?;
-        row.push(value);
+        row.push(match fold(env, aggregate, column, matches) {
+            Ok(value) => value,
+            Err(_) if aggregate.never_fails => NONE,
+            Err(error) => return Err(Fail::of(rule, Vec::new(), *error)),
+        });
     }
     if aggregate.running {
         row.push(env.interner.int(matches.len() as i64));

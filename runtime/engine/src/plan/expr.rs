@@ -11,6 +11,8 @@ pub enum Expr {
     Const(Word),
     Neg(Box<Expr>),
     Not(Box<Expr>),
+    /// The value, or else `True` if it fails. No sum takes that value.
+    Tried(Box<Expr>),
     And(Box<Expr>, Box<Expr>),
     Or(Box<Expr>, Box<Expr>),
     /// The second expression if the first one holds, else the third.
@@ -71,7 +73,7 @@ impl Expr {
         let parts: Vec<&Expr> = match self {
             Expr::Reg(reg) => return regs.push(*reg),
             Expr::Const(_) | Expr::Here | Expr::Now | Expr::TickNumber => return,
-            Expr::Neg(a) | Expr::Not(a) | Expr::Size(a) => vec![a],
+            Expr::Neg(a) | Expr::Not(a) | Expr::Tried(a) | Expr::Size(a) => vec![a],
             Expr::Conform(_, _, a) | Expr::Packed(_, a) | Expr::Unpacked(_, a) => vec![a],
             Expr::And(a, b) | Expr::Or(a, b) | Expr::Contains(a, b) | Expr::Batched(a, b) => {
                 vec![a, b]

@@ -132,6 +132,8 @@ pub struct AggregatePlan {
     /// Set if results can be updated from changes alone. A last column then counts the matches of
     /// the group.
     pub running: bool,
+    /// Set if a result that fails is a bottom instead.
+    pub never_fails: bool,
 }
 
 /// Two rules that together give the results of an aggregate that runs at each tick: see

@@ -109,6 +109,7 @@ fn read_expr(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Expr> {
         "const" => Expr::Const(constant(&items[0], interner)?),
         "neg" => Expr::Neg(sub(0, interner)?),
         "not" => Expr::Not(sub(0, interner)?),
+        "tried" => Expr::Tried(sub(0, interner)?),
         "binary" => read_binary(&items, interner)?,
         "merge" => {
             let lattice = match items[0].is_none() {
@@ -408,6 +409,7 @@ fn read_aggregate(value: Any<'_, '_>) -> PyResult<AggregatePlan> {
         columns,
         cut: field!(value, "cut")?.extract::<Option<u32>>()?.unwrap_or(u32::MAX),
         rule: field!(value, "rule")?.extract()?,
+        never_fails: field!(value, "never_fails")?.extract()?,
         running: field!(value, "running")?.extract()?,
     })
 }
