@@ -47,12 +47,9 @@ def narrowing_tests(
 
 def _never_fails(test: ir.Expr) -> bool:
     def bare(expr: ir.Expr) -> ir.Expr | None:
-        is_total = isinstance(expr, ir.Method) and expr.name in _TOTAL and not expr.args
-        return (
-            transform.expr(expr.receiver, bare)
-            if isinstance(expr, ir.Method) and is_total
-            else None
-        )
+        if isinstance(expr, ir.Method) and expr.name in _TOTAL and not expr.args:
+            return transform.expr(expr.receiver, bare)
+        return None
 
     is_comparison = isinstance(test, ir.Binary) and test.op in (*_INDEXED, "!=")
     return is_comparison and not computes(transform.expr(test, bare))

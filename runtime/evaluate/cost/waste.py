@@ -14,7 +14,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Literal, Protocol
 
-from bloomish import ir
 from bloomish.runtime.evaluate.cost.sizes import Sizes, cells, registers, revealed
 from bloomish.runtime.evaluate.plan.data import (
     DELTA,
@@ -31,15 +30,12 @@ from bloomish.runtime.evaluate.plan.data import (
     TestStep,
     ValueStep,
 )
-from bloomish.runtime.evaluate.plan.limits import present
 
 Why = Literal[
     "test", "inequality", "comparison", "negation", "join", "ties", "bound", "aggregate", "repeats",
     "unused", "search", "recursion", "traversal", "rebuild", "lattice", "ranks", "collect", "copy",
     "nothing", "unchanged",
 ]  # fmt: skip
-_EXACT = tuple(map(ir.Plain, ("int", "float", "date", "datetime", "timedelta")))
-"""The types whose ordered index tells a value from its neighbours."""
 _ORDERING = ("<", "<=", ">", ">=")
 
 
@@ -484,16 +480,10 @@ class _Join:
 
         Beside a range with two ends, the rows at one end count as few.
         """
-        type_, is_strict = (
-            self._sizes.ordering(step),
-            (one.is_strict for one in order.least + order.most),
-        )
-        if (order.least and order.most) or not any(is_strict):
+        if (order.least and order.most) or not order.reads_ties:
             return False
-        if type_ is None:
-            return order.safe is not None
-        is_exact = order.safe is None and present(type_) in _EXACT
-        return not is_exact and not self._sizes.is_few(step.relation, {*step.columns, order.column})
+        column = {order.column} if self._sizes.ordering(step) else set()
+        return not self._sizes.is_few(step.relation, {*step.columns, *column})
 
     def _read_event(self, place: int, step: AtomStep, has_filtered: bool) -> None:
         if self._events is None or not (found := self._events.carried.get(step.relation)):

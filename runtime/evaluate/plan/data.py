@@ -41,11 +41,8 @@ class Bound(NamedTuple):
     """One end of a range.  Later steps drop the rows beyond it."""
 
     value: Data  # a register or constant
-    is_strict: bool  # they also drop the rows that have exactly this value
+    is_strict: bool  # the step may skip the rows that have exactly this value
     shift: float = 0.0  # a constant that is added to the value: see `offsets.py`
-
-
-Ends = tuple[Bound, ...]
 
 
 class Order(NamedTuple):
@@ -54,12 +51,13 @@ class Order(NamedTuple):
     column: int  # from the relation's arity on: one of its computed columns
     descending: bool = False
     first: int = 0
-    least: Ends = ()
-    most: Ends = ()
+    least: tuple[Bound, ...] = ()
+    most: tuple[Bound, ...] = ()
     equal: tuple[Data, ...] = ()  # the values of a hashed column, in place of bounds
     start: Data | None = None
     safe: tuple[float, float] | None = None  # with shifts: all rows outside this range are read
     is_lazy: bool = False  # the engine reads a bucket of few rows as a whole
+    reads_ties: bool = False  # it reads the rows that equal a strict bound
     solves: tuple[Source, ...] = ()  # the comparisons that drop none of the rows, but at the ends
 
 

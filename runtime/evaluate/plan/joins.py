@@ -24,7 +24,6 @@ from bloomish.runtime.evaluate.plan.data import (
     BoundPlan,
     Data,
     EachStep,
-    Ends,
     ForkStep,
     HintStep,
     Order,
@@ -36,8 +35,8 @@ from bloomish.runtime.evaluate.plan.data import (
 )
 from bloomish.runtime.evaluate.plan.expressions import ANY, MOMENTARY, equals_exactly, usable
 from bloomish.runtime.evaluate.plan.heads import columns_in_form, never_converts
-from bloomish.runtime.evaluate.plan.limits import column_name, head_name
-from bloomish.runtime.evaluate.plan.offsets import Comparison, safe_range
+from bloomish.runtime.evaluate.plan.limits import column_name, head_name, present
+from bloomish.runtime.evaluate.plan.offsets import EXACT, Comparison, safe_range
 from bloomish.runtime.evaluate.plan.order import bounds, prefer, rivals, sought
 from bloomish.runtime.evaluate.plan.ranges import column_of, ranges_of, solved
 from bloomish.runtime.evaluate.plan.rule import PlannedRule
@@ -347,9 +346,9 @@ class _Steps:
         read_once = planned.rule.each_tick and spec.ephemeral and not self._is_in_loop
         in_order = None
         if not (driven or read_once):
-            in_order = self._order(atom, spec, known) if planned.stop_after else None
+            in_order = self._order(atom, relation, known) if planned.stop_after else None
             in_order = in_order or self._range(place, relation, known, choice)
-            in_order = in_order or self._order(atom, spec, known)
+            in_order = in_order or self._order(atom, relation, known)
         self._bound |= first.keys()
         if driven or read_once:
             lookup = _Lookup(DELTA if driven else SCAN, [], [], list(known.items()))
@@ -362,9 +361,10 @@ class _Steps:
         ordered = relation in planned.stratum and spec.kind == "view"
         self._atom_step("rows", place, relation, ordered, lookup, binds, equal, in_order)
 
-    def _order(self, atom: ir.Atom, spec: RelationPlan, known: dict[int, Data]) -> Order | None:
+    def _order(self, atom: ir.Atom, relation: int, known: dict[int, Data]) -> Order | None:
         """Return how to read an atom in sorted order, if requested and if fewer rows are read."""
         planned, advice = self._planned, atom.order
+        spec, types = planned.relations[relation], planned.column_types(atom, relation)
         if advice is None or spec.ephemeral or not planned.rule.each_tick:
             return None
         by_key = known.keys() >= set(range(spec.key))
@@ -377,7 +377,8 @@ class _Steps:
         begin = stop and (advice.begin if advice.breaks_ties else stop.start)
         start = self._operand(ir.Var(begin), ANY) if begin else None
         first = stop.rows if stop else 0
-        return Order(advice.column, advice.descending, first, *self._bounds(found), start=start)
+        order = Order(advice.column, advice.descending, first, start=start)
+        return self._bounded(order, found, types[advice.column])
 
     def _range(
         self, place: int, relation: int, known: dict[int, Data], choice: int
@@ -399,19 +400,24 @@ class _Steps:
         comparisons = [one.comparison for one in limits]
         if is_hashed:
             return order._replace(equal=tuple(self._hint(one, lazy) for one in comparisons))
-        least, most = self._bounds(comparisons, lazy)
-        shifts = [one.shift for one in comparisons if one.shift is not None]
-        safe = safe_range(limits[0].type, shifts) if shifts else None
-        return order._replace(least=least, most=most, safe=safe)
+        return self._bounded(order, comparisons, limits[0].type, lazy)
 
-    def _bounds(self, found: Sequence[Comparison], lazy: int | None = None) -> tuple[Ends, Ends]:
-        """Return the lower and the upper bounds that some comparisons give."""
+    def _bounded(
+        self, order: Order, found: Sequence[Comparison], type_: ir.Type, lazy: int | None = None
+    ) -> Order:
+        """Add the bounds that some comparisons put on a value of this type."""
+        shifts = [one.shift for one in found if one.shift is not None]
+        is_exact, strict = present(type_) in EXACT and not shifts, ("<", ">")
         ends = [
-            (one.op, Bound(self._hint(one, lazy), one.op in ("<", ">"), one.shift or 0.0))
+            (one.op, Bound(self._hint(one, lazy), is_exact and one.op in strict, one.shift or 0.0))
             for one in found
         ]
-        least = tuple(end for op, end in ends if "<" not in op)
-        return least, tuple(end for op, end in ends if ">" not in op)
+        return order._replace(
+            least=tuple(end for op, end in ends if "<" not in op),
+            most=tuple(end for op, end in ends if ">" not in op),
+            safe=safe_range(type_, shifts) if shifts else None,
+            reads_ties=not is_exact and any(one.op in strict for one in found),
+        )
 
     def _hint(self, comparison: Comparison, lazy: int | None = None) -> Data:
         """Return a register or constant with the known side of a comparison.

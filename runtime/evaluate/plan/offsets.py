@@ -32,6 +32,8 @@ SORTED: dict[ir.Type, tuple[float, float]] = {
 }
 """The types whose ranges are read from an ordered index, each with a range of its values in which
 no difference overflows.  Dates count days, and the other times count microseconds."""
+EXACT = SORTED.keys() - {ir.Plain("Decimal")}
+"""The types whose ordered index tells a value from its neighbours."""
 
 TypeOf = Callable[[ir.Expr], ir.Type]
 

@@ -52,13 +52,14 @@ def ranges_of(planned: PlannedRule, place: int, bound: Names, known: Container[i
     if not planned.limits[place]:
         return []
     assert isinstance(atom, ir.Atom)
-    found = {name for column, arg in enumerate(atom.args) if column in known for name in _name(arg)}
-    by_value: dict[ir.Expr | None, list[Limit]] = {}
+    given = (arg for column, arg in enumerate(atom.args) if column in known)
+    found = {arg.name for arg in given if isinstance(arg, ir.Var)}
+    by_value: dict[str, list[Limit]] = {}  # by its text, because the constant 2 equals 2.0
     for limit in planned.limits[place]:
         if limit.applies(bound) and not limit.narrows <= bound | found:
             one = limit.comparison
             is_hashed = one.op == "==" and one.shift is None
-            by_value.setdefault(None if is_hashed else one.value, []).append(limit)
+            by_value.setdefault("" if is_hashed else repr(one.value), []).append(limit)
     ranges = (Range(some, not value, _sides(planned, some)) for value, some in by_value.items())
     useful = [one for one in ranges if one.sides]
     # A value such as `at + 60` is not worth an index if `at` has bounds itself.
@@ -69,10 +70,6 @@ def ranges_of(planned: PlannedRule, place: int, bound: Names, known: Container[i
         if one.is_hashed or not _is_computed(one) or one.limits[0].narrows not in columns
     ]
     return sorted(useful, key=lambda one: (-one.sides, not one.is_hashed, _is_computed(one)))
-
-
-def _name(arg: ir.Expr) -> tuple[str, ...]:
-    return (arg.name,) if isinstance(arg, ir.Var) else ()
 
 
 def _sides(planned: PlannedRule, limits: Sequence[Limit]) -> int:

@@ -1,5 +1,7 @@
 """A call reads only the rows that it needs, or `check` says that it does not."""
 
+from decimal import Decimal
+
 import pytest
 
 from bloomish import compile
@@ -128,3 +130,24 @@ def test_the_rules_of_calls_have_the_same_plans_without_the_protocol(cls):
         }
 
     assert set() < reads(compile_calls(compile(cls))) <= reads(compile_service(compile(cls), set()))
+
+
+PRICES = """\
+from decimal import Decimal
+from bloomish import *
+
+id, least, price = variables("id least price")
+
+
+class Prices(Service):
+    prices = table(id=Key(int), price=Decimal)
+    above = query(least=int).returns(id=int)
+    above.answer(id) <= above(least) & prices(id, price) & (price > least)
+"""
+
+
+def test_a_decimal_that_is_barely_above_an_int_is_within_its_range():
+    visits = Visits(loaded(PRICES, "Prices"))
+    node = visits.start({"prices": [(1, Decimal(5)), (2, Decimal("5." + "0" * 25 + "1"))]})
+    node.run(visits.inputs([("above", (5,))]), [answer := f"{visits.path('above')}answer"])
+    assert node.seen[1][answer] == [("id 0", 2)]
