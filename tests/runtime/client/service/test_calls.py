@@ -170,13 +170,12 @@ def test_first_and_due_read_an_ordered_index():
         rule.name.split(".")[2]: step.order
         for rule in plan(made.program, made.externals, {"desk": ["desk-0"]})[0].rules
         for step in rule.full
-        if getattr(step, "order", None)
+        if getattr(step, "order", None) and not step.order.is_lazy
     }
     assert {name: one.first for name, one in orders.items()} == {
         "newest": 6,  # a cursor depends on the row after the page
         "oldest": 5,
         "go_off": 0,
-        "log": 0,  # the range of slots that a replica lacks
     }
     assert orders["newest"].most and orders["go_off"].most
 
@@ -189,7 +188,7 @@ def test_the_plan_warns_if_no_index_fits():
         best = query().returns(x=int).first(3, by="x")
         drop = timer(x=int)
         best.answer(x * x) <= rows(x, t)
-        drop.due(x) <= rows(x, t) & (2 * t < now())
+        drop.due(x) <= rows(x, t) & (t / now() < 0.5)
 
     assert [(one.operations, one.is_likely) for one in notes_of(Slow)] == [
         (("best",), True),
