@@ -1,6 +1,7 @@
 """A call that ranks the totals of many groups reads only the first, and fails as their sums do."""
 
 import random
+from collections import Counter
 from contextlib import nullcontext
 from decimal import Decimal
 from unittest.mock import patch
@@ -11,6 +12,7 @@ from bloomish.analysis.services.compiler.views import Views
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.evaluate.plan import data
 from tests.runtime.evaluate.test_agreement import needs_engine
+from tests.services import lockstep
 from tests.services.random_services import loaded
 from tests.services.visits import Visits, notes_of
 
@@ -109,3 +111,15 @@ def test_answers_and_failures_are_those_of_sums_that_each_call_computes(type_, a
             history += (answer(visits, node, *one)[0] for one in asked)
     assert repr(histories[0]) == repr(histories[1]) == repr(histories[2]) and any(histories[0])
     assert (None in histories[0]) == aggregate.startswith(("sum", "avg"))
+
+
+@pytest.mark.slow
+def test_a_replica_ranks_the_sums_of_free_and_of_ordered_calls_as_one_machine_does(monkeypatch):
+    text = SHOP.format(type="int", aggregate="sum_(n * 3)", test="")
+    monkeypatch.setattr(lockstep, "generated", lambda *_: (text, loaded(text, "Shop")))
+    counts = Counter()
+    for seed in range(4):
+        found, more = lockstep.judge([seed])
+        assert not found, found[0]
+        counts += more
+    assert counts["early answers"] and counts["answers with rows"], counts
