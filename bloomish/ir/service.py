@@ -38,9 +38,10 @@ FIRST_RANKS = f"{SERVING}.first_ranks"
 AFTER, BEFORE = "after", "before__"
 """The parts of an operation's path under which invariants read the state after a call, and the
 state before it."""
-SUMS, FAILING = f"{SERVING}.sums.", "failing__"
-"""The name prefix of the kept scratches in which a sum that fails is None.  And the part of an
-operation's path under which a call computes such a sum again, so that the call fails."""
+SUMS = f"{SERVING}.sums."
+"""The name prefix of the kept scratches that have None in place of a sum that fails."""
+FAILING = "failing__"
+"""The part of an operation's path under which a call computes a failed sum again, to report it."""
 MATCHES = "matches__"
 """The last part of the name of a scratch that has the matches of an aggregate after a call."""
 TIMED = f"{SERVING}.viewed."

@@ -302,12 +302,14 @@ class Reader:
         name, service = literal.collection, self.service
         if literal.negated or name not in self.changes or service.merges(name):
             return None
+        if {*places} >= {*range(service.key_size(name))}:
+            return None
         known = self._binding(before, guards=before)[1]
         given = [
             n for n, arg in enumerate(literal.args) if arg != WILD and variables_of(arg) <= known
         ]
         tests = narrowing_tests(literal, others, before, known)
-        if not tests or given != places or {*places} >= {*range(service.key_size(name))}:
+        if not tests or given != places:
             return None
         columns = unkeyed(service.collections[name].columns)
         unnamed = zip(fresh("column__", len(columns)), literal.args, strict=True)

@@ -15,13 +15,14 @@ from bloomish.checks.late import checks_late
 from bloomish.checks.strata import components
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.binding import is_positive, ranged
-from bloomish.ir.scalars import BY_NAME
+from bloomish.ir.scalars import AMOUNTS, BY_NAME
 from bloomish.ir.service import Written
 from bloomish.ir.walk import Node, atoms_of, conjuncts, group_of, mentions, variables_of, walk
 
 _ARITHMETIC = frozenset({"+", "-", "*", "/", "//", "div", "%", "|"})
 _INCREMENTAL = frozenset({"count", "min", "max"})
-_SUMMED = tuple(map(ir.Plain, ("int", "float", "Decimal", "timedelta")))
+_SUMMED = tuple(map(ir.Plain, ("int", "float", *AMOUNTS)))
+"""The types that a sum can have."""
 _EXACT = tuple(map(ir.Plain, ("int", "str", "bytes", "Address", *BY_NAME)))
 """The types that a computed value or the items of a tuple must have, to select rows."""
 

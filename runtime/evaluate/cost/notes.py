@@ -45,7 +45,7 @@ READS = {
     ),
     "range": (
         "and compares each",
-        "bound one column from both sides, as in `(t - 60 <= at) & (at <= t)`; only one narrows",
+        "an index serves one column, so give it two bounds, as in `(t - 60 <= at) & (at <= t)`",
     ),
     "negation": (
         "and tests each against {other}",
@@ -410,12 +410,14 @@ class _OfService(_Notes):
         return rule.span, self._operations(waste), lookup
 
     def is_demanded(self, relation: int) -> bool:
-        rest = self._split(self._plan.relations[relation].name)[1]
-        return rest.removeprefix(f"{AFTER}.") in (*self._service.views, *self._service.tables)
+        return self._copied(relation) in (*self._service.views, *self._service.tables)
 
     def is_changed_table(self, relation: int) -> bool:
-        rest = self._split(self._plan.relations[relation].name)[1]
-        return rest.removeprefix(f"{AFTER}.") in self._service.tables
+        return self._copied(relation) in self._service.tables
+
+    def _copied(self, relation: int) -> str:
+        """Return the name of a relation without the path of its operation."""
+        return self._split(self._plan.relations[relation].name)[1].removeprefix(f"{AFTER}.")
 
     def _operations(self, waste: Waste) -> tuple[str, ...]:
         service = self._service

@@ -94,7 +94,7 @@ class Roles(Protocol):
         """Return whether it has only rows that the rule which reads it has asked for."""
 
     def is_changed_table(self, relation: int) -> bool:
-        """Return whether it has such rows of a table, as they are after a call."""
+        """Return whether it has the requested rows of a table, as they are after a call."""
 
 
 def wastes(sizes: Sizes, roles: Roles) -> Iterator[Waste]:
@@ -295,7 +295,7 @@ class _Join:
     ) -> None:
 
         def as_it_counts(step: Step) -> Step:
-            """Drop the range of an event.  It spares no earlier read, because the rows exist."""
+            """Ignore a range over an event: the reads that fill the event have happened anyway."""
             if not isinstance(step, AtomStep) or not sizes.plan.relations[step.relation].ephemeral:
                 return step
             return (

@@ -14,6 +14,7 @@ from typing import Literal, NamedTuple
 
 from bloomish import ir
 from bloomish.ir.binding import assigned, is_positive, order
+from bloomish.ir.meaning import without_none
 from bloomish.ir.walk import LEAVES, mentions, variables_of
 from bloomish.runtime.evaluate.plan.data import (
     DELTA,
@@ -35,7 +36,7 @@ from bloomish.runtime.evaluate.plan.data import (
 )
 from bloomish.runtime.evaluate.plan.expressions import ANY, MOMENTARY, equals_exactly, usable
 from bloomish.runtime.evaluate.plan.heads import columns_in_form, never_converts
-from bloomish.runtime.evaluate.plan.limits import column_name, head_name, present
+from bloomish.runtime.evaluate.plan.limits import column_name, head_name
 from bloomish.runtime.evaluate.plan.offsets import EXACT, Comparison, safe_range
 from bloomish.runtime.evaluate.plan.order import bounds, prefer, rivals, sought
 from bloomish.runtime.evaluate.plan.ranges import column_of, ranges_of, solved
@@ -346,6 +347,7 @@ class _Steps:
         read_once = planned.rule.each_tick and spec.ephemeral and not self._is_in_loop
         in_order = None
         if not (driven or read_once):
+            # A rule that stops early must keep the compiler's order.  Other rules prefer a range.
             in_order = self._order(atom, relation, known) if planned.stop_after else None
             in_order = in_order or self._range(place, relation, known, choice)
             in_order = in_order or self._order(atom, relation, known)
@@ -364,7 +366,7 @@ class _Steps:
     def _order(self, atom: ir.Atom, relation: int, known: dict[int, Data]) -> Order | None:
         """Return how to read an atom in sorted order, if requested and if fewer rows are read."""
         planned, advice = self._planned, atom.order
-        spec, types = planned.relations[relation], planned.column_types(atom, relation)
+        spec = planned.relations[relation]
         if advice is None or spec.ephemeral or not planned.rule.each_tick:
             return None
         by_key = known.keys() >= set(range(spec.key))
@@ -378,7 +380,7 @@ class _Steps:
         start = self._operand(ir.Var(begin), ANY) if begin else None
         first = stop.rows if stop else 0
         order = Order(advice.column, advice.descending, first, start=start)
-        return self._bounded(order, found, types[advice.column])
+        return self._bounded(order, found, planned.column_types(atom, relation)[advice.column])
 
     def _range(
         self, place: int, relation: int, known: dict[int, Data], choice: int
@@ -386,17 +388,16 @@ class _Steps:
         """Return how to read only a range of an atom's rows, if it has limits."""
         planned = self._planned
         by_key = known.keys() >= set(range(planned.relations[relation].key))
-        ranges = ranges_of(planned, place, self._bound, known)
-        if by_key or len(known) > WIDEST or not ranges:
+        if by_key or len(known) > WIDEST:
+            return None
+        if not (ranges := ranges_of(planned, place, self._bound, known)):
             return None
         limits, is_hashed, _ = ranges[choice]
         column, tests = column_of(planned, place, ranges[choice])
         atom, solves = planned.literals[place], (*tests, *(one.source for one in limits))
         is_asked_for = isinstance(atom, ir.Atom) and atom.order and atom.order.column == column
-        order, lazy = (
-            Order(column, is_lazy=not is_asked_for, solves=solves),
-            None if is_asked_for else relation,
-        )
+        order = Order(column, is_lazy=not is_asked_for, solves=solves)
+        lazy = relation if order.is_lazy else None
         comparisons = [one.comparison for one in limits]
         if is_hashed:
             return order._replace(equal=tuple(self._hint(one, lazy) for one in comparisons))
@@ -405,9 +406,9 @@ class _Steps:
     def _bounded(
         self, order: Order, found: Sequence[Comparison], type_: ir.Type, lazy: int | None = None
     ) -> Order:
-        """Add the bounds that some comparisons put on a value of this type."""
+        """Add the bounds that comparisons put on a value of this type.  For `lazy`, see `_hint`."""
         shifts = [one.shift for one in found if one.shift is not None]
-        is_exact, strict = present(type_) in EXACT and not shifts, ("<", ">")
+        is_exact, strict = without_none(type_) in EXACT and not shifts, ("<", ">")
         ends = [
             (one.op, Bound(self._hint(one, lazy), is_exact and one.op in strict, one.shift or 0.0))
             for one in found
@@ -422,7 +423,7 @@ class _Steps:
     def _hint(self, comparison: Comparison, lazy: int | None = None) -> Data:
         """Return a register or constant with the known side of a comparison.
 
-        `lazy` is the relation whose range it bounds, unless even few rows are read in order.
+        If `lazy` names a relation, the engine skips the computation while that has few rows.
         """
         planned, known = self._planned, comparison.known
         if isinstance(known, LEAVES):

@@ -17,8 +17,8 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.ir import transform
 from bloomish.ir.binding import Names, assignments, is_positive, ranged
+from bloomish.ir.meaning import without_none
 from bloomish.ir.walk import LEAVES, mentions, variables_of
-from bloomish.lattices.structure import is_optional
 from bloomish.runtime.evaluate.plan.data import Source
 from bloomish.runtime.evaluate.plan.expressions import ANY, MOMENTARY
 from bloomish.runtime.evaluate.plan.offsets import (
@@ -162,10 +162,5 @@ class Limits:
 
 def _are_sorted(one: ir.Type, other: ir.Type) -> bool:
     """Return whether an ordered index serves a comparison of values of two types."""
-    types = {present(one), present(other)}
+    types = {without_none(one), without_none(other)}
     return types == {INT, FLOAT} or (len(types) == 1 and types <= SORTED.keys())
-
-
-def present(type_: ir.Type) -> ir.Type:
-    """Return the type of the values other than None."""
-    return (type_.of or ANY) if isinstance(type_, ir.Plain) and is_optional(type_) else type_

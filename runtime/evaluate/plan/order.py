@@ -27,9 +27,9 @@ from bloomish.ir.binding import (
     is_positive,
     ranged,
 )
+from bloomish.ir.meaning import without_none
 from bloomish.ir.walk import conjuncts, variables_of
 from bloomish.runtime.evaluate.plan.expressions import equals_exactly, usable
-from bloomish.runtime.evaluate.plan.limits import present
 from bloomish.runtime.evaluate.plan.offsets import REVERSED, Comparison
 from bloomish.runtime.evaluate.plan.ranges import ranges_of, solved
 from bloomish.runtime.evaluate.plan.rule import PlannedRule
@@ -83,13 +83,13 @@ def sought(planned: PlannedRule, arg: ir.Expr, type_: ir.Type, bound: Names) -> 
     Rows can be looked up by that expression if `==` on its type means identical values.  The
     condition is still tested afterwards.
     """
-    if not isinstance(arg, ir.Var) or arg.name in bound or not equals_exactly(present(type_)):
+    if not isinstance(arg, ir.Var) or arg.name in bound or not equals_exactly(without_none(type_)):
         return None
     expressions, types = planned.callbacks.expressions, planned.rule.types
     for literal in planned.literals:
         for name, value in assignments(literal.test) if isinstance(literal, ir.Condition) else ():
             if name == arg.name and usable(value, bound):
-                if expressions.type(value, types) == present(type_):
+                if expressions.type(value, types) == without_none(type_):
                     return value
     return None
 

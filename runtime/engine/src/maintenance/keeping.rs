@@ -10,8 +10,8 @@ use crate::plan::steps::Step;
 use crate::relations::relation::Relation;
 use crate::values::word::Word;
 
-/// An attempt to keep all groups gives up at this many matches for each row that the rule reads.
-/// Each further attempt goes this many times as far, once as many more rows were visited in vain.
+/// The first attempt to keep all groups gives up at this many matches for each row that the rule
+/// reads. Each further attempt multiplies that limit by this number, but waits for more wasted work.
 const MATCHES_PER_ROW: usize = 4;
 
 impl Fixpoint<'_, '_> {

@@ -92,6 +92,7 @@ struct Entry {
     hash: u64,
 }
 
+/// About how many words a small value takes.
 const WORDS_PER_VALUE: usize = 16;
 /// No sweep begins until at least this many new values have been added.
 const SWEEP_FLOOR: usize = 1 << 14;
@@ -107,7 +108,7 @@ const UNWRAPPED: u32 = u32::MAX;
 
 #[derive(Clone, Default)]
 pub struct Interner {
-    /// The greatest magnitude of an int that has occurred, and does not fit into a word.
+    /// The greatest magnitude of any int so far that was too large for a word.
     largest_int: u64,
     entries: Vec<Entry>,
     free: Vec<u32>,
