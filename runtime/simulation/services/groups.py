@@ -14,10 +14,13 @@ from bloomish.programs.serving.partitions.records import COMMIT
 from bloomish.runtime.simulation.services.history import Entry, Finding, Tables
 from bloomish.runtime.simulation.services.machine import Call, Machine, State
 from bloomish.runtime.simulation.services.replicas import LOG, Replicas
+from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World
 
 UNFINISHED = ("locks", "queue", "debts")
 """The tables of the protocol that are empty at rest."""
+CLOCK_ERROR = 2 * SECOND
+"""While no clock is further from the true time, the time of a key must never go back."""
 
 
 def call_of(machine: Machine, row: Sequence[Any], time: float) -> Call | None:
@@ -73,6 +76,7 @@ class Groups(Replicas):
 
     def ticked(self, node: str) -> None:
         history, group = self.history, self._group_of[node]
+        history.has_wrong_clock |= abs(self.world.nodes[node].clock_offset) > CLOCK_ERROR
         for row in self.rows(node, "local.call") if self._reads_clock else ():
             if call := call_of(self.machine, row, self._value(node, "local.now", 0.0)):
                 history.note_time(call)
@@ -90,7 +94,7 @@ class Groups(Replicas):
         history, (group, position, _) = self.history, place
         if self.machine.declared[call.operation].kind == "query":
             return history.note_time(call)
-        entries = (Entry(call, call.time),)
+        entries = (Entry(call, call.time, group=group),)
         if place not in self._merged and position >= self._furthest[group]:
             merged = self._merged[place] = len(history.log) + 1
             history.log[merged] = entries

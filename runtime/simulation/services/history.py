@@ -110,6 +110,8 @@ class Entry:
     bundled: bool = False
     failed: bool = False
     """Whether the replicas could not compute it."""
+    group: int = 0
+    """The group whose log has decided it."""
 
 
 @dataclass
@@ -133,6 +135,8 @@ class ServiceHistory:
     is_partitioned: bool = False
     """If true, `log` has the calls of all groups, and `bases` has only the final tables."""
     has_whole_log: bool = False
+    has_wrong_clock: bool = False
+    """Whether a clock was so wrong that two groups may not have taken over each other's time."""
     rested: int = 0
     """The number of an event that happened before the final tables were read."""
     begun: dict[int, int] = field(default_factory=dict)

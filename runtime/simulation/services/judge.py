@@ -148,7 +148,9 @@ class _Replay:
         """The states in which the log has changed a stale table."""
         self._stale = {name for one in machine.operations for name in machine.stale_tables(one)}
         self._agreed: dict[object, float] = {}
-        """The time of the log.  With partitions, each key has a time of its own."""
+        """The time of the log.  With partitions, each key has a time of its own.  With a wrong
+        clock, it has one for each group that decides its calls.
+        """
         for position in self._positions:
             self._states.append(self._states[-1])
             for entry in history.log[position]:
@@ -173,7 +175,9 @@ class _Replay:
             self._versions.append(outcome.state)
         if entry.failed and outcome.may_fail:
             outcome = Outcome("failed", before)
-        keys = outcome.writes if self.history.is_partitioned else ["all"]
+        written = outcome.writes if self.history.is_partitioned else ["all"]
+        group = entry.group if self.history.has_wrong_clock else 0
+        keys = [(group, key) for key in written]
         if any(entry.agreed < self._agreed.get(key, 0.0) for key in keys):
             self._found("time went back", f"for {call} at position {position}")
         self._agreed |= dict.fromkeys(keys, entry.agreed)

@@ -118,6 +118,26 @@ def test_a_time_that_is_ahead_goes_on_at_half_speed_until_it_is_set_back(kind):
     )
 
 
+@pytest.mark.slow(quick=1)
+@pytest.mark.parametrize("fast_group", [1, 0])
+@pytest.mark.parametrize("seconds", [30 * 86400, 3])
+def test_a_commit_moves_the_time_of_another_group_by_five_seconds_at_most(fast_group, seconds):
+    cluster = groups_of(SplitHolds)
+    fast_nodes = cluster.nodes[3:] if fast_group else cluster.nodes[:3]
+    right_node = cluster.nodes[0 if fast_group else 3]
+    right_seat, fast_seat = (4, 0) if fast_group else (0, 4)
+    run = run_of(cluster, "; ".join(f"skew {node} +{seconds}" for node in fast_nodes))
+    run.go(1)
+    run.ask(fast_nodes[0], "hold", fast_seat, fast_seat)
+    for _commit in range(3):  # the leads of several commits do not add up
+        run.ask(right_node, "hold", right_seat, fast_seat)
+        run.go(0.1)
+        lead = error_of(run, right_node, "hold", right_seat, right_seat)
+        assert min(seconds, 4) - 0.5 < lead <= 5
+    assert error_of(run, fast_nodes[0], "hold", fast_seat, fast_seat) > seconds - 1
+    run.check()
+
+
 @pytest.mark.slow
 def test_status_reports_the_time_and_names_the_command_that_cures_it(tmp_path, monkeypatch, capsys):
     def command(name):
