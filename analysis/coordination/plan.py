@@ -100,6 +100,8 @@ class Insertion:
     """The entries of a log on which a later row of one sender may overtake an earlier one."""
     bundled: tuple[str, ...] = ()
     """The FIFO channels whose rows of one tick pass a log or a queue as one command."""
+    timers: tuple[str, ...] = ()
+    """The entries of a log that are timers, and fire once for all replicas."""
     to_replicate: tuple[str, ...] = ()
     """For each role of which one dead node stops some work: its form with `replicated`."""
 

@@ -178,6 +178,9 @@ def _insertion(insertion: Insertion, before: Report) -> Iterator[str]:
     if insertion.agreed:
         names = ", ".join(insertion.agreed)
         yield from _field("agreed", f"{names}: now() and random() come from the log's commands")
+    if insertion.timers:
+        names = ", ".join(insertion.timers)
+        yield from _field("timers", f"{names}: one firing for all replicas, while a majority is up")
     if insertion.waits:
         yield from _field("waits", "after each command, until a tick changes nothing")
     if insertion.together:

@@ -56,6 +56,7 @@ from bloomish.analysis.coordination.log.senders import (
 from bloomish.analysis.coordination.log.settle import endless, going_on, waiting
 from bloomish.analysis.coordination.log.shard import obstacle
 from bloomish.analysis.coordination.log.sharing import sharing
+from bloomish.analysis.coordination.log.timers import SharedTimer
 from bloomish.analysis.coordination.meeting import never_together, only_by_chance, sources
 from bloomish.analysis.coordination.plan import (
     Inserted,
@@ -414,10 +415,16 @@ class _Ordering:
         """Insert the logs with these entries: senders submit, replicas keep and deliver."""
         system, role = self.inference.system, self.role
         entries = [self._entry(node, key if len(paths) > 1 else NO_KEY, log) for node in nodes]
+        shared = self._shared_timers(nodes, log)
+        timers = [SharedTimer(entry, paths[0]) for entry in entries if entry.node in shared]
+        entries += (timer.proposals for timer in timers)
         if agreed.beat:
             deployed = add(deployed, role, [agreed.beat.collection])
             entries.append(agreed.beat)
-        sending = send_to_logs(deployed, role, paths, entries, log, ORIGIN, bool(agreed))
+        submitted = [entry for entry in entries if entry.node not in shared]
+        sending = send_to_logs(deployed, role, paths, submitted, log, ORIGIN, bool(agreed))
+        # A stored log may still deliver a firing under the timer's own label.
+        sending.forms |= {timer.timer.collection.name: {""} for timer in timers}
         deployed = sending.deployed
         if not log.outbox:
             deployed = _into_queues(deployed, system, role, nodes)
@@ -429,12 +436,21 @@ class _Ordering:
             deployed = with_slots(deployed, role, paths[0])
         read = [entry for entry in entries if entry is not agreed.beat]
         deployed = _deliver(deployed, role, paths, read, sending)
+        for timer in timers:
+            deployed = timer.insert(deployed, role, ORIGIN)
         if agreed:
             forms = [
                 (e, f) for e in entries for f in sorted(sending.forms.get(e.collection.name, ()))
             ]
             deployed = with_agreed_values(deployed, role, paths[0], agreed, forms, ORIGIN)
         return deployed, sending
+
+    def _shared_timers(self, entries: Sequence[str], log: Log) -> tuple[str, ...]:
+        """Return the timers among some entries, if several replicas share their log."""
+        system = self.inference.system
+        if not log.outbox or system.sizes[self.role] == 1:
+            return ()
+        return tuple(entry for entry in entries if system.nodes[entry].kind == "periodic")
 
     def _entry(self, node: str, key: Shard, log: Log) -> Entry:
         """Return the `Entry` for a collection, with the delivery guarantees that the log must keep.
@@ -512,6 +528,7 @@ class _Ordering:
             layout.sender if log.outbox and not trial.agreed else "",
             has_log=bool(log.outbox),
             unordered=tuple(one for one in submitted if not self._is_fifo(one)),
+            timers=self._shared_timers(trial.entries, log),
         )
         return Inserted(deployed, (insertion,))
 

@@ -10,6 +10,7 @@ the author meant: see `analysis/coordination/ladder.py`.
 - `sealed.py`: is a sealed result that of the original with all rows at once?
 - `batch.py`, `windows.py`: the same for windows and rounds, which have no shadows.
 - `replicas.py`: are replicas equal where a verdict says so?
+- `timers.py`: does a timer behind a log fire as often as the original's?
 - `meant.py`, `writes.py`: was an effect counted twice, or an order overtaken?  Do copies differ?
 - `waits.py`: does a node wait without need?  Does the run come to rest?
 - `world.py`: the simulated world that does all this; `load.py` makes its cluster.

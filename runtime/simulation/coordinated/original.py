@@ -245,6 +245,12 @@ class ChangedRole:
         return name in self._of_shared_logs
 
     @cached_property
+    def shared_timers(self) -> Mapping[str, float]:
+        """The period of each timer whose firings come from a shared log."""
+        declared = (self.declared[name] for name in sorted(self._of_shared_logs))
+        return {timer.name: timer.period for timer in declared if timer.period}
+
+    @cached_property
     def heard(self) -> Set[str]:
         """The channels on which the replicas of a log speak with one voice to this role."""
         own = {rule.head for rule in self.before.rules if rule.op == "<~"}

@@ -30,6 +30,7 @@ from bloomish.runtime.simulation.coordinated.history import (
     message,
 )
 from bloomish.runtime.simulation.coordinated.original import ChangedRole, Original, has_lattice
+from bloomish.runtime.simulation.coordinated.timers import Firings
 from bloomish.runtime.simulation.coordinated.writes import writes_in
 from bloomish.runtime.simulation.world.simulated_node import SimulatedNode
 
@@ -74,6 +75,7 @@ class Shadow:
         """All rows that have arrived, each with its tick.  Only a cluster with seals keeps them."""
         self.applied: dict[str, int] = {}
         """The last round of each log that the shadow has taken."""
+        self.firings = Firings(node.name, role.shared_timers)
         self._rounds, self._numbers = rounds, numbers
         self._evaluator = make(role.with_taps, role.externals) if self.follows else node.evaluator
         self._decoder: Evaluator | None = None
@@ -122,6 +124,8 @@ class Shadow:
         if role.agreed_time:
             now = max((time for (time,) in self._rows(role.agreed_time)), default=0.0)
         self._note_protocols(now, given)
+        for timer in filter(theirs.count, role.shared_timers):
+            self.firings.note_own(timer)
         if self._keeps_inputs:
             arrivals = given | self._contents(theirs, role.ends)
             self.inputs += ((self._ticks, name, row) for name in arrivals for row in arrivals[name])
@@ -202,6 +206,8 @@ class Shadow:
         self._unsaved.append(tick)
         taken = self._messages(given)
         self._note("taken", taken)
+        for timer in given.keys() & self.role.shared_timers.keys():
+            self.firings.note_taken(timer, sum(self.applied.values()))
         sent = [message(to, wire, row[1:]) for to, wire, row in self._evaluator.sends()]
         writes = [*writes_in(self._evaluator, self.role.taps)] if given else []
         if taken or writes or sent:
@@ -358,6 +364,8 @@ class Shadow:
     def _check_refusal(self, refused: Rows, given: Rows, now: float) -> None:
         """Check that the original node also rejects the rows that this node rejected or skipped."""
         self._note("rejected", self._messages(refused))
+        for timer in refused.keys() & self.role.shared_timers.keys():
+            self.firings.note_rejected(timer)
         together = defaultdict[str, list[Row]](list, {name: [*given[name]] for name in given})
         for name in refused:
             together[name] += refused[name]

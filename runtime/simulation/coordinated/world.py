@@ -129,6 +129,7 @@ class JudgedWorld(ServiceWorld):
         for shadow in self.shadows.values():
             shadow.finish()
             self._object([*shadow.objections, *skipped_events(shadow)])
+            self._object([*shadow.firings.too_many(self.now / SECOND)])
             shadow.objections.clear()
             self.was_compared |= bool(shadow.passed)
         self._object(lasting)
@@ -172,6 +173,8 @@ class JudgedWorld(ServiceWorld):
         if not any(fault.kind in ("skew", "jump") for fault in self.planned):
             yield from ledger.wrong_times()
         yield from sealed.objections(self.outputs)
+        for shadow in self._compared():
+            yield from shadow.firings.too_few(is_faultless=is_calm and not self.planned)
         for role, rounds in self._rounds.items():
             shadows = [self.shadows[node] for node in self.cluster.rosters[role]]
             yield from _behind(shadows, rounds)
