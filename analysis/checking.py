@@ -52,7 +52,8 @@ def analyse(
     report, apart = judge.report(), local_inputs(judge.system, judge.replicas)
     impure = dict.fromkeys(_impure(source, judge.system))
     falling = dict.fromkeys(text for one, _ in source.programs for text in tolerated_warnings(one))
-    warnings = (*source.warnings, *report.warnings, *apart, *impure, *falling)
+    from_loading = (*source.all_diagnostics, *source.warnings)
+    warnings = (*from_loading, *report.warnings, *apart, *impure, *falling)
     return judge.inference, replace(report, warnings=warnings, source=source.data)
 
 

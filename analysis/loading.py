@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
 from bloomish import ir
+from bloomish.ir.diagnostics import Diagnostic, is_ignored
 from bloomish.ir.externals import Externals
-from bloomish.notation.cluster import CompiledCluster
+from bloomish.notation.cluster import Cluster, CompiledCluster
+from bloomish.notation.lint import warnings_by_program
 from bloomish.notation.program import compile as compile_program
 from bloomish.targets.load import Target, load
 
@@ -21,12 +25,19 @@ class Loaded:
     """A program or deployment to analyse, and the warnings from reading it.
 
     `programs` pairs each program with its Python functions. These are None if only data is known;
-    then the laws of the program's lattices cannot be tested.
+    then the laws of the program's lattices cannot be tested. `diagnostics` has the warnings about
+    Python classes, by the name of their program.
     """
 
     data: ir.Program | ir.Deployment
     programs: tuple[tuple[ir.Program, Externals | None], ...]
     warnings: tuple[str, ...] = ()
+    diagnostics: Mapping[str, tuple[Diagnostic, ...]] = field(default_factory=dict, compare=False)
+
+    @property
+    def all_diagnostics(self) -> tuple[Diagnostic, ...]:
+        """The warnings about all classes.  Those about a shared base class are there once."""
+        return tuple(dict.fromkeys(chain(*self.diagnostics.values())))
 
 
 def loaded(target: Checkable) -> Loaded:
@@ -39,13 +50,16 @@ def loaded(target: Checkable) -> Loaded:
         target = load(str(target))
     if isinstance(target, Target):
         if target.cluster is not None:
-            return _roles(target.cluster, target.warnings)
+            return replace(_roles(target.cluster, target.warnings), diagnostics=target.diagnostics)
         programs = tuple((program.program, program.externals) for program in target.programs)
-        return Loaded(target.programs[0].program, programs, target.warnings)
+        return Loaded(target.programs[0].program, programs, target.warnings, target.diagnostics)
     if isinstance(target, type):
         compiled = compile_program(target)
-        return Loaded(compiled.program, ((compiled.program, compiled.externals),))
-    return _roles(target.compile())
+        pair = (compiled.program, compiled.externals)
+        return Loaded(compiled.program, (pair,), diagnostics=warnings_by_program([target]))
+    roles = target.roles.values() if isinstance(target, Cluster) else ()
+    diagnostics = warnings_by_program(role.program for role in roles)
+    return replace(_roles(target.compile()), diagnostics=diagnostics)
 
 
 def _roles(cluster: CompiledCluster, warnings: tuple[str, ...] = ()) -> Loaded:
@@ -59,9 +73,19 @@ def _forgets(role: ir.Role) -> str:
     program = role.program
     derived = {rule.head for rule in program.rules}
     tables = (one for one in program.collections if one.kind == "table" and one.name in derived)
-    lost = ", ".join(one.name for one in tables if not (one.durable or one.inserted_by))
-    return (
+    lost = [
+        table
+        for table in tables
+        if role.members and not (table.durable or table.inserted_by)
+        if not is_ignored("lost-at-failover", table.span)
+    ]
+    if not lost:
+        return ""
+    return Diagnostic(
+        "lost-at-failover",
+        lost[0].span,
         f"the role {role.name} is replicated, but a failover empties its tables that are not "
-        f"durable: {lost}\n  help: declare them with `durable=True`, unless the rules can do "
-        "without their rows after a restart"
-    ) * bool(role.members and lost)
+        f"durable: {', '.join(table.name for table in lost)}",
+        "declare them with `durable=True`, unless the rules can do without their rows after a "
+        "restart",
+    )

@@ -46,6 +46,7 @@ __all__ = [
     "OutcomeUnknown",
     "Program",
     "ProgramError",
+    "ProgramWarning",
     "Refused",
     "RemoteNode",
     "Renamed",
@@ -143,6 +144,7 @@ __all__ = [
 ]
 
 if TYPE_CHECKING:
+    from bloomish.ir.diagnostics import ProgramWarning
     from bloomish.ir.errors import BloomishError, ProgramError
     from bloomish.notation.aggregates import (
         argmax,
@@ -294,6 +296,7 @@ _TOOLS = {
 """The public names that run or analyse a program, and the modules that define them."""
 _WORDS = {
     "typing": "Any",
+    "bloomish.ir.diagnostics": "ProgramWarning",
     "bloomish.ir.errors": "BloomishError ProgramError",
     "bloomish.notation.aggregates": "argmax argmin avg choose collect count index max_ min_ sum_",
     "bloomish.notation.builtins": (

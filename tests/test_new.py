@@ -70,3 +70,21 @@ def test_nothing_is_overwritten(tmp_path):
     (tmp_path / "mine" / "mine.py").write_text("kept")
     assert run(["new", str(tmp_path / "mine")]) == 2
     assert [path.read_text() for path in (tmp_path / "mine").iterdir()] == ["kept"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("right", "wrong", "words"),
+    [
+        ("<= buyers(event) & sold(", "<= sold(", "does not read the call of `buyers`"),
+        (".stale(seconds=10)", "", "answers a revoked user"),
+    ],
+)
+def test_a_warning_fails_the_tests_of_the_project(right, wrong, words, tmp_path):
+    folder = tmp_path / "box_office"
+    assert run(["new", str(folder)]) == 0
+    service = folder / "box_office.py"
+    service.write_text(service.read_text().replace(right, wrong))
+    command = [sys.executable, "-m", "pytest", "-q", "-x"]
+    done = subprocess.run(command, cwd=folder, capture_output=True, text=True)
+    assert done.returncode != 0 and words in done.stdout

@@ -8,7 +8,8 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from bloomish import ir
 from bloomish.analysis.result import Counterexample, Fix, Hop, Invariance, Point, Report, Verdict
-from bloomish.ir.errors import counted, where
+from bloomish.ir.diagnostics import Diagnostic
+from bloomish.ir.errors import where
 
 WIDTH = 100
 _ROW = re.compile(r"\w\([^()]{0,60}\)")
@@ -41,11 +42,20 @@ def source_line(source: str) -> Iterator[str]:
         yield f"    {line}" if len(line) <= WIDTH - 4 else f"    {line[: WIDTH - 8]} ..."
 
 
-def warning_lines(warnings: Sequence[str], most: int) -> Iterator[str]:
-    """Yield the first `most` warnings, and count the others."""
-    yield from (f"warning: {warning}" for warning in warnings[:most])
-    if len(warnings) > most:
-        yield f"and {counted(len(warnings) - most, 'more warning')}: see --why all"
+def warning_lines(warnings: Iterable[str]) -> Iterator[str]:
+    """Yield each warning with its cure, and with the comment that answers it if there is one."""
+    for warning in warnings:
+        yield f"warning: {warning}"
+        if isinstance(warning, Diagnostic):
+            yield warning.how_to_ignore
+
+
+def overflow(warnings: Sequence[str]) -> int:
+    """Count the lines by which many warnings may make a short report longer than its screen.
+
+    The report has all warnings, and they must not crowd out its verdicts.
+    """
+    return height(warning_lines(warnings[2:]))
 
 
 def judged(verdict: Verdict) -> str:

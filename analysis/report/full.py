@@ -32,6 +32,7 @@ from bloomish.analysis.report.fields import (
     left_open,
     note_line,
     runs,
+    warning_lines,
     way,
 )
 from bloomish.analysis.result import Derivation, Fix, Flag, Harm, Hop, Point, Report, Verdict
@@ -56,7 +57,7 @@ def lines(report: Report) -> Iterator[str]:
     """Yield all lines about a report without services."""
     explained = bool(report.derivations)
     yield summary(report)
-    yield from (f"warning: {warning}" for warning in report.warnings)
+    yield from warning_lines(report.warnings)
     yield from table.rows(report, every=True, explained=explained)
     yield from _statements(report)
     found = causes(report)

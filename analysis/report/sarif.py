@@ -22,6 +22,7 @@ from bloomish.analysis.report.full import render_verdict
 from bloomish.analysis.report.sarif_log import log, uri
 from bloomish.analysis.result import Harm, Point, Report, Verdict
 from bloomish.analysis.verdicts.blame import SHIPPED
+from bloomish.ir.diagnostics import Diagnostic
 
 KINDS: dict[PointKind, str] = {
     PointKind.LATCH: "A table stores rows that may still change.",
@@ -57,6 +58,11 @@ COST = {
     "defaultConfiguration": {"level": "note"},
 }
 """The SARIF rule for a likely note on cost."""
+WARNING = {
+    "shortDescription": {"text": "A statement is accepted, but is probably a mistake."},
+    "defaultConfiguration": {"level": "warning"},
+}
+"""The SARIF rule for a kind of warning.  Its id is the code of the warning."""
 
 
 def render(report: Report) -> str:
@@ -76,8 +82,13 @@ def as_data(report: Report) -> dict[str, Any]:
     results += [_refuted(one, len(kinds)) for one in refuted]
     results += [_harmful(one, len(kinds) + 1) for one in report.harms if not one.points]
     costs = [_costly(one, len(kinds) + 2) for one in report.costs if one.is_likely]
+    rules = [*map(_rule, kinds), COUNTEREXAMPLE, HARM, *[COST] * bool(costs)]
+    diagnostics = [warning for warning in report.warnings if isinstance(warning, Diagnostic)]
+    for code in dict.fromkeys(warning.code for warning in diagnostics):
+        results += [_warned(warning, len(rules)) for warning in diagnostics if warning.code == code]
+        rules.append({**WARNING, "id": code})
     return log(
-        [*map(_rule, kinds), COUNTEREXAMPLE, HARM, *[COST] * bool(costs)],
+        rules,
         [*results, *costs],
         {verdict.collection: judged(verdict) for verdict in report.verdicts},
     )
@@ -159,6 +170,17 @@ def _harmful(harm: Harm, index: int) -> dict[str, Any]:
         "message": {"text": "\n".join((f"{harm_title(harm)}.", *runs(harm.counterexample)))},
         "locations": [location(harm.span, harm.subject)],
         "partialFingerprints": {"bloomish/v1": f"{harm.subject}/{harm.kind}"},
+    }
+
+
+def _warned(warning: Diagnostic, index: int) -> dict[str, Any]:
+    return {
+        "ruleId": warning.code,
+        "ruleIndex": index,
+        "level": "warning",
+        "message": {"text": f"{warning.what}.\nFix: {warning.cure}."},
+        "locations": [location(warning.span, warning.code)],
+        "partialFingerprints": {"bloomish/v1": f"{warning.code}/{warning.span.text}"},
     }
 
 

@@ -11,7 +11,14 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.analysis.cost_note import likely_first
-from bloomish.analysis.report.fields import WIDTH, height, on_one_line, warning_lines, wrapped
+from bloomish.analysis.report.fields import (
+    WIDTH,
+    height,
+    on_one_line,
+    overflow,
+    warning_lines,
+    wrapped,
+)
 from bloomish.analysis.report.json import as_json
 from bloomish.analysis.report.picture import Box, Line, Picture
 from bloomish.analysis.report.sarif import location
@@ -25,6 +32,8 @@ from bloomish.ir.walk import atoms_of, mentions
 
 ROWS = 12
 """With more operations than this, those with the same class and reason share a line."""
+NOTES = 2
+"""The most notes in the short report.  A note on a wrong result is a warning, so it is shown."""
 CLASSES = ("free", "escrow", "ordered", "commit", "query")
 IS_ORDERED = "is ordered"
 """The kind of the point that explains the class of an operation."""
@@ -38,7 +47,7 @@ ORDERED = {
 
 def text(service: Explained) -> str:
     """Return the result, one line per operation, and then all details."""
-    lines = [_result(service), *(f"warning: {warning}" for warning in service.warnings)]
+    lines = [_result(service), *warning_lines(service.warnings)]
     lines += _class_lines(service.operations)
     for one in service.operations:
         lines += _block(one, one.span, [*_details(one)])
@@ -69,8 +78,16 @@ def short_lines(service: Explained, room: int) -> list[str]:
     operations = service.operations
     top = [_result(service)]
     top += _class_lines(operations) if len(operations) <= ROWS else _folded(operations)
-    notes = [f"note  {one.operation.name}: {note}" for one in operations for note in one.notes]
-    bottom = [*warning_lines(service.warnings, 2), *notes[:2]]
+    notes = [
+        f"note  {explanation.operation.name}: {note}"
+        for explanation in operations
+        for note in explanation.notes
+        if note not in service.warnings
+    ]
+    if len(notes) > NOTES:
+        notes[NOTES:] = [f"and {counted(len(notes) - NOTES, 'more note')}: see --why all"]
+    bottom = [*warning_lines(service.warnings), *notes]
+    room += overflow(service.warnings)
     if len(top) > (most := max(2, room - height(bottom) - 1)):
         top[most:] = [f"and {len(top) - most} more lines: see --why all"]
     blocks: dict[str, list[str]] = {}

@@ -23,6 +23,7 @@ from bloomish.analysis.report.fields import (
     invariance_line,
     left_open,
     note_line,
+    overflow,
     runs,
     source_line,
     warning_lines,
@@ -38,7 +39,7 @@ ROWS = 10
 """If there is any cause, the table of verdicts has at most this many lines; half as many if all
 verdicts are flagged.  Otherwise the verdicts with the same word share a line."""
 REMARKS = 2
-"""The most warnings, the most invariants, and the most notes."""
+"""The most invariants, and the most notes."""
 TIMEOUTS = (
     "coordination only makes the nodes agree on what the clock has decided. It cannot tell a slow "
     "node from a dead one, so a timeout needs rules that are safe in both cases"
@@ -50,7 +51,8 @@ REPEATS = (
 
 
 def lines(report: Report, room: int) -> list[str]:
-    """Return at most `room` lines about a report without services."""
+    """Return at most `room` lines about a report without services, and all its warnings."""
+    room += overflow(report.warnings)
     found = without_twins(causes(report))
     top = [summary(report)]
     if not report.verdicts:
@@ -65,7 +67,7 @@ def lines(report: Report, room: int) -> list[str]:
 
 
 def _remarks(report: Report) -> Iterator[str]:
-    yield from warning_lines(report.warnings, REMARKS)
+    yield from warning_lines(report.warnings)
     broken = {harm.subject for harm in report.harms if harm.kind == "broken invariant"}
     others = (one for one in report.invariants if one.collection.rpartition(".")[2] not in broken)
     invariants = sorted(others, key=lambda one: one.confluent)

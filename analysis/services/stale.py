@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Set
 
 from bloomish import ir
 from bloomish.checks.caller import CALLER
+from bloomish.ir.diagnostics import Diagnostic
 from bloomish.ir.service import ANSWER, REFUSE, Written, part
 from bloomish.ir.walk import atoms_of, conjuncts, variables_of
 
@@ -37,7 +38,7 @@ def stale_reads(service: Written, operation: str) -> dict[str, float]:
     return {table: seconds for table, seconds in service.service.stale if table in read}
 
 
-def revocation_warnings(service: Written, early: Set[str]) -> Iterator[str]:
+def revocation_warnings(service: Written, early: Set[str]) -> Iterator[Diagnostic]:
     """Yield a warning for each table of permissions that a query may read at any age.
 
     `early` has the operations that are not ordered now.
@@ -46,13 +47,16 @@ def revocation_warnings(service: Written, early: Set[str]) -> Iterator[str]:
         writers = ", ".join(
             name for name in service.operations if name in early and writes(service, name, table)
         )
-        yield (
+        yield Diagnostic(
+            "unbounded-revocation",
+            service.collections[table].span,
             f"the refusals of {', '.join(names)} depend on caller() and on the table {table}, "
             "which is not stale. A replica that is cut off answers a revoked user without any "
-            f"bound\n  help: declare `{table} = table(...).stale(seconds=10)`. A replica that is "
+            "bound",
+            f"declare `{table} = table(...).stale(seconds=10)`. A replica that is "
             "cut off then stops answering these queries after 10 s"
             + f", and all calls of {writers} are then ordered"
-            * bool(writers)
+            * bool(writers),
         )
 
 

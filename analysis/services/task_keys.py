@@ -11,6 +11,7 @@ from collections.abc import Iterator
 
 from bloomish import ir
 from bloomish.ir.binding import assignments, is_positive
+from bloomish.ir.diagnostics import Diagnostic
 from bloomish.ir.service import DUE, ID, Written, is_scheduled, part
 from bloomish.ir.walk import conjuncts, mentions, variables_of, walk
 
@@ -19,7 +20,7 @@ Causes = dict[tuple[str, int], tuple[str, str]]
 task that makes this value."""
 
 
-def unstable_keys(service: Written, operation: ir.Operation) -> Iterator[str]:
+def unstable_keys(service: Written, operation: ir.Operation) -> Iterator[Diagnostic]:
     """Yield a warning for each task column that gets the id or the time of a timer or task."""
     if not operation.function:
         return
@@ -28,10 +29,12 @@ def unstable_keys(service: Written, operation: ir.Operation) -> Iterator[str]:
         if (due, place) in causes:
             what, maker = causes[due, place]
             own = ", ".join(one.name for one in service.collections[part(maker, DUE)].columns)
-            yield (
+            yield Diagnostic(
+                "unstable-task-key",
+                service.collections[operation.name].span,
                 f"`{column.name}` is made of {what} of {maker}, which is another one if {maker} "
-                "runs again after a restore. The same work then gets a second key; make it of the "
-                f"columns of {maker}" + f" ({own})" * bool(own)
+                "runs again after a restore. The same work then gets a second key",
+                f"make it of the columns of {maker}" + f" ({own})" * bool(own),
             )
 
 

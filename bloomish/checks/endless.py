@@ -48,7 +48,7 @@ def endless_rules(program: ir.Program) -> tuple[ir.Rule, ...]:
     ]
     copies: dict[str, list[ir.Rule]] = {}
     for rule in rules:
-        if (atom := _only_atom(rule)) is not None:
+        if (atom := only_atom(rule)) is not None:
             copies.setdefault(atom.collection, []).append(rule)
     return tuple(
         rule
@@ -68,7 +68,7 @@ def endless_warnings(program: ir.Program) -> Iterator[str]:
         )
 
 
-def _only_atom(rule: ir.Rule) -> ir.Atom | None:
+def only_atom(rule: ir.Rule) -> ir.Atom | None:
     """Return the body of a rule if it is one atom that matches every row."""
     match rule.body:
         case (ir.Atom(negated=False, at=None) as atom,):
@@ -83,7 +83,7 @@ def _goes_round(first: ir.Rule, copies: Mapping[str, Sequence[ir.Rule]]) -> bool
 
     To shift a column is to add a constant to it in each round.
     """
-    start = _only_atom(first)
+    start = only_atom(first)
     if start is None:
         return False
 
@@ -92,7 +92,7 @@ def _goes_round(first: ir.Rule, copies: Mapping[str, Sequence[ir.Rule]]) -> bool
         pending = [(first, columns, frozenset([start.collection]))]
         while pending:
             rule, row, seen = pending.pop()
-            atom = _only_atom(rule)
+            atom = only_atom(rule)
             assert atom is not None
             values = _bound(atom, row)
             row = [_value(arg, values) for arg in rule.args]

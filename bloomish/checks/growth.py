@@ -18,7 +18,8 @@ from bloomish.checks.monotonicity import Doubt, Monotonicity, lattice_positions
 from bloomish.checks.strata import strata
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.binding import is_positive
-from bloomish.ir.errors import ProgramError, where
+from bloomish.ir.diagnostics import Diagnostic, is_ignored
+from bloomish.ir.errors import ProgramError
 from bloomish.ir.schema import Schema
 from bloomish.ir.text import type_text
 from bloomish.ir.walk import mentions
@@ -52,12 +53,15 @@ def tolerated_warnings(program: ir.Program) -> Iterator[str]:
     """Yield a warning for each recursive rule that is not monotone."""
     found = tolerated(program)
     for rule in (rule for rule in program.rules if rule.name in found):
-        yield (
-            f"{where(rule.span) or rule.name}: {found[rule.name]}, so the rows of {rule.head} may "
-            "depend on the order of evaluation\n"
-            "  help: a `Min` keeps the lesser value without a test; or derive at the next tick "
-            "with `<+`"
-        )
+        if not is_ignored("evaluation-order", rule.span):
+            yield Diagnostic(
+                "evaluation-order",
+                rule.span,
+                f"{found[rule.name]}, so the rows of {rule.head} may depend on the order of "
+                "evaluation",
+                "a `Min` keeps the lesser value without a test; or derive at the next tick with "
+                "`<+`",
+            )
 
 
 def _falling(

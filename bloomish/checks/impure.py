@@ -9,12 +9,12 @@ from __future__ import annotations
 import ast
 import builtins
 import inspect
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.errors import where
+from bloomish.ir.diagnostics import Diagnostic, is_ignored
 from bloomish.ir.externals import Externals
 from bloomish.ir.source_code import package_of, syntax_of
 from bloomish.ir.walk import walk
@@ -50,21 +50,20 @@ _IN_ANY_ORDER = {"set", "frozenset", "min", "max", "sum", "fsum", "any", "all", 
 
 def impure_warnings(
     program: ir.Program, externals: Externals, rules: Iterable[ir.Rule]
-) -> Iterator[str]:
+) -> Iterator[Diagnostic]:
     """Yield a warning for each impure function that these rules call."""
     called = {one.function for rule in rules for one in walk(rule) if isinstance(one, ir.Call)}
     for name in (one.name for one in program.functions if one.name in called):
-        found: dict[Source, str] = {}
-        for source, place in _reads(externals.functions.get(name), set()):
-            found.setdefault(source, place)
-        for (what, fix), place in found.items():
-            yield (
-                f"{place}: the function `{name}` reads {what}, so the replicas of the log can "
-                f"differ\n  help: {fix}"
-            )
+        found: dict[Source, ir.Span] = {}
+        for source, place in impure_reads(externals.functions.get(name), set()):
+            if not is_ignored("impure-function", place):
+                found.setdefault(source, place)
+        for (read, cure), place in found.items():
+            what = f"the function `{name}` reads {read}, so the replicas of the log can differ"
+            yield Diagnostic("impure-function", place, what, cure)
 
 
-def _reads(function: Any, seen: set[object]) -> Iterator[tuple[Source, str]]:
+def impure_reads(function: Any, seen: set[object]) -> Iterator[tuple[Source, ir.Span]]:
     """Yield each impure source that a function reads, with the place where it does so."""
     if not inspect.isfunction(function := inspect.unwrap(function)) or function in seen:
         return
@@ -74,22 +73,22 @@ def _reads(function: Any, seen: set[object]) -> Iterator[tuple[Source, str]]:
     except OSError:
         return
 
-    def place(node: ast.expr | ast.stmt) -> str:
-        return where(ir.Span(function.__code__.co_filename, node.lineno))
+    def place(node: ast.expr | ast.stmt) -> ir.Span:
+        return ir.Span(function.__code__.co_filename, node.lineno)
 
-    names = _Names(function, tree)
+    names = Names.in_function(function, tree)
     calls = {one: names.of(one.func) for one in ast.walk(tree) if isinstance(one, ast.Call)}
     is_seeded = any(name == "random.seed" and call.args for call, name in calls.items())
     for call, name in calls.items():
-        if source := _source(call, name, is_seeded):
+        if source := source_of_call(call, name, is_seeded):
             yield source, place(call)
         elif package_of(called := inspect.unwrap(names.value(call.func))) == package_of(function):
-            yield from _reads(called, seen)
+            yield from impure_reads(called, seen)
     if not any(_last_name(call.func) in ("sorted", "sort") for call in calls):
         yield from ((ORDER, place(node)) for node in _Sets(tree).in_order(tree))
 
 
-def _source(call: ast.Call, name: str, is_seeded: bool) -> Source | None:
+def source_of_call(call: ast.Call, name: str, is_seeded: bool) -> Source | None:
     """Return the impure source that a call reads, or None.  `name` is the function's full name."""
     if name in _BY_DEFAULT:
         return None if call.args or call.keywords else _BY_DEFAULT[name]
@@ -113,21 +112,30 @@ def _last_name(node: ast.AST | None) -> str:
     return ""
 
 
-class _Names:
-    """Resolves the global and enclosed names that a function uses."""
+class Names:
+    """Resolves the names in some code, by their `values` and by the code's own imports."""
 
-    def __init__(self, function: Any, tree: ast.AST) -> None:
+    def __init__(
+        self, values: Mapping[str, Any], imported: Mapping[str, str] | None = None
+    ) -> None:
+        self._values = {**vars(builtins), **values}
+        self._imported = imported or {}
+
+    @staticmethod
+    def in_function(function: Any, tree: ast.AST) -> Names:
+        """Return the global and enclosed names that a function uses."""
         code = function.__code__
-        self._values = {**vars(builtins), **function.__globals__}
+        values = dict(function.__globals__)
         for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
             with suppress(ValueError):  # the cell has no value yet
-                self._values[name] = cell.cell_contents
-        self._values |= dict.fromkeys((*code.co_varnames, *code.co_cellvars))
-        self._imported: dict[str, str] = {}
+                values[name] = cell.cell_contents
+        values |= dict.fromkeys((*code.co_varnames, *code.co_cellvars))
+        imported: dict[str, str] = {}
         for node in ast.walk(tree):
             if isinstance(node, (ast.Import, ast.ImportFrom)):
                 module = f"{node.module}." if isinstance(node, ast.ImportFrom) else ""
-                self._imported |= {one.asname or one.name: module + one.name for one in node.names}
+                imported |= {one.asname or one.name: module + one.name for one in node.names}
+        return Names(values, imported)
 
     def value(self, node: ast.expr) -> Any:
         """Return the value of a global name, or of a name in a module."""
@@ -146,9 +154,11 @@ class _Names:
             return value.__name__
         if not (inspect.isroutine(value) or inspect.isclass(value)):
             return ""
-        owner = type(getattr(value, "__self__", None))  # `random.choice` is a bound method
-        module = owner.__module__ if owner.__name__.endswith("Random") else value.__module__
-        return f"{module}.{value.__name__}"
+        if inspect.isclass(bound_to := getattr(value, "__self__", None)):  # as `datetime.now` is
+            return f"{bound_to.__module__}.{bound_to.__name__}.{value.__name__}"
+        owner = type(bound_to)  # `random.choice` is a bound method
+        named_by = owner if owner.__name__.endswith("Random") else value
+        return f"{getattr(named_by, '__module__', '')}.{getattr(value, '__name__', '')}"
 
 
 class _Sets:

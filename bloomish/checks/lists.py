@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Iterable, Iterator
 
 from bloomish import ir
 from bloomish.checks.type_relations import plain
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.binding import is_positive
+from bloomish.ir.diagnostics import Diagnostic
 from bloomish.ir.errors import where
 from bloomish.ir.service import ADD, part
 from bloomish.ir.text import expr_text, literal_text
@@ -16,17 +16,16 @@ from bloomish.lattices.plain_methods import ENUMERATED
 from bloomish.lattices.structure import item_of
 
 
-def warn_of_merged_items(program: ir.Program, rules: Iterable[ir.Rule]) -> None:
-    """Warn of each of these rules that adds up, or counts, a list without its positions."""
+def merged_items(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterable[Diagnostic]:
+    """Return a warning for each of these rules that totals a list without its positions."""
     counters = program.service.counters if program.service else ()
     adds = {part(one.name, ADD) for one in counters}
-    found: dict[tuple[str, int], str] = {}
+    found: dict[tuple[str, int], Diagnostic] = {}
     for rule in rules:
         if total := "`add`" if rule.head in adds else _total(rule):
             for each in _over_lists(program, rule):
-                found.setdefault((rule.span.file, rule.span.line), _text(total, rule, each))
-    for (file, line), text in found.items():
-        warnings.warn_explicit(text, UserWarning, file, line)
+                found.setdefault((rule.span.file, rule.span.line), _warning(total, rule, each))
+    return found.values()
 
 
 def _total(rule: ir.Rule) -> str:
@@ -57,14 +56,15 @@ def _over_lists(program: ir.Program, total: ir.Rule) -> Iterator[ir.Each]:
                     yield each
 
 
-def _text(total: str, rule: ir.Rule, each: ir.Each) -> str:
+def _warning(total: str, rule: ir.Rule, each: ir.Each) -> Diagnostic:
     written, source = literal_text(each), expr_text(each.source)
     what = f"{total} sees equal items of the list `{source}` only once"
     item = expr_text(each.items[0]) if len(each.items) == 1 else "pair"
+    cure = f"to match every item, write `each({item}, {source}, position=_)`"
     if each not in rule.body:
-        return (
-            f"{what}, because of `{written}` at {where(each.span)}\n"
-            f"  help: write `each({item}, {source}, position=i)` there, and give the scratch a "
+        what += f", because of `{written}` at {where(each.span)}"
+        cure = (
+            f"write `each({item}, {source}, position=i)` there, and give the scratch a "
             "column for `i`; to merge equal items, write `position=_`"
         )
-    return f"{what}\n  help: to match every item, write `each({item}, {source}, position=_)`"
+    return Diagnostic("merged-items", rule.span, what, cure)

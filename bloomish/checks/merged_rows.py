@@ -6,35 +6,36 @@ total(user, sum_(n)) <= amounts(user, n)
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Iterable, Iterator
 
 from bloomish import ir
 from bloomish.ir.binding import is_positive
+from bloomish.ir.diagnostics import Diagnostic
 from bloomish.ir.errors import where
 from bloomish.ir.service import ADD, part
 from bloomish.ir.walk import variables_of
 
 
-def warn_of_merged_rows(program: ir.Program, rules: Iterable[ir.Rule]) -> None:
-    """Warn of each of these rules that adds up a scratch whose rule drops a column."""
+def merged_rows(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterable[Diagnostic]:
+    """Return a warning for each of these rules that adds up a scratch whose rule drops a column."""
     counters = program.service.counters if program.service else ()
     adds = {part(one.name, ADD) for one in counters}
-    found: dict[tuple[str, int], str] = {}
+    found: dict[tuple[str, int], Diagnostic] = {}
     for rule in rules:
         sums = [a.value for a in rule.args if isinstance(a, ir.Aggregate) and a.name == "sum"]
         values: list[ir.HeadArg] = [value for value in sums if value is not None]
         values += rule.args[-1:] if rule.head in adds and not sums else ()
         for merging, dropped in (one for v in values for one in _merges(program, rule, v, set())):
-            found.setdefault(
-                (rule.span.file, rule.span.line),
+            warning = Diagnostic(
+                "merged-rows",
+                rule.span,
                 f"{'`sum_`' if sums else '`add`'} sees equal rows of the scratch `{merging.head}` "
-                f"only once, because the rule at {where(merging.span)} drops {dropped}\n"
-                f"  help: give `{merging.head}` a column for {dropped}, so that each match has a "
+                f"only once, because the rule at {where(merging.span)} drops {dropped}",
+                f"give `{merging.head}` a column for {dropped}, so that each match has a "
                 "row of its own",
             )
-    for (file, line), text in found.items():
-        warnings.warn_explicit(text, UserWarning, file, line)
+            found.setdefault((rule.span.file, rule.span.line), warning)
+    return found.values()
 
 
 def _merges(
@@ -69,6 +70,9 @@ def _dropped(program: ir.Program, rule: ir.Rule, value: ir.HeadArg) -> Iterator[
     ]
     kept = (arg.items if isinstance(arg, ir.TupleExpr) else (arg,) for arg in rule.args)
     known = {one.name for items in kept for one in items if isinstance(one, ir.Var)}
+    for atom, _ in atoms:
+        if program.service and declared[atom.collection].kind == "input":  # a call is one row
+            known |= variables_of(atom)
 
     def is_known(arg: ir.Expr) -> bool:
         return not isinstance(arg, ir.Wild) and variables_of(arg) <= known

@@ -17,6 +17,7 @@ class Asked(NamedTuple):
     why: str = ""
     coordination: tuple[str, ...] = ()
     """The options with which the target was coordinated."""
+    strict: bool = False
 
     @property
     def is_whole(self) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import warnings
 from dataclasses import replace
 from pathlib import Path
 
@@ -14,7 +15,9 @@ from bloomish.analysis.remembered import remembered_data
 from bloomish.analysis.services.lock_file import lock_file
 from bloomish.cli.asked import Asked
 from bloomish.cli.options import TARGET, Number, coordinated
+from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import showing_progress
+from bloomish.ir.diagnostics import ProgramWarning, ignore_comments
 from bloomish.ir.errors import BloomishError, where
 from bloomish.ir.json import to_json
 from bloomish.ir.limits import tick_values
@@ -44,6 +47,7 @@ others."""
     help="Show a cause with all its runs, paths and fixes. Name a point such as P1, a line, a "
     "collection or an operation; `cost` for the rules that may get slow; or `all`.",
 )
+@click.option("--strict", is_flag=True, help="Exit with 1 if there is a warning.")
 @click.option("--explain", is_flag=True, help="Show how the mode of every rule was inferred.")
 @click.option(
     "--format",
@@ -103,6 +107,7 @@ def check(
     more: tuple[str, ...],
     replicas: int,
     why: str | None,
+    strict: bool,
     explain: bool,
     form: str,
     dialect: str,
@@ -119,6 +124,7 @@ def check(
     \b
     Examples:
         bloomish check programs/quorum.py
+        bloomish check hotel.py --strict
         bloomish check programs/kvs.py --why P1
         bloomish check programs/cart.py:disorderly --explain
         bloomish check views.sql --dialect postgres
@@ -131,6 +137,9 @@ def check(
     report fits one screen, and has the worst cause first. --why also tries fixes, which takes
     longer.
 
+    A warning names a probable mistake, and its cure. If the statement is meant as it is, the
+    warning shows the comment that says so.
+
     A note on cost names a rule that may read many more rows than it derives. It does not change the
     exit status.
 
@@ -142,10 +151,10 @@ def check(
     SQL may come in several files, in a folder, or from standard input (`-`). The report says which
     views never take a row back, and which ones depend on chance or on when they run.
 
-    Exit status: 0 if nothing needs coordination, 1 if something does. With --against, it is 1 if
-    the upgrade would be refused or called off, break old clients, change the key of a task that is
-    due, or leave rows that violate a new invariant. The report also says whether a rollback stays
-    possible.
+    Exit status: 0 if nothing needs coordination, 1 if something does. With --strict, a warning also
+    gives 1. With --against, it is 1 if the upgrade would be refused or called off, break old
+    clients, change the key of a task that is due, or leave rows that violate a new invariant. The
+    report also says whether a rollback stays possible.
     """
     if why is not None and (form != "text" or witness or page or against is not None or not why):
         raise click.UsageError(
@@ -154,6 +163,8 @@ def check(
     if against is not None:
         if witness or page is not None or dialect or more:
             raise click.UsageError("--against cannot be combined with --witness, --page or SQL.")
+        if strict:
+            raise click.UsageError("--against judges an upgrade; run `check --strict` separately.")
         from bloomish.cli.against import check_against
 
         return check_against(target, against, form, accept)
@@ -163,20 +174,25 @@ def check(
         raise click.UsageError(
             "--coordinate cannot be combined with --witness, --page or --dialect."
         )
-    if (witness or page is not None) and not _has_a_service(load(target.text)):
+    asked = Asked(target.text, form, replicas, explain, explore, thorough, why or "", (), strict)
+    if (witness or page is not None) and not _has_a_service(program := _load(target.text)):
         from bloomish.cli.witness import check_with_page, check_with_witness
 
         if page is not None and not witness and form == "text":
-            return check_with_page(target.text, replicas, explain, page)
-        return check_with_witness(target.text, replicas, explain, form, states, page)
+            return check_with_page(program, asked, page)
+        if form == "json":
+            _print_warnings(program)
+        return check_with_witness(program, asked, states, page)
     if form in FORMATS and not target.coordinate:
         from bloomish.analysis.sql.files import is_sql
 
         if is_sql(target.text):
+            if strict:
+                raise click.UsageError("--strict is for rules; a report on SQL has no warnings.")
             return _check_sql((target.text, *more), explain or bool(why), form, dialect)
     if dialect or more:
         raise BloomishError("--dialect and several targets are for SQL")
-    program = load(target.text)
+    program = _load(target.text)
     if not any(one.program.collections for one in program.programs):
         raise BloomishError(
             f"{target.text}: the program is empty, so nothing was checked",
@@ -186,14 +202,30 @@ def check(
         raise BloomishError("--page draws schedules, and a service has none; use --format html")
     if replicas == 1:
         program = replace(program, warnings=(*program.warnings, *unfilled_rosters(program)))
-    asked = Asked(target.text, form, replicas, explain, explore, thorough, why or "")
-    if target.coordinate and not _has_a_service(program):
-        program = _coordinated(program, target, replicas)
+    checked: Checkable = program
+    is_coordinated = target.coordinate and not _has_a_service(program)
+    if is_coordinated or form not in FORMATS or why not in (None, "all"):
+        _print_warnings(program)
+    if is_coordinated:
+        checked = _coordinated(program, target, replicas)
         asked = asked._replace(replicas=1, coordination=tuple(target.options))
     with showing_progress():
-        printed, status = report_on(program, asked)
+        printed, status = report_on(checked, asked)
     click.echo(printed, nl=False)
-    return status
+    return 1 if strict and any(program.diagnostics.values()) else status
+
+
+def _load(target: str) -> Target:
+    """Load a target without Python's warnings about it, because the report has these."""
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", ProgramWarning)
+        return load(target)
+
+
+def _print_warnings(target: Target) -> None:
+    """Print the warnings about the classes of a target, for a report that leaves them out."""
+    for warning in loaded(target).all_diagnostics:
+        print_warning(f"{warning}\n{warning.how_to_ignore}")
 
 
 def _has_a_service(target: Target) -> bool:
@@ -218,7 +250,9 @@ def report_on(program: Checkable, asked: Asked) -> tuple[str, int]:
         return find_out()
     files = (lock_file(one) for one in programs if is_source(one))
     locks = [file.read_bytes() for file in files if file and file.is_file()]
-    setting = (Path.cwd(), solver_version(), tick_values(), source.warnings, locks)
+    known_warnings = (*source.warnings, *source.all_diagnostics)
+    comments = [*map(ignore_comments, programs)]
+    setting = (Path.cwd(), solver_version(), tick_values(), known_warnings, comments, locks)
     question = repr((asked, python, setting, to_json(source.data)))
     printed, status = remembered_data(question, find_out)
     return printed, status

@@ -7,14 +7,18 @@ import gc
 import os
 import sys
 import traceback
+import warnings
 from collections.abc import Sequence
 from importlib import import_module
 from typing import Any, NoReturn
 
 import click
 
+from bloomish.ir.diagnostics import ProgramWarning
 from bloomish.ir.errors import BloomishError
 
+WARNING_COMMANDS = ("check", "coordinate", "explore", "prove", "repl", "run", "sim", "torture")
+"""The commands that show the warnings about a program.  Nodes and clients do not repeat them."""
 TASKS = {
     "Write": {
         "new": "Write a small project that runs: a service, its test and a cluster file.",
@@ -185,8 +189,10 @@ def main(arguments: Sequence[str] | None = None) -> NoReturn:
     filter_streams()
     sys.setrecursionlimit(3_000)  # walking an expression takes several frames per level
     # Imports create many lasting objects, so a collection finds little.  So does an analysis.
-    is_check = [*(sys.argv[1:] if arguments is None else arguments)][:1] == ["check"]
-    gc.set_threshold(1_000_000 if is_check else 50_000)
+    command = next(iter(sys.argv[1:] if arguments is None else arguments), "")
+    gc.set_threshold(1_000_000 if command == "check" else 50_000)
+    if command not in WARNING_COMMANDS:
+        warnings.simplefilter("ignore", ProgramWarning, append=True)
     status = run(arguments)
     try:
         sys.stdout.flush()  # only a command that has failed leaves output in the buffer

@@ -22,13 +22,19 @@ def printed_report(program: Checkable, asked: Asked) -> tuple[str, int]:
         from bloomish.cli.picture import picture
 
         drawing, report = picture(program, asked.form, asked.replicas, asked.explore)
-        return drawing, report.status
+        return drawing, exit_status(report, asked.strict)
     if (parts := parts_of(program)) is None:
         report, services = _verdicts(program, asked), []
     else:
         services = _services(parts, asked)
         report = _verdicts(parts.others, asked) if parts.others else parts.empty
-    return _text(report, services, asked), report.status
+    status = exit_status(service.with_verdicts(report, services), asked.strict)
+    return _text(report, services, asked), status
+
+
+def exit_status(report: Report, strict: bool) -> int:
+    """Return 1 if coordination is needed, or if a strict check has a warning."""
+    return 1 if strict and report.warnings else report.status
 
 
 def _verdicts(program: Checkable, asked: Asked) -> Report:
@@ -66,6 +72,6 @@ def _text(report: Report, services: list[Explained], asked: Asked) -> str:
     if asked.form == "json":
         data = json.as_data(whole) | {"services": [*map(service.as_data, services)]}
     else:
-        data = sarif.as_data(replace(report, costs=whole.costs))
+        data = sarif.as_data(replace(report, costs=whole.costs, warnings=whole.warnings))
         service.add_to_sarif(data, services)
     return json_text(data)

@@ -8,43 +8,42 @@ import click
 
 from bloomish.analysis.report.commands import Commands
 from bloomish.analysis.report.text import render
+from bloomish.cli.asked import Asked
 from bloomish.cli.printing import print_json, print_lines, write_page
+from bloomish.cli.reports import exit_status
 from bloomish.ir.text import row_text
 from bloomish.runtime.simulation.explore.backing import FLAGGED, Backed, backed
 from bloomish.runtime.simulation.explore.checking import check_with_races
 from bloomish.runtime.simulation.explore.witness import Witness
 from bloomish.runtime.simulation.explore.witness_page import race_page, witness_page
-from bloomish.targets.load import load
+from bloomish.targets.load import Target
 
 
-def check_with_witness(
-    target: str, replicas: int, explain: bool, form: str, states: int, page: Path | None
-) -> int:
+def check_with_witness(loaded: Target, asked: Asked, states: int, page: Path | None) -> int:
     """Print the report and its executions.  Return 1 if a verdict is refuted or flagged."""
-    loaded = load(target)
-    report, races = check_with_races(loaded, replicas, explain)
+    report, races = check_with_races(loaded, asked.replicas, asked.explain)
     found = backed(report, races, loaded, states)
-    if form == "json":
+    if asked.form == "json":
         print_json([_data(one) for one in found])
     else:
-        click.echo(render(report, Commands(target, replicas)), nl=False)
+        click.echo(render(report, Commands(asked.target, asked.replicas)), nl=False)
         for one in found:
             _print(one)
     if page is not None:
         points = [(f"{one.point}  {one.text}", one.searched) for one in found if one.point]
         write_page(page, witness_page(report.name, points))
-    return 1 if any(one.contradicts for one in found) else report.status
+    return 1 if any(one.contradicts for one in found) else exit_status(report, asked.strict)
 
 
-def check_with_page(target: str, replicas: int, explain: bool, page: Path) -> int:
+def check_with_page(loaded: Target, asked: Asked, page: Path) -> int:
     """Print the report, and draw its races."""
-    report, races = check_with_races(load(target), replicas, explain)
-    click.echo(render(report, Commands(target, replicas)), nl=False)
+    report, races = check_with_races(loaded, asked.replicas, asked.explain)
+    click.echo(render(report, Commands(asked.target, asked.replicas)), nl=False)
     drawn = {race.title: race.witness for race in races}
     flagged = (one for one in report.verdicts if one.word == FLAGGED)
     unproved = {one.collection: one.proof for one in flagged if not one.counterexample}
     write_page(page, race_page(report.name, drawn, unproved))
-    return report.status
+    return exit_status(report, asked.strict)
 
 
 def _print(one: Backed) -> None:

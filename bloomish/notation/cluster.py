@@ -15,6 +15,7 @@ from bloomish.ir.externals import Externals
 from bloomish.ir.text import role_text, type_text
 from bloomish.notation.claims import Claims, CompiledClaims, claims_about
 from bloomish.notation.elaborate import compiled
+from bloomish.notation.lint import lint_declarations
 from bloomish.notation.program import Nodes, ProgramMeta
 from bloomish.notation.source import fail, span_at, user_frame
 
@@ -76,6 +77,8 @@ class Cluster(Displayed):
         self.claims: CompiledClaims | None = None
         self._check_rosters()
         self._check_channels()
+        for role in self.roles.values():
+            lint_declarations(role.program)
 
     def __repr__(self) -> str:
         inside = ", ".join(

@@ -31,6 +31,8 @@ Examples = Callable[[Random], Sequence[Any]]
 class Claims(Program):
     """The base of a class with the invariants of a cluster: see `Cluster.claiming`."""
 
+    _bloomish_claims = True
+
 
 def inside_claims(what: str) -> scope.Scope:
     """Return the class body that is running, which must be one of claims."""

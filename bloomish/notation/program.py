@@ -11,12 +11,10 @@ import difflib
 import keyword
 import sys
 from dataclasses import dataclass, replace
-from types import FrameType
+from types import FrameType, FunctionType
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from bloomish import ir
-from bloomish.checks.lists import warn_of_merged_items
-from bloomish.checks.merged_rows import warn_of_merged_rows
 from bloomish.checks.narrow import narrow
 from bloomish.checks.passes import check
 from bloomish.deprecated.notation import moved_collection
@@ -26,7 +24,7 @@ from bloomish.lattices.values import Values
 from bloomish.notation.collections import Collection
 from bloomish.notation.elaborate import Compiled, compiled, elaborate, inherited
 from bloomish.notation.embedding import Embedding, names_of
-from bloomish.notation.identity_tests import warn_of_identity_tests
+from bloomish.notation.lint import lint_rules, lint_source
 from bloomish.notation.literals import Body, Rule
 from bloomish.notation.references import ForeignKey
 from bloomish.notation.scope import Scope, current
@@ -56,11 +54,10 @@ class ClassBody(Scope):
                         f"`=` after the collection `{name}`",
                         "write rules with `<=`: `head(x) <= body(x)`",
                     )
-                fail(
-                    "DEC02",
-                    f"`{name}` is already declared, and this would hide it",
-                    "use another name",
-                )
+                cure = "use another name"
+                if isinstance(value, FunctionType) and value.__code__.co_varnames[:1] == ("self",):
+                    cure = f"a program has no methods; write rules that read `{name}(...)` instead"
+                fail("DEC02", f"`{name}` is already declared, and this would hide it", cure)
             if name in self.inherited and getattr(value, "name", None) != name:
                 self._declared_by_base(name)
             return
@@ -196,8 +193,6 @@ DEDALUS = {"notation": "dedalus"}
 Its nodes share one database, and the first column of a row says which node holds it.
 """
 
-OURS = "bloomish."
-"""The modules of bloomish itself, whose classes need no warnings for beginners."""
 ON_DEMAND = ("bloomish.programs.log.", "bloomish.programs.serving.", "bloomish.programs.state.")
 """The packages whose classes are built at their first use.  Most of them are only base classes."""
 
@@ -228,8 +223,7 @@ class ProgramMeta(type):
             )
         cls = super().__new__(metacls, name, bases, dict(namespace))
         type.__setattr__(cls, "_bloomish_scope", namespace)
-        if not cls.__module__.startswith(OURS):
-            warn_of_identity_tests(user_frame(), namespace)
+        lint_source(cls, user_frame())
         if not cls.__module__.startswith(ON_DEMAND):
             cls._bloomish_build(options == DEDALUS)
         return cls
@@ -240,12 +234,9 @@ class ProgramMeta(type):
             result = replace(result, program=replace(result.program, notation="dedalus"))
         check(result.program, Values(result.program.lattices, result.externals.lattices), new)
         narrow(result.program, new)
+        stated = result.program
         result = with_service(cls, result)
-        spans = {rule.span for rule in new}
-        own = [rule for rule in result.program.rules if rule.span in spans]
-        warn_of_merged_items(result.program, own)
-        if not cls.__module__.startswith(OURS):
-            warn_of_merged_rows(result.program, own)
+        lint_rules(cls, stated, result.program, new)
         type.__setattr__(cls, "_bloomish_compiled", result)
 
     def __call__(cls, *args: Any, **kwargs: Any) -> NoReturn:

@@ -13,6 +13,7 @@ from types import FrameType
 from typing import Any
 
 from bloomish import ir
+from bloomish.ir.diagnostics import Diagnostic
 from bloomish.notation.recorded import Statements
 from bloomish.notation.source import fail
 
@@ -31,6 +32,9 @@ class Scope(dict[str, Any]):
         self.bases = bases
         self.span = span
         self.statements = Statements()
+        self.statement_warnings: tuple[Diagnostic, ...] = ()
+        self.declaration_warnings: tuple[Diagnostic, ...] | None = None
+        """The warnings about missing rules, or None as long as the class is not used itself."""
 
     def __hash__(self) -> int:  # type: ignore[override]
         return id(self)

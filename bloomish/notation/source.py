@@ -67,10 +67,12 @@ class _File:
     def __init__(self, lines: list[str]) -> None:
         self.lines = lines
         self.by_line: dict[int, list[ast.stmt]] = {}
+        self.body: list[ast.stmt] = []
         try:
             tree = ast.parse("".join(lines))
         except SyntaxError:  # the file changed since it was compiled: only its lines are usable
             return
+        self.body = tree.body
         for node in _statements(tree):
             for line in range(node.lineno, (node.end_lineno or node.lineno) + 1):
                 self.by_line.setdefault(line, []).append(node)
@@ -111,6 +113,19 @@ def _file(frame: FrameType) -> _File:
 def statement_at(frame: FrameType) -> ast.stmt | None:
     """Return the statement that a frame evaluates, or None without source text."""
     return _file(frame).statement(_positions.at(frame))
+
+
+def lines_at(frame: FrameType) -> list[str]:
+    """Return the lines of the file that a frame runs."""
+    return _file(frame).lines
+
+
+def blocks_around(frame: FrameType) -> list[list[ast.stmt]]:
+    """Return the body of a frame's module, and those of the functions around its statement."""
+    file = _file(frame)
+    around = file.by_line.get(frame.f_lineno, ())
+    functions = (ast.FunctionDef, ast.AsyncFunctionDef)
+    return [file.body, *(node.body for node in around if isinstance(node, functions))]
 
 
 def is_annotated(frame: FrameType, name: str) -> bool:

@@ -9,17 +9,19 @@ from __future__ import annotations
 import os
 import re
 import types
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from bloomish.ir.diagnostics import Diagnostic
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.limits import EXPRESSION
 from bloomish.notation.cluster import Cluster, CompiledCluster
 from bloomish.notation.elaborate import Compiled, compiled, scope_of
 from bloomish.notation.embedding import Embedding
+from bloomish.notation.lint import lint_declarations, warnings_by_program
 from bloomish.notation.program import Nodes, Program, ProgramMeta
 from bloomish.readers.text import read_text
 from bloomish.targets.modules import import_module, run_file
@@ -31,12 +33,14 @@ class Target:
     """What a TARGET names: a cluster with the programs of its roles, or one program.
 
     `warnings` tells of text that a reader accepted but that is probably a mistake.
+    `diagnostics` has the warnings about Python classes, by the name of their program.
     """
 
     spec: TargetSpec
     programs: tuple[Compiled, ...]
     cluster: CompiledCluster | None = None
     warnings: tuple[str, ...] = ()
+    diagnostics: Mapping[str, tuple[Diagnostic, ...]] = field(default_factory=dict, compare=False)
 
 
 Reader = Callable[[Path], tuple[tuple[Compiled, ...], tuple[str, ...]]]
@@ -138,7 +142,7 @@ def _choose(target: str, module: types.ModuleType, name: str) -> Target:
         if isinstance(value, Nodes):
             return _cluster(target, name, Cluster(**{value.program.__name__.lower(): value}))
         if isinstance(value, ProgramMeta):
-            return Target(TargetSpec(target), (compiled(value),))
+            return _program(target, value)
         raise BloomishError(f"{target}: there is no `{name}`; {_choices(clusters, programs)}")
     if len(clusters) == 1:
         ((only, cluster),) = clusters.items()
@@ -146,7 +150,7 @@ def _choose(target: str, module: types.ModuleType, name: str) -> Target:
     if not clusters:
         outer = _outermost(programs)
         if len(outer) == 1:
-            return Target(TargetSpec(target), (compiled(outer[0]),))
+            return _program(target, outer[0])
         if not outer:
             raise BloomishError(f"{target}: no Program class and no Cluster in it")
     where = _split(target)[0]
@@ -156,10 +160,16 @@ def _choose(target: str, module: types.ModuleType, name: str) -> Target:
     )
 
 
+def _program(target: str, cls: type[Any]) -> Target:
+    lint_declarations(cls)
+    return Target(TargetSpec(target), (compiled(cls),), diagnostics=warnings_by_program([cls]))
+
+
 def _cluster(target: str, name: str, cluster: Cluster) -> Target:
     compiled_cluster = cluster.compile(name)
     programs = {id(role.program): compiled(role.program) for role in cluster.roles.values()}
-    return Target(TargetSpec(target), tuple(programs.values()), compiled_cluster)
+    diagnostics = warnings_by_program(role.program for role in cluster.roles.values())
+    return Target(TargetSpec(target), tuple(programs.values()), compiled_cluster, (), diagnostics)
 
 
 def _outermost(programs: dict[str, Any]) -> list[Any]:

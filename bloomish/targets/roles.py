@@ -10,7 +10,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from bloomish import ir
-from bloomish.ir.errors import BloomishError, where
+from bloomish.ir.diagnostics import Diagnostic, not_ignored
+from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.pipes import with_durable_ways
 from bloomish.targets.load import Target
@@ -195,8 +196,11 @@ def unfilled_rosters(target: Target) -> tuple[str, ...]:
     if program.service or not rosters:
         return ()
     first, name = rosters[0], program.name
-    return (
-        f"{where(first.span)}: no cluster fills the roster `{first.name}`, so {name} runs as one "
-        f"node that knows only itself\n"
-        f"  help: add the line `cluster = Cluster({first.role}={name} * 3)`, with `cluster =`",
+    warning = Diagnostic(
+        "unfilled-roster",
+        first.span,
+        f"no cluster fills the roster `{first.name}`, so {name} runs as one node that knows only "
+        "itself",
+        f"add the line `cluster = Cluster({first.role}={name} * 3)`, with `cluster =`",
     )
+    return not_ignored([warning])

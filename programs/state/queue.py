@@ -125,7 +125,7 @@ class Queues(Service):
     part(number - first, 0, 0) <= measure(queue) & head(queue, first) & tail(queue, number)
     part(0, count(), 0) <= measure(queue) & given(queue, _, _)
     part(0, 0, count()) <= measure(queue) & delayed(_, _, queue, _)
-    measure.answer(sum_(waiting), sum_(busy), sum_(later)) <= part(waiting, busy, later)
+    measure.answer(sum_(waiting), sum_(busy), sum_(later)) <= part(waiting, busy, later)  # bloomish: ignore[merged-rows]  # noqa: E501
 
 
 class Queue(Program):

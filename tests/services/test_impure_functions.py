@@ -111,7 +111,7 @@ READS = {
 def test_what_a_function_plainly_reads():
     for source, functions in READS.items():
         for one in functions:
-            found = {read for read, _ in impure._reads(one, set())}
+            found = {read for read, _ in impure.impure_reads(one, set())}
             assert found == {source} - {None}, one.__code__
 
 

@@ -9,18 +9,21 @@ from bloomish import ir
 from bloomish.analysis.services.compiler.pages import given_by
 from bloomish.analysis.services.compiler.views import comparisons
 from bloomish.analysis.services.keys import one_row_per_key
+from bloomish.ir.diagnostics import Diagnostic
 from bloomish.ir.service import ANSWER, Written, part
 from bloomish.ir.text import expr_text
 
 
-def lost_ties(service: Written, operation: ir.Operation) -> Iterator[str]:
+def lost_ties(service: Written, operation: ir.Operation) -> Iterator[Diagnostic]:
     """Yield a warning for each rule whose pages skip the rows that tie."""
     answer = part(operation.name, ANSWER)
     for rule in service.rules_of(operation.name) if operation.first else ():
         if rule.head == answer and (test := _skipping_ties(service, operation, rule)):
-            yield (
-                f"pages by `{expr_text(test)}` in line {rule.span.line} skip the rows that tie "
-                "with the last row of a page; pass the `cursor` of that page instead"
+            yield Diagnostic(
+                "skipped-ties",
+                rule.span,
+                f"pages by `{expr_text(test)}` skip the rows that tie with the last row of a page",
+                f"remove that condition, and pass `{operation.name}` the `cursor` of the last page",
             )
 
 

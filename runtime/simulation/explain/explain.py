@@ -25,6 +25,7 @@ from bloomish.analysis.services.prover import PairQuestion, Prover
 from bloomish.analysis.services.stale import revocation_warnings, stale_writes
 from bloomish.analysis.services.task_keys import unstable_keys
 from bloomish.checks.lattice_elements import Elements
+from bloomish.ir.diagnostics import not_ignored
 from bloomish.ir.service import REFUSE, Written, part
 from bloomish.ir.walk import mentions
 from bloomish.notation.elaborate import Compiled
@@ -86,7 +87,8 @@ class Explainer:
         written = self.prover.written
         costs = notes_on(self._service.program, self._service.externals)
         if self._is_split:
-            return replace(explained(written), warnings=self._warnings, costs=costs)
+            split = replace(explained(written), warnings=self._warnings, costs=costs)
+            return _with_wrong_results(split, written)
         found = {name: self._plain(one) for name, one in written.operations.items()}
         names = [name for name in self._ordered() if not written.operations[name].ordered]
         for name in counted("classing", names):
@@ -97,21 +99,16 @@ class Explainer:
         for done, name in enumerate(counted("explaining", names)):
             share = partial(budget.share, len(names) - done)
             found[name] = self._with_stamp(found[name]) or self._with_obstacle(found[name], share)
-        for name, one in found.items():
-            notes = (*one.notes, *unstable_keys(written, one.operation))
-            found[name] = replace(one, notes=notes)
         warnings = (
             *self._warnings,
-            *revocation_warnings(written, self.plan.free | self.plan.escrow),
+            *not_ignored(revocation_warnings(written, self.plan.free | self.plan.escrow)),
         )
-        return Explained(written.program, tuple(found.values()), self.plan.file, warnings, costs)
+        classes = Explained(written.program, tuple(found.values()), self.plan.file, warnings, costs)
+        return _with_wrong_results(classes, written)
 
     def whole(self, only: Container[str] | None = None) -> Explained:
         """Return the whole report.  With `only`, fixes are sought just for these operations."""
-        written, found = (
-            self.prover.written,
-            {o.operation.name: o for o in self._classes.operations},
-        )
+        found = {o.operation.name: o for o in self._classes.operations}
         budget = self._budget(EXAMPLE_STEPS)
         names = [name for name in self._ordered() if only is None or name in only]
         stamped = [name for name in names if self._with_stamp(found[name])]
@@ -126,10 +123,6 @@ class Explainer:
         ):
             if budget.steps > 0:  # the other searches have left some steps
                 found[name] = self._with_fixes(found[name], partial(budget.share, 1))
-        for name, operation in written.operations.items():
-            more = (*lost_ties(written, operation), *unstable_keys(written, operation))
-            notes = dict.fromkeys((*found[name].notes, *more))
-            found[name] = replace(found[name], notes=tuple(notes))
         return replace(self._classes, operations=tuple(found.values()))
 
     def _ordered(self) -> list[str]:
@@ -170,7 +163,8 @@ class Explainer:
     def _with_fixes(self, found: Explanation, share: Share) -> Explanation:
         operation = found.operation
         fixes = Fixes(self._prover_of(operation.name), self.plan.free | self.plan.escrow)
-        found = replace(found, fixes=(), advice="", notes=tuple(fixes.notes(operation.name)))
+        notes = dict.fromkeys((*fixes.notes(operation.name), *found.notes))
+        found = replace(found, fixes=(), advice="", notes=tuple(notes))
         try:
             with share():
                 for fix in chain(fixes.of(operation), fixes.escrow(operation)):
@@ -260,6 +254,18 @@ class Explainer:
             replay.story(found),
             replay.refusal(found),
         )
+
+
+def _with_wrong_results(service: Explained, written: Written) -> Explained:
+    """Add the warnings about wrong results.  Each is also a note on its operation."""
+    warnings = list(service.warnings)
+    operations = []
+    for explanation in service.operations:
+        operation = explanation.operation
+        found = not_ignored((*lost_ties(written, operation), *unstable_keys(written, operation)))
+        warnings += found
+        operations.append(replace(explanation, notes=(*explanation.notes, *found)))
+    return replace(service, operations=tuple(operations), warnings=tuple(warnings))
 
 
 def _with_witness(

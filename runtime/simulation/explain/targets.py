@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from bloomish import ir
@@ -12,6 +12,7 @@ from bloomish.analysis.result import Report
 from bloomish.analysis.services.explanation import Explained
 from bloomish.checks.impure import impure_warnings
 from bloomish.checks.lattice_laws import broken_laws
+from bloomish.ir.diagnostics import Diagnostic
 from bloomish.ir.externals import Externals
 from bloomish.ir.service import is_source
 from bloomish.notation.cluster import CompiledCluster
@@ -31,6 +32,8 @@ class Parts:
     name: str
     services: tuple[Compiled, ...]
     others: Target | None
+    diagnostics: Mapping[str, tuple[Diagnostic, ...]] = field(default_factory=dict, compare=False)
+    """The warnings about the classes, by the name of their program."""
 
     @property
     def empty(self) -> Report:
@@ -45,7 +48,8 @@ class Parts:
             for broken in broken_laws(service.program, service.externals):
                 raise broken.error()
         for one in self.services:
-            yield Explainer(one, thorough, _warnings(one))
+            diagnostics = self.diagnostics.get(one.program.name, ())
+            yield Explainer(one, thorough, (*diagnostics, *_warnings(one)))
 
     def explained(self, thorough: bool = False) -> list[Explained]:
         """Return the whole report on each service."""
@@ -72,5 +76,9 @@ def parts_of(target: Checkable) -> Parts | None:
         ]
         deployment = replace(found.data, roles=tuple(role for role, _ in kept))
         cluster = CompiledCluster(deployment, {role.name: one.externals for role, one in kept})
-        others = Target(TargetSpec(deployment.name), tuple(one for _, one in kept), cluster)
-    return Parts(found.data.name, tuple(services.values()), others)
+        diagnostics = {
+            name: warnings for name, warnings in found.diagnostics.items() if name not in services
+        }
+        other_programs = tuple(program for _, program in kept)
+        others = Target(TargetSpec(deployment.name), other_programs, cluster, (), diagnostics)
+    return Parts(found.data.name, tuple(services.values()), others, found.diagnostics)

@@ -53,5 +53,5 @@ def test_which_tables_need_a_bound(tmp_path, capsys, refusal, changes, tables):
     } | changes
     (file := tmp_path / f"wiki_{tmp_path.name[-1]}.py").write_text(WIKI.format(**parts))
     assert run(["check", str(file)]) == 0
-    warning = r"warning: the refusals of read .*\n  help: declare `(\w+) = table\(...\).stale\("
+    warning = r": the refusals of read .*\n  help: declare `(\w+) = table\(...\).stale\("
     assert re.findall(warning, capsys.readouterr().out) == tables

@@ -40,5 +40,5 @@ class Bank(Service):
 def test_an_id_or_a_time_of_scheduled_work_in_a_due_row_gets_a_warning(rule, warned, tmp_path):
     (file := tmp_path / "bank.py").write_text(SOURCE % rule)
     service = Written(compile(runpy.run_path(str(file))["Bank"]).program)
-    notes = [*unstable_keys(service, service.operations["charge"])]
+    notes = [warning.what for warning in unstable_keys(service, service.operations["charge"])]
     assert len(notes) == len(warned) and all(map(str.startswith, notes, warned))

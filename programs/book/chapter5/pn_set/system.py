@@ -42,7 +42,7 @@ class Phone(Program):
     diary.note(request, item, 1) <= add(request, item)
     diary.note(request, item, -1) <= remove(request, item)
     asked(phone, request, item, change) <= diary.entries(phone, _, request, item, change)
-    wanted(item, sum_(change)) <= asked(_, _, item, change)
+    wanted(item, sum_(change)) <= asked(_, _, item, change)  # bloomish: ignore[merged-rows]
     pre(item, count > 0) <= wanted(item, count)
     post(item, True) <= items(item)
     post(item, False) <= wanted(item, _) & notin(items(item))

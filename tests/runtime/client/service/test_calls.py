@@ -200,7 +200,8 @@ def test_the_plan_warns_if_no_index_fits():
     ]
     quick = Written(program.Desk.ir)
     ((name, warning),) = [(n, w) for n, o in quick.operations.items() for w in lost_ties(quick, o)]
-    assert name == "newest" and warning.startswith("pages by `at < before` in line 121 skip")
+    assert name == "newest" and warning.span.line == 121
+    assert warning.what.startswith("pages by `at < before` skip")
 
 
 def test_a_timer_acts_when_its_row_is_due(desk):

@@ -1,0 +1,57 @@
+"""The source text of a class body, for the mistakes that leave no trace in its rules."""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Iterable, Iterator
+from types import FrameType
+
+from bloomish import ir
+from bloomish.checks.impure import Names
+from bloomish.notation.scope import Scope
+from bloomish.notation.source import blocks_around, lines_at, span_of
+
+_DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
+
+
+class ClassSource:
+    """The class statement that a frame has just run, and the values of the names in it."""
+
+    def __init__(self, frame: FrameType, definition: ast.ClassDef, scope: Scope) -> None:
+        self.scope = scope
+        self.module: str = frame.f_globals.get("__name__", "")
+        self.file = frame.f_code.co_filename
+        self.names = Names({**frame.f_globals, **frame.f_locals, **scope})
+        self.statements = [*statements_in(definition.body)]
+        self.nodes = {statement: _expressions(statement) for statement in self.statements}
+        """The expressions of each statement, without those of the statements inside it."""
+        self.outer_statements = [
+            statement for block in blocks_around(frame) for statement in statements_in(block)
+        ]
+        """The statements of the module, and of the functions that the class is in."""
+        self._lines = lines_at(frame)
+
+    def span(self, statement: ast.stmt) -> ir.Span:
+        """Return the place and the text of a statement."""
+        return span_of(self.file, self._lines, statement)
+
+
+def statements_in(block: Iterable[ast.AST]) -> Iterator[ast.stmt]:
+    """Yield the statements of a block, also those in loops, but not those inside definitions."""
+    for node in block:
+        if isinstance(node, ast.stmt):
+            yield node
+        if not isinstance(node, _DEFINITIONS):
+            for field in ("body", "handlers", "cases", "orelse", "finalbody"):
+                yield from statements_in(getattr(node, field, ()))
+
+
+def _expressions(statement: ast.stmt) -> list[ast.AST]:
+    """Return the nodes that Python evaluates for a statement itself."""
+    if isinstance(statement, _DEFINITIONS):
+        return []
+    nodes: list[ast.AST] = [statement]
+    for node in nodes:
+        if not isinstance(node, (ast.Name, ast.Constant, ast.Lambda)):
+            nodes += [part for part in ast.iter_child_nodes(node) if not isinstance(part, ast.stmt)]
+    return nodes

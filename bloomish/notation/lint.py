@@ -1,0 +1,118 @@
+"""Collects the warnings about a class, and issues each one as soon as it is certain.
+
+A mistake in a statement is certain when its class ends.  A missing rule is certain only when the
+class is put into a cluster or named as a target, because a subclass may add the rule.
+"""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Iterable, Iterator, Sequence
+from types import FrameType
+from typing import Any
+
+from bloomish import ir
+from bloomish.checks.crossed_columns import crossed_columns
+from bloomish.checks.lists import merged_items
+from bloomish.checks.merged_rows import merged_rows
+from bloomish.checks.missing_conditions import missing_conditions
+from bloomish.checks.unread_calls import unread_calls
+from bloomish.checks.unused_declarations import unused_in_service, unused_inputs
+from bloomish.ir.diagnostics import Diagnostic, emit, not_ignored
+from bloomish.ir.service import Written
+from bloomish.notation.class_source import ClassSource
+from bloomish.notation.elaborate import compiled, scope_of
+from bloomish.notation.embedding import Embedding
+from bloomish.notation.identity_tests import identity_tests
+from bloomish.notation.idle_statements import dropped_conditions, methods
+from bloomish.notation.import_time_calls import import_time_calls
+from bloomish.notation.recorded import Declared
+from bloomish.notation.source import statement_at
+
+OURS = "bloomish."
+"""The modules of bloomish itself, whose classes need no warnings for beginners."""
+SOURCE_CHECKS = (import_time_calls, dropped_conditions, methods, identity_tests)
+"""The checks that read the text of a class."""
+
+
+def lint_source(cls: type[Any], frame: FrameType) -> None:
+    """Warn of the mistakes in the text of the class statement that a frame runs."""
+    definition = None if cls.__module__.startswith(OURS) else statement_at(frame)
+    if isinstance(definition, ast.ClassDef):
+        source = ClassSource(frame, definition, scope_of(cls))
+        _record(cls, (warning for check in SOURCE_CHECKS for warning in check(source)))
+
+
+def lint_rules(
+    cls: type[Any], stated: ir.Program, program: ir.Program, new: Sequence[ir.Rule]
+) -> None:
+    """Warn of the mistakes in the `new` rules of a class.
+
+    `stated` has the rules as they were written, and `program` has what a service makes of them.
+    """
+    if cls.__module__.startswith(OURS):
+        return
+    spans = {rule.span for rule in new}
+    rewritten = [rule for rule in program.rules if rule.span in spans]
+    found = [*merged_items(program, rewritten), *merged_rows(program, rewritten)]
+    own_spans = {rule.span for rule in scope_of(cls).statements.rules}
+    own = [rule for rule in new if rule.span in own_spans]
+    found += crossed_columns(stated, own)
+    if program.service is not None:
+        found += unread_calls(stated, program.service, own)
+        found += missing_conditions(stated, own)
+    _record(cls, found)
+
+
+def lint_declarations(cls: type[Any]) -> None:
+    """Warn, once, of the rules that a class lacks.  Call this before the class is used."""
+    scope = scope_of(cls)
+    if scope.declaration_warnings is None:
+        scope.declaration_warnings = not_ignored(_unused_declarations(cls))
+        emit(scope.declaration_warnings)
+
+
+def warnings_of(cls: type[Any]) -> tuple[Diagnostic, ...]:
+    """Return all warnings about a class that is used as it is, in the order of their lines."""
+    lacking = scope_of(cls).declaration_warnings
+    if lacking is None:
+        lacking = not_ignored(_unused_declarations(cls))
+    distinct = dict.fromkeys((*_statement_warnings(cls), *lacking))
+    return tuple(sorted(distinct, key=lambda warning: (warning.span.file, warning.span.line)))
+
+
+def warnings_by_program(classes: Iterable[type[Any]]) -> dict[str, tuple[Diagnostic, ...]]:
+    """Return the warnings about some classes, by the name of the program of each."""
+    by_program: dict[str, tuple[Diagnostic, ...]] = {}
+    for cls in dict.fromkeys(classes):
+        by_program[cls.__name__] = (*by_program.get(cls.__name__, ()), *warnings_of(cls))
+    return by_program
+
+
+def _record(cls: type[Any], found: Iterable[Diagnostic]) -> None:
+    diagnostics = not_ignored(found)
+    scope_of(cls).statement_warnings += diagnostics
+    emit(diagnostics)
+
+
+def _statement_warnings(cls: type[Any]) -> Iterator[Diagnostic]:
+    """Yield the warnings about the statements of a class, of its bases and of what they embed."""
+    for base in cls.__mro__:
+        if "_bloomish_scope" in vars(base) and not base.__module__.startswith(OURS):
+            yield from scope_of(base).statement_warnings
+            for declared in scope_of(base).statements.declared:
+                if isinstance(declared, Embedding):
+                    for embedded in declared._programs:
+                        yield from _statement_warnings(embedded)
+
+
+def _unused_declarations(cls: type[Any]) -> Iterable[Diagnostic]:
+    # The inputs of claims show whole rows of the nodes, of which a claim needs only some columns.
+    is_claims = hasattr(cls, "_bloomish_claims")
+    if is_claims or cls.__module__.startswith(OURS):
+        return ()
+    program = compiled(cls).program
+    if program.service is not None:
+        return unused_in_service(Written(program))
+    declared = scope_of(cls).statements.declared
+    return unused_inputs(program, (own.name for own in declared if isinstance(own, Declared)))
