@@ -79,11 +79,13 @@ def _forgets(role: ir.Role) -> str:
         if role.members and not (table.durable or table.inserted_by)
         if not is_ignored("lost-at-failover", table.span)
     ]
-    if not lost:
+    # The user can put no comment into a module of the library, so the class may have it.
+    if not lost or is_ignored("lost-at-failover", program.span):
         return ""
+    span = lost[0].span if lost[0].span.file == program.span.file else program.span
     return Diagnostic(
         "lost-at-failover",
-        lost[0].span,
+        span,
         f"the role {role.name} is replicated, but a failover empties its tables that are not "
         f"durable: {', '.join(table.name for table in lost)}",
         "declare them with `durable=True`, unless the rules can do without their rows after a "

@@ -198,7 +198,7 @@ def unfilled_rosters(target: Target) -> tuple[str, ...]:
     first, name = rosters[0], program.name
     warning = Diagnostic(
         "unfilled-roster",
-        first.span,
+        first.span if first.span.file == program.span.file else program.span,
         f"no cluster fills the roster `{first.name}`, so {name} runs as one node that knows only "
         "itself",
         f"add the line `cluster = Cluster({first.role}={name} * 3)`, with `cluster =`",

@@ -51,4 +51,6 @@ def test_sarif_has_no_alerts_in_the_modules_of_bloomish(tmp_path, capsys) -> Non
         "    order = use(Outbox)\n"
     )
     run(["check", str(tmp_path / "shop.py"), "--format", "sarif"])
-    assert json.loads(capsys.readouterr().out)["runs"][0]["results"] == []
+    (result,) = json.loads(capsys.readouterr().out)["runs"][0]["results"]
+    assert result["ruleId"] == "unfilled-roster"
+    assert result["locations"][0]["physicalLocation"]["artifactLocation"]["uri"].endswith("shop.py")
