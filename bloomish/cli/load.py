@@ -131,9 +131,11 @@ async def _service_at(place: Place, patience: float) -> tuple[Editor, list[Any]]
 
 
 async def _send(work: Load, place: Place, editor: Editor, groups: Sequence[Any]) -> str:
-    """Load the rows into each group.  Return why that has failed, or ""."""
+    """Load the rows into each group that gets some.  Return why that has failed, or ""."""
+    needed = work.groups
+    targets = [(number, role) for number, role in groups if number in needed]
     try:
-        for number, role in groups or [(0, place.node)]:
+        for number, role in targets if groups else [(0, place.node)]:
             async with replace(place, node=role).open() as source:
                 own = replace(await Editor.of(source, editor.patience), version=editor.version)
                 await work.into(own, number if groups else None)

@@ -10,6 +10,7 @@ from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
 from bloomish.cli.patience import run_change
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import REPAIR_FROM, REPAIRS
+from bloomish.runtime.client.dialing import group_of_node
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_status import LogStatus
 from bloomish.runtime.operate.cluster.statuses import answering, as_operator, in_log
@@ -40,7 +41,7 @@ def repair(giver: str, cluster_file: str, patience: float) -> int:
 
 
 async def _run(file: ClusterFile, giver: str, patience: float) -> None:
-    up = await answering(file)
+    up = await answering(file, group_of_node(file.nodes, giver))
     logs = [log for log in up[giver]["logs"] if giver in log["members"]] if giver in up else []
     if not logs:
         raise BloomishError(

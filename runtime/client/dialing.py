@@ -12,6 +12,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import GROUPS
 from bloomish.runtime.client.connection import NodeConnection, Receiver
 from bloomish.runtime.client.errors import NodeUnavailable
+from bloomish.runtime.client.parallel_dialing import best_connection
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import Directory, UnknownNode, parse_host_port, role_name
 from bloomish.runtime.network.native_tls import contexts_of
@@ -118,33 +119,31 @@ class Dialer:
     ) -> NodeConnection:
         """Connect to a replica that is ready, or else to one that answers.
 
-        The replica of the last connection is tried first, because it knows the session.  If the
-        client has given up that connection, that replica is tried last.
+        The replica of the last connection is preferred, because it knows the session.  If the
+        client has given up that connection, any other replica that is ready is preferred.
         """
         last = self._last.node if self._last else ""
+        has_given_up = self._last is not None and self._last.given_up
         random.shuffle(names)
-        names.sort(key=lambda name: (name == last) == bool(self._last and self._last.given_up))
-        unready: dict[str, NodeConnection] = {}
-        faults, hopeless = [], True
-        try:
-            for name in names:
-                try:
-                    seconds = min(self.timeout, ONE_OF_MANY) if names[1:] else self.timeout
-                    connection = await self._open(directory, name, receiver, seconds)
-                except NodeUnavailable as fault:
-                    faults.append(str(fault))
-                    hopeless &= self.hopeless
-                    continue
-                if not connection.welcome.result().get("why_not_ready"):
-                    return connection
-                unready[name] = connection
-            if unready:
-                return unready.pop(last if last in unready else next(iter(unready)))
-        finally:
-            for connection in unready.values():
-                connection.close()
-        self.hopeless = hopeless
-        raise NodeUnavailable(", and ".join(sorted(set(faults))))
+        names.sort(key=lambda name: (name == last) == has_given_up)
+        seconds = min(self.timeout, ONE_OF_MANY) if names[1:] else self.timeout
+        faults, hopeless = set[str](), set[str]()
+
+        async def attempt(name: str) -> NodeConnection | None:
+            try:
+                return await self._open(directory, name, receiver, seconds)
+            except NodeUnavailable as fault:
+                faults.add(str(fault))
+                if self.hopeless:
+                    hopeless.add(name)
+                return None
+
+        preferred, avoided = ("", last) if has_given_up else (last, "")
+        connection = await best_connection(names, attempt, preferred, avoided)
+        if connection is None:
+            self.hopeless = len(hopeless) == len(names)
+            raise NodeUnavailable(", and ".join(sorted(faults)))
+        return connection
 
     async def _open(
         self, directory: Directory | None, address: str, receiver: Receiver, seconds: float
@@ -171,6 +170,10 @@ class Dialer:
                 assert connection is not None
                 await connection.welcome
                 return connection
+        except asyncio.CancelledError:  # this says nothing about the next attempt
+            if connection is not None:
+                connection.abort()
+            raise
         except BaseException as fault:
             self.hopeless = isinstance(fault, MISTAKES)
             if connection is not None:
@@ -199,6 +202,16 @@ def declared_roles(nodes: Iterable[str]) -> dict[str, list[str]]:
             found[stem] = [*takewhile(left.__contains__, (f"{stem}{n}" for n in count()))]
             left -= {*found[stem]}
     return dict(sorted((found | {role: [role] for role in left}).items()))
+
+
+def group_of_node(nodes: Iterable[str], name: str) -> list[str]:
+    """Return the nodes of the partition group that has the node `name`, or else all `nodes`."""
+    nodes = list(nodes)
+    role = role_name(name)
+    services = (groups for groups in declared_roles([*nodes, name]).values() if len(groups) > 1)
+    if any(role in groups for groups in services):
+        return [node for node in nodes if role_name(node) == role]
+    return nodes
 
 
 def _several(roles: Collection[str]) -> str:

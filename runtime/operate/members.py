@@ -21,6 +21,7 @@ from bloomish.programs.log.interface import (
 )
 from bloomish.runtime.client.client import LEAVE, NodeUnavailable, RemoteNode, RequestFailed
 from bloomish.runtime.client.copies import UnknownRequest, request
+from bloomish.runtime.client.dialing import group_of_node
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import HostPort, role_name
@@ -118,7 +119,8 @@ async def find_logs(
                 opening = as_operator(name, cluster=file.path, timeout=longest, wait=False)
                 nodes[name] = await stack.enter_async_context(opening)
 
-    asking = {asyncio.create_task(ask(name)) for name in file.nodes if name != leave_out}
+    needed = group_of_node(file.nodes, leave_out)
+    asking = {asyncio.create_task(ask(name)) for name in needed if name != leave_out}
     try:
         with suppress(TimeoutError):
             async with time_for_answer(GLANCE):

@@ -152,16 +152,7 @@ def _has_store(role: Role, name: str, status: Status | str) -> bool:
 async def _copy(file: ClusterFile, sources: Sequence[str], folder: Path, progress: Say) -> None:
     """Write the store of each source into a folder, all from one moment.  Raise _Again."""
     async with AsyncExitStack() as stack:
-        try:
-            async with asyncio.timeout(2 * ANSWER):
-                nodes = [
-                    await stack.enter_async_context(
-                        as_operator(name, cluster=file.directory, tls=file.tls, wait=False)
-                    )
-                    for name in sources
-                ]
-        except (RequestFailed, TimeoutError) as fault:
-            raise _Again(f"{fault or 'a node does not answer'}", cure=SEE_STATUS) from None
+        nodes = await _connections(file, sources, stack)
         offers = await asyncio.gather(*(_asked(node, "hold") for node in nodes))
         pairs = zip(nodes, offers, strict=True)
         copies = {node: OpenCopy(*one) for node, one in pairs if isinstance(one, tuple)}
@@ -180,6 +171,28 @@ async def _copy(file: ClusterFile, sources: Sequence[str], folder: Path, progres
                 )
         paths = [folder / f"{name}.sqlite" for name in sources]
         await fetch_all(nodes, [*copies.values()], paths, progress)
+
+
+async def _connections(
+    file: ClusterFile, names: Sequence[str], stack: AsyncExitStack
+) -> list[RemoteNode]:
+    """Connect to all these nodes at once.  Raise _Again."""
+    openings = (
+        as_operator(name, cluster=file.directory, tls=file.tls, timeout=2 * ANSWER, wait=False)
+        for name in names
+    )
+    # Let each attempt end, so that the stack has all connections that it must close.
+    results = await asyncio.gather(
+        *map(stack.enter_async_context, openings), return_exceptions=True
+    )
+    nodes = []
+    for result in results:
+        if isinstance(result, RequestFailed):
+            raise _Again(result.what, cure=result.cure or SEE_STATUS)
+        if isinstance(result, BaseException):
+            raise result
+        nodes.append(result)
+    return nodes
 
 
 async def _asked(node: RemoteNode, verb: str, *arguments: object) -> Any:

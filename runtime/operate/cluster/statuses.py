@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
@@ -56,8 +56,9 @@ async def statuses_of(
     traffic: bool = False,
     notice: Notice = lambda _: None,
     patience: float | None = None,
+    names: Collection[str] | None = None,
 ) -> dict[str, Status | str]:
-    """Return the status of each node, or a `NoAnswer`.
+    """Return the status of each node, or a `NoAnswer`.  With `names`, ask only these nodes.
 
     With `traffic`, a status also has the node's counts, and the `seconds` that the answer took.
     `notice` gets the collections of each node that answers.  `patience` replaces `PATIENCE`.
@@ -97,8 +98,9 @@ async def statuses_of(
                 return NoAnswer(f"cannot reach {host_port_text(file.nodes[name])}: nothing listens")
             return _as_told(fault, ASK_AGAIN)
 
-    answers = await asyncio.gather(*map(ask, file.nodes))
-    statuses = dict(zip(file.nodes, answers, strict=True))
+    names = file.nodes if names is None else names
+    answers = await asyncio.gather(*map(ask, names))
+    statuses = dict(zip(names, answers, strict=True))
     return believed({name: _with_context(name, statuses) for name in statuses})
 
 
@@ -135,9 +137,9 @@ def _loading(name: str, statuses: Statuses) -> Loading | None:
     )
 
 
-async def answering(file: ClusterFile) -> dict[str, Status]:
-    """Return the status of each node that answers."""
-    statuses = await statuses_of(file)
+async def answering(file: ClusterFile, names: Collection[str] | None = None) -> dict[str, Status]:
+    """Return the status of each node that answers.  With `names`, ask only these nodes."""
+    statuses = await statuses_of(file, names=names)
     return {name: one for name, one in statuses.items() if not isinstance(one, str)}
 
 

@@ -180,6 +180,11 @@ class Load:
         of the rows.
         """
 
+    @property
+    def groups(self) -> set[int]:
+        """The groups that get rows, if the service has groups."""
+        return {group for file in self._files for group in file.groups}
+
     async def into(self, editor: Editor, group: int | None = None) -> None:
         """Load the rows into one log.  With a `group`, load only the rows of that group."""
         left: list[_Piece] = []
