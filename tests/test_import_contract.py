@@ -22,6 +22,7 @@ ROOMS = (
     "version",
     "deprecated",
     "_engine",
+    "files",
     "ir",
     "lattices",
     "checks",

@@ -18,6 +18,7 @@ from typing import Any, Literal, NamedTuple
 from bloomish import ir
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.checks.drops import filters_its_keys
+from bloomish.files import WriteFailed, replace_file
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import ANSWER, Written, part
 from bloomish.ir.text import collection_text, rule_text, value_text
@@ -121,12 +122,10 @@ def save(service: Compiled, decisions: Mapping[str, Decision]) -> tuple[Path, di
         entries = {}
     before = _decisions(entries.get(name, {}))
     entries[name] = entry_of(service, decisions)
-    draft = file.with_suffix(".draft")
     try:
-        draft.write_text(text_of(entries), encoding="utf-8")
-        draft.replace(file)
-    except OSError as error:
-        raise BloomishError(f"{file}: {error.strerror}") from None
+        replace_file(file, text_of(entries).encode())
+    except WriteFailed as error:
+        raise BloomishError(error.what, cure=error.cure) from None
     return file, before
 
 

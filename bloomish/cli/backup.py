@@ -18,10 +18,10 @@ from bloomish.analysis.load import load_target
 from bloomish.cli.options import CLUSTER_FILE
 from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import ProgressLine
+from bloomish.files import destination, is_stream
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.files import is_stream
 from bloomish.runtime.node.guards.needs import needs_its_disk
 from bloomish.runtime.operate.backup import Replicas, Taken, has_one_log, take_backup
 from bloomish.runtime.operate.backup_files import is_backup
@@ -140,7 +140,7 @@ def backup(
             f"{target} is a pipe or a device, so it is not replaced", cure="name a file"
         )
     require_replaceable(target, "backup", is_backup)
-    require_unlisted(target)
+    require_unlisted(destination(target))
     file = ClusterFile.read(cluster_file)
     declared = roles(load_target(file.spec), tuple(file.nodes))
     if all_nodes or not has_one_log(declared):

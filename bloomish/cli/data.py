@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from contextlib import closing, suppress
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import click
 
 from bloomish.analysis.load import CannotBeCoordinated
+from bloomish.cli.printing import print_warning
 from bloomish.cli.terminal import write_data
+from bloomish.files import destination
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.visible import visible
 from bloomish.readers.text import input_lines
@@ -20,9 +23,10 @@ from bloomish.runtime.node.group.single import is_of_a_member
 from bloomish.runtime.node.replica.versions import Version, adopt
 from bloomish.runtime.node.start import node_program
 from bloomish.runtime.node.step.durable_delivery import TABLES
-from bloomish.runtime.operate.backup_files import is_backup
+from bloomish.runtime.operate.backup_files import copied_store, is_backup, without_warnings
 from bloomish.runtime.operate.imported import Reread, require_own_rows, signed
 from bloomish.runtime.operate.replacing import require_replaceable
+from bloomish.runtime.store.completeness import accept_gap, gap_in, missing_endings
 from bloomish.runtime.store.errors import StoreError, StoreInUse
 from bloomish.runtime.store.transfer import export_rows, import_rows
 from bloomish.runtime.store.upgrade import is_format_2
@@ -43,7 +47,14 @@ from bloomish.runtime.store.upgrade import is_format_2
     is_flag=True,
     help="Let `import` take an empty input, or one that lacks rows of the store's log.",
 )
-def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) -> int:
+@click.option(
+    "--accept-loss",
+    is_flag=True,
+    help="Let `export` read a store although files with its latest commits are missing.",
+)
+def data(
+    action: str, store: Path, cluster_file: str | None, allow_empty: bool, accept_loss: bool
+) -> int:
     """Write the durable tables of a stopped node as text, or read them back.
 
     \b
@@ -61,6 +72,8 @@ def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) 
     The replicas of a log must all be stopped at the same slot, and all get new data before one of
     them starts again.
     """
+    store = destination(store)  # the other files of a store lie beside it, not beside a link
+    missing = missing_endings(store)
     try:
         if is_of_a_member(store):
             raise BloomishError(
@@ -73,7 +86,8 @@ def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) 
             if cluster_file is not None and is_format_2(store):
                 file = ClusterFile.read(cluster_file)
                 running = node_program(file, store.stem, store.parent)[1].program
-            _write_lines(map(visible, signed(export_rows(store, TABLES, running), store)))
+            with _readable(store, missing, accept_loss) as source:
+                _write_lines(map(visible, signed(export_rows(source, TABLES, running), source)))
             return 0
         if cluster_file is None:
             raise BloomishError("`import` needs the program", cure="add `--cluster cluster.toml`")
@@ -95,6 +109,19 @@ def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) 
         raise BloomishError(str(fault)) from fault
     click.echo(f"{store}: {counted(count, 'row')}", err=True)
     return 0
+
+
+@contextmanager
+def _readable(store: Path, missing: Sequence[str], accepts_loss: bool) -> Iterator[Path]:
+    """Yield a store, or a copy if it may lack commits.  Once opened, it would look complete."""
+    if (gap := gap_in(store, store, missing)) is None:
+        yield store
+        return
+    with TemporaryDirectory() as folder:
+        copy = copied_store(store, Path(folder), store.stem)
+        accept_gap(copy, gap, accepts_loss, TABLES, print_warning)
+        with without_warnings():
+            yield copy
 
 
 def _write_lines(lines: Iterable[str]) -> None:

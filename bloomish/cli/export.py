@@ -14,11 +14,11 @@ import click
 from bloomish.analysis.load import load_target
 from bloomish.cli.printing import print_warning
 from bloomish.cli.web import API_AUTHORIZE, API_CALLER, API_ORIGIN
+from bloomish.files import NewFile, is_stream, make_folder, replace_file, replace_files
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.text import read_text
 from bloomish.runtime.network.cluster_file import BadClusterFile, ClusterFile
 from bloomish.runtime.network.directory import host_port_text
-from bloomish.runtime.network.files import replace_file
 from bloomish.runtime.node.group.keeper import on_processes
 from bloomish.runtime.operate.export.kubernetes import (
     APPLY,
@@ -128,15 +128,7 @@ def export(
         name: one.encode() if isinstance(one, str) else one for name, one in written.items()
     }
     _require_exported(folder, contents)
-    for name, content in contents.items():
-        path = folder / name
-        if name == "Dockerfile" and path.is_file():
-            content = with_own_lines(content.decode(), read_text(path)).encode()
-        path.parent.mkdir(parents=True, exist_ok=True)
-        if path.is_symlink():
-            path.unlink()
-        replace_file(path, content, 0o600 if path.suffix in (".key", ".token") else 0o644)
-        click.echo(path)
+    _write(folder, contents)
     if engine == "systemd":
         return
     if gone := sorted(before - _exported_nodes(folder)):
@@ -155,6 +147,26 @@ def export(
         click.echo("a new cluster with a log then needs `bloomish found`, in any pod", err=True)
 
 
+def _write(folder: Path, contents: Mapping[str, bytes]) -> None:
+    """Write all files of an export or none, and print their paths."""
+    make_folder(folder)
+    files = []
+    for name, content in contents.items():
+        path = folder / name
+        if name == "Dockerfile" and path.is_file():
+            content = with_own_lines(content.decode(), read_text(path)).encode()
+        make_folder(path.parent)
+        files.append(NewFile(path, content, 0o600 if path.suffix in (".key", ".token") else 0o644))
+    replace_files(file for file in files if not _links_to(file.path, file.content))
+    for file in files:
+        click.echo(file.path)
+
+
+def _links_to(path: Path, content: bytes) -> bool:
+    """Return whether a path is a link to a file with this content, such as the original."""
+    return path.is_symlink() and path.is_file() and path.read_bytes() == content
+
+
 def _require_exported(folder: Path, contents: Mapping[str, bytes]) -> None:
     """Raise BloomishError if the export would change a file that no earlier export has written."""
     has_head, listing = begins_with(b"# Made by `bloomish export "), folder / "kustomization.yaml"
@@ -162,12 +174,16 @@ def _require_exported(folder: Path, contents: Mapping[str, bytes]) -> None:
 
     def is_exported(path: Path) -> bool:
         name = path.relative_to(folder).as_posix()
-        if listed and (json.dumps(name) in listed or name == "Dockerfile" or path.suffix == ".whl"):
+        is_listed = json.dumps(name) in listed or name == "Dockerfile" or path.suffix == ".whl"
+        if listed and is_listed and not path.is_symlink():  # a link may lead to any file
             return True
         return has_head(path) or path.read_bytes() == contents[name]
 
     for name in contents:
-        require_replaceable(folder / name, "file of an earlier export", is_exported)
+        path = folder / name
+        if path.is_symlink() and is_stream(path):  # systemd masks a unit with a link to /dev/null
+            raise BloomishError(f"{path} is a link to {path.readlink()}", cure="remove the link")
+        require_replaceable(path, "file of an earlier export", is_exported)
 
 
 def _exported_nodes(folder: Path) -> set[str]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import errno
 import gc
 import os
 import sys
@@ -14,8 +13,9 @@ from typing import Any, NoReturn
 
 import click
 
+from bloomish.files import FULL_DISK, MAKE_ROOM, WriteFailed
 from bloomish.ir.diagnostics import ProgramWarning
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, Message
 
 WARNING_COMMANDS = ("check", "coordinate", "explore", "prove", "repl", "run", "sim", "torture")
 """The commands that show the warnings about a program.  Nodes and clients do not repeat them."""
@@ -56,6 +56,7 @@ TASKS = {
         "accept-version": "Accept that the running version of a service lacks a migration.",
         "drop-hidden": "Delete the tables and columns that a rollback has hidden.",
         "reset-time": "Set the agreed time of a service back to the clocks.",
+        "lost-calls": "Print the free calls that a replica has answered, and that the log lacks.",
         "repair": "Give all replicas the rows of one, if no majority agrees.",
         "give-up": "Let a log go on without a command that never ends.",
         "idle": "Let a watermark go on without a partition that gets no records.",
@@ -90,7 +91,7 @@ CLUSTER = "BLOOMISH_CLUSTER"
 """The environment variable with the cluster file.  It applies to the commands that require a
 cluster file, and to those in `MAY_NEED_ONE`.
 """
-MAY_NEED_ONE = ("call", "query", "load", "exec", "why", "why-not", "restore")
+MAY_NEED_ONE = ("call", "query", "load", "exec", "why", "why-not", "restore", "lost-calls")
 
 
 class PipeClosed(Exception):
@@ -222,9 +223,11 @@ def run(arguments: Sequence[str] | None = None) -> int:
     except (PipeClosed, BrokenPipeError):
         _discard_output()
         return 141
-    except OSError as error:  # such as a full disk
-        is_full = error.errno in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
-        cure = "make room on the disk, and run the command again" if is_full else ""
+    except WriteFailed as error:
+        click.echo(f"bloomish: {Message(error.what, error.cure)}", err=True)
+        return INPUT_OUTPUT_ERROR
+    except OSError as error:  # such as a full disk behind standard output
+        cure = MAKE_ROOM if error.errno in FULL_DISK else ""
         _report(error, "reading or writing failed", cure)
         return INPUT_OUTPUT_ERROR
     except Exception as error:

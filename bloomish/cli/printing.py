@@ -8,8 +8,8 @@ from pathlib import Path
 
 import click
 
+from bloomish.files import WriteFailed, replace_file, writing
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.network.files import replace_file
 from bloomish.runtime.operate.replacing import (
     PAGE,
     TRACE,
@@ -45,10 +45,11 @@ def write_file(path: Path, text: str, kind: str, *beginnings: bytes) -> None:
     An old file is replaced only if it is of the same `kind`, which has one of these `beginnings`.
     """
     try:
-        require_replaceable(path, kind, begins_with(*beginnings))
+        with writing(path):
+            require_replaceable(path, kind, begins_with(*beginnings))
         replace_file(path, text.encode())
-    except OSError as failure:
-        raise BloomishError(f"cannot write {path}: {failure.strerror}") from None
+    except WriteFailed as failure:
+        raise BloomishError(failure.what, cure=failure.cure) from None
 
 
 def write_trace(path: Path, lines: Iterable[str]) -> None:

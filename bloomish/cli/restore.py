@@ -18,6 +18,7 @@ from bloomish.cli.options import Number
 from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import ProgressLine
 from bloomish.cli.times import TIME_UNIT, TIME_ZONE
+from bloomish.files import destination
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.visible import visible
 from bloomish.runtime.input.times import Times
@@ -83,6 +84,11 @@ def _seconds(until: str, times: Times) -> float:
     help="Give all tasks new keys, for a copy that runs beside its original.",
 )
 @click.option(
+    "--accept-loss",
+    is_flag=True,
+    help="Restore the store of a replica although files with its latest commits are missing.",
+)
+@click.option(
     "--until",
     "until_text",
     metavar="TIME",
@@ -109,6 +115,7 @@ def restore(
     data: str | None,
     send: bool,
     new_salt: bool,
+    accept_loss: bool,
     until_text: str | None,
     time_zone: tzinfo | None,
     time_unit: str | None,
@@ -135,6 +142,9 @@ def restore(
     folder of `bloomish backup --follow`. A folder gives its newest moment, unless you choose one.
     A copy of a folder that was taken while the backup ran gives its last whole change.
 
+    A store is several files: name NODE.sqlite, with all other files NODE.* beside it. If they do
+    not show that the store has every commit, the command names the missing files, and refuses.
+
     A backup of all nodes needs a cluster file with the same nodes. Each of them may be `replicated`
     or not, whatever it was before.
 
@@ -152,7 +162,9 @@ def restore(
         raise click.UsageError("Missing option '--cluster'.")
     if send == (data is not None):
         raise click.UsageError("Give either --data or --send.")
-    source, file = _chosen_source(backup, until, before), ClusterFile.read(cluster_file)
+    # The other files of a store lie beside the file that a link leads to.
+    source = _chosen_source(destination(backup), until, before)
+    file = ClusterFile.read(cluster_file)
     if isinstance(source, Path) and is_whole(source):
         if new_salt:
             raise BloomishError(
@@ -160,12 +172,17 @@ def restore(
             )
         return _of_all_nodes(source, file, data)
     replicas = Replicas.of(file)
+    warnings: list[str] = []
     with _destination(file, replicas, data) as (stores, deliver):
         try:
             with ProgressLine() as line:
-                identity = restore_backup(source, replicas, stores, new_salt, line)
+                identity = restore_backup(
+                    source, replicas, stores, new_salt, line, accept_loss, warnings.append
+                )
         except StoreError as fault:
             raise BloomishError(str(fault)) from fault
+        for warning in warnings:
+            print_warning(warning)
         deliver(identity)
     if not isinstance(source, Path):
         click.echo(f"the stores have {source.text}")

@@ -16,6 +16,7 @@ from bloomish.analysis.load import load_target
 from bloomish.cli.options import EVALUATOR, FORMAT, TARGET, Number, Seconds, coordinated, replay
 from bloomish.cli.printing import print_lines, worst_status
 from bloomish.cli.progress import ProgressLine
+from bloomish.files import make_folder
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.simulation.linearizability.report import as_data, report_lines, summary_line
 from bloomish.runtime.simulation.torture import process_faults
@@ -201,7 +202,7 @@ def _check_folders(data: Path | None, histories: Path | None) -> None:
         raise BloomishError(f"--data {data}: there is no such folder")
     if histories is not None:
         try:
-            histories.mkdir(parents=True, exist_ok=True)
+            make_folder(histories)
         except OSError as fault:
             raise BloomishError(f"--histories {histories}: {fault.strerror}") from None
 

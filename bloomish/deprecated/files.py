@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import json
-import os
 from pathlib import Path
 from typing import Any
 
 from bloomish.deprecated import warn
+from bloomish.files import replace_file
 from bloomish.runtime.network.directory import Directory, host_port_text
 
 
@@ -18,9 +18,7 @@ class DirectoryFile(str):
         """Replace the file atomically."""
         nodes = {name: host_port_text(address) for name, address in directory.nodes.items()}
         text = json.dumps({"cluster": directory.cluster, "nodes": nodes})
-        draft = Path(f"{self}.{os.getpid()}")
-        draft.write_text(f"{text}\n", "utf-8")
-        draft.replace(self)
+        replace_file(Path(self), f"{text}\n".encode())
 
 
 def directory_as_cluster_file(text: str) -> dict[str, Any] | None:

@@ -68,7 +68,8 @@ EDITED = f"{SERVING}.edited"
 FEATURE_TABLES = frozenset(
     f"{SERVING}.{name}"
     for name in (
-        *("legal", "numbers", "bundle", "pending", "lost", "overtaken", "last_edit", "floors"),
+        *("legal", "numbers", "bundle", "pending", "last_edit", "floors"),
+        *("lost", "lost_stamp", "overtaken"),
         *("rights", "recalled", "yielded", "failure_count", "lapsed"),
         *("changes", "feed_origin", "change_span", "secret_key"),
     )
@@ -79,6 +80,10 @@ A version without the feature has no use for their rows.  An upgrade waits until
 """
 PENDING_CALLS = f"{SERVING}.pending"
 """The table with the free calls that a replica has answered, and that its log may lack."""
+LOST_CALLS, LOST_STAMPS, OVERTAKEN_CALLS = (
+    f"{SERVING}.{name}" for name in ("lost", "lost_stamp", "overtaken")
+)
+"""The tables about the free calls that a replica has answered, and that its log can never take."""
 LAPSED = f"{SERVING}.lapsed"
 """The table of the operations whose stale tables are older than their bound at this replica."""
 GROUPS = f"{SERVING}.groups"

@@ -7,7 +7,7 @@ secret: with this key, anybody can pretend to be any node.
 from __future__ import annotations
 
 import datetime
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -16,8 +16,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
+from bloomish.files import NewFile, make_folder, replace_files
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.network.files import replace_file
 
 AUTHORITY = "ca"
 YEARS = 10
@@ -33,11 +33,13 @@ def add_certificates(folder: Path, names: Iterable[str]) -> list[str]:
         return []
     has_authority = _path(folder, AUTHORITY, "pem").exists() or _is_there(folder, AUTHORITY)
     if missing == wanted and not has_authority:
-        folder.mkdir(parents=True, exist_ok=True)
+        make_folder(folder)
         authority = _Authority.create()
-        _write(folder, AUTHORITY, authority.key, authority.certificate)
-        return [AUTHORITY, *_add(folder, authority, missing)]
-    return _add(folder, _Authority.read(folder), missing)
+        own_pair = _pair(folder, AUTHORITY, authority.key, authority.certificate)
+        replace_files([*own_pair, *_new_pairs(folder, authority, missing)])
+        return [AUTHORITY, *missing]
+    replace_files(_new_pairs(folder, _Authority.read(folder), missing))
+    return missing
 
 
 def renew_certificates(folder: Path, names: Iterable[str]) -> list[str]:
@@ -53,9 +55,10 @@ def renew_certificates(folder: Path, names: Iterable[str]) -> list[str]:
             if not isinstance(key, ec.EllipticCurvePrivateKey):
                 raise BloomishError(f"another tool has made the key of {name}, and must renew it")
             renewed[name] = authority.sign(key, name)
-    for name, certificate in renewed.items():
-        content = certificate.public_bytes(serialization.Encoding.PEM)
-        replace_file(_path(folder, name, "pem"), content)
+    replace_files(
+        NewFile(_path(folder, name, "pem"), certificate.public_bytes(serialization.Encoding.PEM))
+        for name, certificate in renewed.items()
+    )
     return list(renewed)
 
 
@@ -116,15 +119,14 @@ class _Authority:
         )
 
 
-def _add(folder: Path, authority: _Authority, names: list[str]) -> list[str]:
+def _new_pairs(folder: Path, authority: _Authority, names: list[str]) -> Iterator[NewFile]:
     for name in names:
         key = ec.generate_private_key(ec.SECP256R1())
         try:
             certificate = authority.sign(key, name)
         except ValueError as fault:  # such as a name with an umlaut
             raise BloomishError(f"no certificate can name {name!r}: {fault}") from fault
-        _write(folder, name, key, certificate)
-    return names
+        yield from _pair(folder, name, key, certificate)
 
 
 def _path(folder: Path, name: str, kind: str) -> Path:
@@ -143,19 +145,18 @@ def _is_there(folder: Path, name: str) -> bool:
     )
 
 
-def _write(
+def _pair(
     folder: Path, name: str, key: ec.EllipticCurvePrivateKey, certificate: x509.Certificate
-) -> None:
-    """Write a key that only its owner can read, and its certificate.  Neither exists yet."""
+) -> list[NewFile]:
+    """Return the file of a key, which only its owner can read, and that of its certificate."""
     pem = serialization.Encoding.PEM
     private = key.private_bytes(
         pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )
-    for kind, mode, content in (
-        ("key", 0o600, private),
-        ("pem", 0o644, certificate.public_bytes(pem)),
-    ):
-        replace_file(_path(folder, name, kind), content, mode)
+    return [
+        NewFile(_path(folder, name, "key"), private, 0o600),
+        NewFile(_path(folder, name, "pem"), certificate.public_bytes(pem), 0o644),
+    ]
 
 
 def _name(text: str) -> x509.Name:

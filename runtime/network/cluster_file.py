@@ -20,7 +20,6 @@ from __future__ import annotations
 
 import json
 import logging
-import os
 import tomllib
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, fields
@@ -28,6 +27,7 @@ from pathlib import Path
 from typing import Any
 
 from bloomish.deprecated.files import directory_as_cluster_file
+from bloomish.files import replace_file
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.text import BadText, read_text
 from bloomish.runtime.network.context import Limits
@@ -98,10 +98,7 @@ class ClusterFile:
 
     def write(self, path: str | Path) -> None:
         """Replace the file atomically: readers see the old file or the new one."""
-        target = Path(path)
-        draft = target.with_name(f".{target.name}.{os.getpid()}")
-        draft.write_text(self.text(), encoding="utf-8")
-        draft.replace(target)
+        replace_file(Path(path), self.text().encode())
 
     def text(self) -> str:
         """Return the content as TOML."""

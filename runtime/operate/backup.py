@@ -19,13 +19,13 @@ from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, nullconte
 from dataclasses import dataclass
 from pathlib import Path
 from secrets import token_hex
-from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple, cast
 
 from rich.filesize import decimal
 
 from bloomish import ir
 from bloomish.analysis.load import load_target
+from bloomish.files import WriteFailed
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.migrations import VOID
 from bloomish.programs.log.interface import APPLIED, CURRENT, RUNNING
@@ -40,11 +40,18 @@ from bloomish.runtime.node.replica.checksums import differences_text
 from bloomish.runtime.node.replica.log_tail import followed_log
 from bloomish.runtime.node.replica.membership import log_prefixes
 from bloomish.runtime.node.replica.versions import Version, version_of
-from bloomish.runtime.operate.backup_files import OpenedBackup, archived, member, opened_backup
+from bloomish.runtime.operate.backup_files import (
+    OpenedBackup,
+    archived,
+    backup_drafts,
+    member,
+    opened_backup,
+)
 from bloomish.runtime.operate.backup_origins import marks_of, replace_backup
 from bloomish.runtime.operate.regrouping import SETBACKS
-from bloomish.runtime.store.copies import require_whole
-from bloomish.runtime.store.upgrade import TIME
+from bloomish.runtime.store.copies import NOT_ALL_ROWS, require_whole
+from bloomish.runtime.store.database import CLOSED, YES
+from bloomish.runtime.store.upgrade import TIME, saved_note
 from bloomish.targets.roles import Roles, roles
 
 ANSWER = 3.0
@@ -167,9 +174,8 @@ async def take_backup(
             cure=f"choose among {', '.join(replicas.names)}",
         )
     pause = token_hex(8) if len(replicas.groups) > 1 else None
-    target.absolute().parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    with TemporaryDirectory(prefix=f".{target.name}.", dir=target.parent) as folder:
-        paths = [Path(folder, member(number)) for number in range(len(replicas.groups))]
+    with backup_drafts(target) as folder:
+        paths = [folder / member(number) for number in range(len(replicas.groups))]
         async with AsyncExitStack() as stack:
             choosing = (_source(file, group, stack, warn, chosen) for group in replicas.groups)
             nodes = await asyncio.gather(*choosing)
@@ -253,6 +259,8 @@ def _check(
         position = position_of(sources[0].program, [one.store.lazy_rows() for one in sources])
     for path in paths:
         require_whole(path, target)
+        if saved_note(path, CLOSED) != YES:  # a restore would take it for a part of a store
+            raise WriteFailed(None, NOT_ALL_ROWS, target)
     return rows, position
 
 

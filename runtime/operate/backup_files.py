@@ -12,6 +12,7 @@ from typing import NamedTuple
 from zipfile import BadZipFile, ZipFile
 
 from bloomish import ir
+from bloomish.files import WriteFailed, destination, draft_folder, writing
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.text import file_lines
 from bloomish.runtime.node.replica.versions import Version
@@ -20,7 +21,7 @@ from bloomish.runtime.operate.imported import require_whole_export
 from bloomish.runtime.store.copies import ENDINGS
 from bloomish.runtime.store.database import META, PROGRAM, RELEASE
 from bloomish.runtime.store.disk import make_private
-from bloomish.runtime.store.errors import StoreDamaged, StoreError
+from bloomish.runtime.store.errors import DiskProblem, StoreDamaged, StoreError
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.tables import quoted
 from bloomish.runtime.store.transfer import import_rows
@@ -69,6 +70,29 @@ def is_whole(path: Path) -> bool:
     with suppress(BadZipFile, OSError), ZipFile(path) as archive:
         return NODES in archive.namelist()
     return False
+
+
+@contextmanager
+def store_drafts(path: Path, beside: Path, prefix: str) -> Iterator[Path]:
+    """Yield a `draft_folder` for stores.  A problem of its disk is one of writing `path`."""
+    try:
+        with draft_folder(path, beside, prefix) as folder:
+            yield folder
+    except DiskProblem as fault:
+        raise WriteFailed(None, fault.problem, path) from fault
+
+
+@contextmanager
+def backup_drafts(backup: Path) -> Iterator[Path]:
+    """Yield a temporary folder on the disk that will hold a backup.
+
+    The folders of a link's destination are not created, because a disk may be unmounted there.
+    """
+    with writing(backup):
+        backup.absolute().parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        target = destination(backup)
+    with store_drafts(backup, target.parent, f".{target.name}.") as folder:
+        yield folder
 
 
 def archived(stores: Sequence[Path], path: Path) -> Path:
@@ -123,6 +147,8 @@ def opened_backup(
             store = open_store(copy, source, program, version.values, TABLES, version.restored)
         except StoreDamaged as fault:
             raise StoreDamaged(backup, fault.problem, fault.table, "use another backup") from fault
+        except DiskProblem:
+            raise
         except StoreError as fault:
             raise StoreError(str(fault).replace(str(copy), str(backup))) from fault
     with closing(store):
@@ -131,9 +157,9 @@ def opened_backup(
         yield OpenedBackup("" if is_export else source, store, program)
 
 
-def copied_store(store: Path, folder: Path) -> Path:
+def copied_store(store: Path, folder: Path, name: str = "copy") -> Path:
     """Copy a backup, or all files of the store of a stopped node, into a folder."""
-    copy = folder / "copy.sqlite"
+    copy = folder / f"{name}.sqlite"
     if store.with_suffix(".mark").exists():
         saved_note(store, "node")  # raises an error if the store's node is running
     files = {copy: store}

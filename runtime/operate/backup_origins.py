@@ -19,6 +19,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from zipfile import BadZipFile, ZipFile
 
+from bloomish.files import destination
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import ADOPTED, CONFIGURATION, DISK, IDENTITY, SALT
 from bloomish.runtime.node.guards.greetings import NOTE
@@ -62,12 +63,13 @@ def _marks_of_logs(db: sqlite3.Connection) -> Iterator[str]:
 
 
 def replace_backup(draft: Path, marks: Iterable[Marks], target: Path) -> Path | None:
-    """Move a finished backup, whose stores have these marks, to `target`.
+    """Move a finished backup, whose stores have these marks, to `target` or where that links to.
 
     Raise BloomishError if that is the backup of another cluster.  If the new backup does not
     supersede the file for any other reason, give that file a new name, and return the name.
     """
     distinct, kept = {*marks}, None
+    place = destination(target)
     if begins_with(ZIP)(draft):
         with ZipFile(draft, "a") as archive:
             archive.comment = json.dumps(sorted(map(sorted, distinct))).encode()
@@ -81,11 +83,11 @@ def replace_backup(draft: Path, marks: Iterable[Marks], target: Path) -> Path | 
                 "another file",
             )
         if not (theirs and all((one & ours) - {UNSALTED} for one in theirs)):
-            names = (target.with_name(f"{target.name}.kept-{number}") for number in count(1))
-            kept = target.rename(next(one for one in names if not os.path.lexists(one)))
-            sync_folder(target.absolute().parent)
-    draft.replace(target)
-    sync_folder(target.absolute().parent)
+            names = (place.with_name(f"{place.name}.kept-{number}") for number in count(1))
+            kept = place.rename(next(one for one in names if not os.path.lexists(one)))
+            sync_folder(place.absolute().parent)
+    draft.replace(place)
+    sync_folder(place.absolute().parent)
     return kept
 
 

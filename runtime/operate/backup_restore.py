@@ -3,26 +3,34 @@
 from __future__ import annotations
 
 import json
+import shlex
 import shutil
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, closing
+from contextlib import AbstractContextManager, ExitStack, closing
 from pathlib import Path
 from secrets import token_hex
-from tempfile import TemporaryDirectory
 from typing import cast
 
-from bloomish.ir.errors import BloomishError
+from bloomish.files import writing
+from bloomish.ir.errors import BloomishError, Message, counted
 from bloomish.programs.log.restoring import Tables
 from bloomish.runtime.node.replica.founding import DISKS, IDENTITY
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import Group, Replicas, require_one_moment
-from bloomish.runtime.operate.backup_files import OpenedBackup, opened_backup, unpacked
+from bloomish.runtime.operate.backup_files import (
+    OpenedBackup,
+    opened_backup,
+    store_drafts,
+    unpacked,
+)
 from bloomish.runtime.operate.continuous.moments import Moment
 from bloomish.runtime.operate.continuous.replay import advance
+from bloomish.runtime.operate.lost_calls import pending_calls
 from bloomish.runtime.operate.regrouping import group_count, regrouped
 from bloomish.runtime.operate.restoring import restored
-from bloomish.runtime.store.copies import put_in_place, require_whole
+from bloomish.runtime.store.completeness import accept_gap, gap_in, missing_endings
+from bloomish.runtime.store.copies import put_in_place, require_whole, sync_file
 from bloomish.runtime.store.disk import make_private
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import saved_program
@@ -34,29 +42,54 @@ def restore_backup(
     stores: Mapping[str, Path],
     new_salt: bool = False,
     progress: Callable[[str], None] = lambda text: None,
+    accepts_loss: bool = False,
+    warn: Callable[[str], None] = lambda text: None,
 ) -> str:
-    """Write the store of each replica of a new cluster.  Return the cluster's identity."""
+    """Write the store of each replica of a new cluster.  Return the cluster's identity.
+
+    Without `accepts_loss`, refuse the store of a replica if it may lack acknowledged commits.
+    """
     for path in stores.values():
         require_no_store(path)
     backup = source if isinstance(source, Path) else source.folder.require_there(source.copy)
     identity, salt = token_hex(8), token_hex(8) if new_salt else None
-    # Work on the disk of the new stores, because the usual temporary folder may be in memory.
-    beside = next(one for one in stores[replicas.names[0]].absolute().parents if one.exists())
+    missing = missing_endings(backup)
     drafts: dict[str, Path] = {}
-    with TemporaryDirectory(prefix=".restore-", dir=beside) as folder:
-        copies = unpacked(backup, Path(folder))
+    with restore_drafts(stores[replicas.names[0]].parent) as folder:
+        copies = unpacked(backup, folder)
+        if len(copies) == 1 and (gap := gap_in(copies[0], backup, missing)):
+            accept_gap(copies[0], gap, accepts_loss, TABLES, warn)
         if isinstance(source, Moment):
             advance(copies[0], source, replicas.groups[0].version, progress)
         with ExitStack() as stack:
             sources = _sources(copies, backup, replicas.groups, stack)
             for group, opened in zip(replicas.groups, sources, strict=True):
+                if warning := _unlogged_calls(opened, backup):
+                    warn(warning)
                 progress(f"writing the stores of {group.role}")
                 drafts |= _new_stores(group, opened, identity, time.time(), salt)
         for name, draft in drafts.items():
             require_whole(draft, stores[name])
-        for name, draft in drafts.items():
-            move_store(draft, stores[name])
+        place_stores({stores[name]: draft for name, draft in drafts.items()}, shutil.move)
     return identity
+
+
+def _unlogged_calls(source: OpenedBackup, path: Path) -> str:
+    """Return a warning if a store or an export has free calls that the restore leaves out.
+
+    In a backup, such calls were answered after the backup began.
+    """
+    is_export = not source.replica
+    if source.store.is_new or not (is_export or path.suffix == ".sqlite"):
+        return ""
+    if not (calls := pending_calls(source.store.lazy_rows())):
+        return ""
+    store = "STORE" if is_export else shlex.quote(str(path))
+    return Message(
+        f"the new cluster lacks {counted(len(calls), 'free call')} that this replica has "
+        "answered, but has not brought into its log",
+        f"keep the replica's store, and repeat what `bloomish lost-calls --store {store}` prints",
+    )
 
 
 def require_no_store(path: Path) -> None:
@@ -135,10 +168,29 @@ def _new_stores(
     return drafts
 
 
-def move_store(draft: Path, path: Path) -> None:
-    """Move a closed store to `path`, which may be on another disk."""
-    fresh = path.with_name(f".{path.name}")
-    make_private(fresh)
-    for ending in (".sqlite", ".mark"):
-        shutil.move(draft.with_suffix(ending), fresh.with_suffix(ending))
-    put_in_place(fresh, path)
+def restore_drafts(data: Path) -> AbstractContextManager[Path]:
+    """Return a temporary folder on the disk of a new data folder.
+
+    The usual temporary folder may be in memory.
+    """
+    folders = (data.absolute(), *data.absolute().parents)
+    return store_drafts(data, next(filter(Path.exists, folders)), ".restore-")
+
+
+def place_stores(drafts: Mapping[Path, Path], transfer: Callable[[Path, Path], object]) -> None:
+    """Put closed stores in their places, which may be on other disks.  A full disk places none.
+
+    `drafts` has the draft for each place.  `transfer` moves or copies a file.
+    """
+    staged = {place: place.with_name(f".{place.name}") for place in drafts}
+    with ExitStack() as cleanup:
+        for place, fresh in staged.items():
+            for ending in (".sqlite", ".mark"):
+                with writing(place):
+                    make_private(file := fresh.with_suffix(ending))
+                    cleanup.callback(file.unlink, missing_ok=True)
+                    transfer(drafts[place].with_suffix(ending), file)
+                    sync_file(file)
+        for place, fresh in staged.items():
+            with writing(place):
+                put_in_place(fresh, place)

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.service import SERVING
+from bloomish.ir.service import PENDING_CALLS, SERVING
 from bloomish.programs.log.interface import (
     ADD,
     CONFIGURATION,
@@ -204,6 +204,12 @@ async def remove_member(file: ClusterFile, log: RunningLog, name: str, force: bo
     if LEAVE in log.node.collections and not force:
         await _drain(file, log, name)
     await log.change(REMOVE, (name,), lambda now: name not in now)
+    if force and PENDING_CALLS in log.node.collections:
+        log.say(
+            f"warning: free calls that {name} has answered may be only on its disk\n"
+            f"  help: if that disk comes back, `bloomish lost-calls --store DIR/{name}.sqlite` "
+            "prints them"
+        )
 
 
 async def _drain(file: ClusterFile, log: RunningLog, name: str) -> None:

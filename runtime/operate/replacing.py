@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
+from bloomish.files import is_stream
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.network.files import is_stream
 
 TRACE, PAGE = b'{"kind":"', b'<!doctype html>\n<html lang="en">'
 """The first bytes of a trace, and of a page that draws a run."""

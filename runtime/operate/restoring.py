@@ -20,6 +20,7 @@ from functools import partial
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.migrations import CLOSING, OUTCOME, VOID
+from bloomish.ir.service import LOST_CALLS, LOST_STAMPS, OVERTAKEN_CALLS
 from bloomish.programs.log.interface import session_of
 from bloomish.programs.log.restoring import (
     Tables,
@@ -39,6 +40,7 @@ FENCE = (ir.Column("token", ir.Lattice("Max", (ir.Plain("int"),))),)
 """The columns of a table that has the last fencing token."""
 REPLICA = ir.Column("replica", ir.Plain("Address"), key=True)
 """The first column of a table that has rows of one replica."""
+LOST_TABLES = (LOST_CALLS, LOST_STAMPS, OVERTAKEN_CALLS)
 LEAP = 10**12
 """How far a number jumps if it is ahead of the clock."""
 OWN_COUNTS = {"Stamps.copy": ("latest",), "Marks.mark": ("sent", "taken", "dropped", "reported")}
@@ -108,6 +110,8 @@ def restored(
         shared |= new_identity(log, tables, identity, salt)
     for place, (node, disk) in enumerate(disks.items()):
         own = dict(shared)
+        if place > 0:  # only the first replica goes on reporting the lost calls of the source
+            own |= {name: [] for name in LOST_TABLES if name in tables}
         for log in logs:
             own |= new_disk(log, disk)
         for sender in senders(program):

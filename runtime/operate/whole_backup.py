@@ -38,9 +38,14 @@ from bloomish.runtime.node.status.groups import primaries
 from bloomish.runtime.node.status.health import has_votes
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import fetch_all, in_thread
-from bloomish.runtime.operate.backup_files import NODES, opened_backup, without_warnings
+from bloomish.runtime.operate.backup_files import (
+    NODES,
+    backup_drafts,
+    opened_backup,
+    without_warnings,
+)
 from bloomish.runtime.operate.backup_origins import marks_of, replace_backup
-from bloomish.runtime.operate.backup_restore import move_store, require_no_store
+from bloomish.runtime.operate.backup_restore import place_stores, require_no_store, restore_drafts
 from bloomish.runtime.operate.beginning import require_waiting, send_stores
 from bloomish.runtime.operate.cluster.statuses import as_operator, statuses_of
 from bloomish.runtime.store.copies import require_whole
@@ -78,9 +83,7 @@ async def take_whole_backup(
     file: ClusterFile, declared: Roles, target: Path, progress: Say = lambda text: None
 ) -> Whole:
     """Write a backup of all nodes, with all that they have acknowledged before this call."""
-    target.absolute().parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    with TemporaryDirectory(prefix=f".{target.name}.", dir=target.parent) as name:
-        folder = Path(name)
+    with backup_drafts(target) as folder:
         for left in reversed(range(ATTEMPTS)):
             try:
                 sources, absent = _sources(declared, await statuses_of(file))
@@ -261,18 +264,15 @@ def restore_whole(backup: Path, declared: Roles, data: str, progress: Say) -> Re
     for name, folder in folders.items():
         require_no_store(folder / f"{name}.sqlite")
         require_no_store(folder / f"{declared.node_of(name)}.sqlite")
-    beside = next(one for one in (folder / "-").absolute().parents if one.exists())
-    with TemporaryDirectory(prefix=".restore-", dir=beside) as temporary:
-        drafts = {path.stem: path for path in _unpacked(backup, declared, Path(temporary))}
+    with restore_drafts(folder) as temporary:
+        drafts = {path.stem: path for path in _unpacked(backup, declared, temporary)}
         for node, draft in drafts.items():
             progress(f"writing the store of {node}")
             _renew(draft, backup, declared.of(node), identity)
         filled = {one: folders[one] for one in folders if declared.node_of(one) in drafts}
-        for node, folder in {(declared.node_of(one), filled[one]) for one in filled}:
-            copy = Path(temporary, ".next.sqlite")
-            for ending in (".sqlite", ".mark"):
-                shutil.copy(drafts[node].with_suffix(ending), copy.with_suffix(ending))
-            move_store(copy, folder / f"{node}.sqlite")
+        places = {(declared.node_of(name), folder) for name, folder in filled.items()}
+        stores = {folder / f"{node}.sqlite": drafts[node] for node, folder in sorted(places)}
+        place_stores(stores, shutil.copy)
     replicas = (one for role in declared.roles if log_prefixes(role.program) for one in role.nodes)
     return Restored(identity, filled, [one for one in replicas if one not in drafts])
 

@@ -17,11 +17,13 @@ import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
+from bloomish.ir.errors import Message
 from bloomish.runtime.store.disk import make_private, sync_folder
-from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.errors import DiskProblem
 
 ENDINGS = (".sqlite", ".sqlite-wal", ".1.journal", ".2.journal", ".mark")
 """The files of a store, in their order in a copy."""
+NOT_ALL_ROWS = "the disk did not take all rows, and may be full"
 PIECE = 1 << 20
 """The size of one piece of a copy, in bytes."""
 UNSYNCED = 8 * PIECE
@@ -118,10 +120,9 @@ class CopyWriter:
 def require_whole(fresh: Path, replaced: Path) -> None:
     """Raise StoreError if the closed store `fresh` still has journals or a write-ahead log."""
     if any(fresh.with_suffix(ending).exists() for ending in ENDINGS[1:-1]):
-        raise StoreError(
-            f"{fresh}: not all rows could be written to it, so {replaced.name} stays as it was",
-            cure="if the disk is full, free some space.  Then try again",
-        )
+        what = f"{fresh}: not all rows could be written to it, so {replaced.name} stays as it was"
+        cure = "if the disk is full, free some space.  Then try again"
+        raise DiskProblem(Message(what, cure), NOT_ALL_ROWS)
 
 
 def sync_file(path: Path) -> None:

@@ -77,6 +77,8 @@ PROGRAM.
 """
 RELEASE = "release"
 """The name under which META holds the version of bloomish that opened the file last."""
+CLOSED, YES, NO = "closed", "yes", "no"
+"""Under the name CLOSED, META says whether the store was closed with all commits in this file."""
 _META = quoted(META)
 _META_SCHEMA = f"CREATE TABLE {_META} (name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID"
 SET_META = f"INSERT OR REPLACE INTO {_META} VALUES (?, ?)"
@@ -104,6 +106,15 @@ class Content:
     omitted: Omitted | None
     has_next: bool
     """Whether an upgrade is unfinished: the tables are not yet those of the NEXT program."""
+
+
+def commits_in(state: str) -> tuple[CommitId, Omitted | None]:
+    """Return the last commit and the omitted rows that a state names.  Raise ValueError."""
+    head, _, note = state.partition(" omits ")
+    number, checksum, *_ = head.split(" ")
+    until, _, rows = note.partition(" ")
+    omitted = Omitted(int(until), bytes.fromhex(rows)) if note else None
+    return CommitId(int(number), bytes.fromhex(checksum)), omitted
 
 
 def insert_rows(
@@ -264,11 +275,8 @@ class Database:
         Raise StoreError if they do not match their checksum.
         """
         try:
-            state, _, note = meta["state"].partition(" omits ")
-            number, checksum, proof, *rest = state.split(" ")
-            until, _, rows = note.partition(" ")
-            omitted = Omitted(int(until), bytes.fromhex(rows)) if note else None
-            last = CommitId(int(number), bytes.fromhex(checksum))
+            last, omitted = commits_in(meta["state"])
+            proof, *rest = meta["state"].partition(" omits ")[0].split(" ")[2:]
             if len(rest) == len(self.tables) - len(self._own):
                 rest += ["0"] * len(self._own)
             digests = {
@@ -363,6 +371,7 @@ class Database:
             self._db.executemany(SET_META, [*self._meta.items(), ("state", self._state(last))])
         run(SET_META, self._program)
         run(SET_META, (RELEASE, __version__))
+        run(SET_META, (CLOSED, NO))
         run("COMMIT")
         self._number = last.number
         # The last process may have been killed before it synced its last commit.  Sync that commit
@@ -520,7 +529,7 @@ class Database:
 
     def notes(self) -> dict[str, str]:
         """Return all texts that `set_note` has saved, by name."""
-        own = {*self._meta, PROGRAM, NEXT, RELEASE, "state"}
+        own = {*self._meta, PROGRAM, NEXT, RELEASE, CLOSED, "state"}
         rows = self._db.execute(f"SELECT name, value FROM {_META}")
         return {name: text for name, text in rows if name not in own}
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sqlite3
 from pathlib import Path
 
-from bloomish.ir.errors import HELP, CurableError
+from bloomish.ir.errors import HELP, CurableError, Message
 from bloomish.runtime.store.disk import disk_problem
 
 REPLACE = (
@@ -20,6 +20,17 @@ class StoreError(CurableError):
 
 class StoreInUse(StoreError):
     """Another process has the store open."""
+
+
+class DiskProblem(StoreError):
+    """The disk is full, read-only or failing.  `problem` says so without naming a file."""
+
+    def __init__(self, text: str, problem: str) -> None:
+        super().__init__(text, problem)
+        self.problem = problem
+
+    def __str__(self) -> str:
+        return str(self.args[0])
 
 
 class StoreDamaged(StoreError):
@@ -39,7 +50,7 @@ class StoreDamaged(StoreError):
 def store_error(path: Path, fault: Exception | str, table: str = "") -> StoreError:
     """Return the error that the user sees."""
     if isinstance(fault, Exception) and (text := disk_problem(fault, path)):
-        return StoreError(f"{_place(path, table)}: {text}")
+        return DiskProblem(f"{_place(path, table)}: {text}", Message.of(text).what)
     if is_locked(fault):
         return StoreInUse(
             f"{_place(path, table)}: another process uses it",

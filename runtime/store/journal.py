@@ -41,6 +41,11 @@ _HEADER = Struct(f"<I{CHECKSUM_BYTES}s")
 """Each record starts with the size of its content, and the checksum of the commit."""
 
 
+def journal_paths(store: Path) -> list[Path]:
+    """Return the paths of the two journals of a store."""
+    return [store.with_suffix(f".{number}.journal") for number in (1, 2)]
+
+
 def next_commit(last: CommitId, content: bytes) -> CommitId:
     """Return the id of the commit that follows `last` and has this content."""
     if ENGINE:

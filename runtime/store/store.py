@@ -25,7 +25,7 @@ import shutil
 import sqlite3
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import Future
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from functools import partial
 from hashlib import blake2b
 from pathlib import Path
@@ -45,11 +45,11 @@ from bloomish.runtime.store.commit_marker import (
     read_marker,
 )
 from bloomish.runtime.store.copies import CopyWriter, StoreCopy
-from bloomish.runtime.store.database import NEXT, PAGE_SIZE, Content
+from bloomish.runtime.store.database import CLOSED, NEXT, PAGE_SIZE, YES, Content
 from bloomish.runtime.store.disk import make_private
 from bloomish.runtime.store.errors import StoreError, store_error
 from bloomish.runtime.store.invariants import require
-from bloomish.runtime.store.journal import Journal, Recovered, next_commit
+from bloomish.runtime.store.journal import Journal, Recovered, journal_paths, next_commit
 from bloomish.runtime.store.lazy_rows import LazyRows
 from bloomish.runtime.store.moving import Moving
 from bloomish.runtime.store.net import NetChanges
@@ -105,7 +105,7 @@ class Store:
     ) -> None:
         self.path = Path(path)
         self.marker_path = self.path.with_suffix(".mark")
-        self._journal_paths = [self.path.with_suffix(f".{n}.journal") for n in (1, 2)]
+        self._journal_paths = journal_paths(self.path)
         self._database = RewritableDatabase(self.path, address, program, values, own)
         self._pending: list[Mapping[str, bytes]] = []
         """The changes since the last commit."""
@@ -575,4 +575,7 @@ class Store:
             self.empty_journals()
         except StoreError as fault:
             log.warning("%s\n  The journals keep the last commits until the next start", fault)
+        else:
+            with suppress(StoreError):  # the commit marker still shows that the files are complete
+                self._database.set_note(CLOSED, YES)
         self._files.close()

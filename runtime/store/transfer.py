@@ -72,7 +72,7 @@ def export_rows(
     elif program is None:
         raise BloomishError(f"{path}: this is no store of a node, or it was never written")
     else:
-        store = Store(path, path.stem, program, _values(program), own)
+        store = Store(path, path.stem, program, values_of(program), own)
         tables = store.tables() or {}
         store.close()
     has_key = any(one.name == SECRET_KEY for one in program.collections)
@@ -115,7 +115,7 @@ def import_rows(
     `changes` maps a table to a function that changes each of its rows.  The escrow rights of a
     backup are not checked, because a restore ends them.
     """
-    values = _values(program)
+    values = values_of(program)
     rows, digests = _parse({table.name: table for table in _tables(program, own)}, values, lines)
     if not (allow_empty or any(rows.values())):
         raise BadRows(
@@ -208,7 +208,8 @@ def _added_tables(
     }
 
 
-def _values(program: ir.Program) -> Values:
+def values_of(program: ir.Program) -> Values:
+    """Return the values of a stored program, with the lattices that can be imported."""
     externals = find_externals(program)
     return Values(program.lattices, externals.lattices if externals is not None else {})
 

@@ -153,7 +153,7 @@ def test_no_command_takes_rows_from_a_foreign_cluster_or_a_foreign_store(kept, t
             assert site.run(*words_)[0] in (1, 2), words_
         for words_ in (
             *("repair --from book-0", "drop-hidden --all", "give-up 1", "reset-time"),
-            *("accept-version", "found", "idle payments"),
+            *("accept-version", "found", "idle payments", "lost-calls --forget"),
         ):
             assert site.run(*words_.split())[0] in (0, 1, 2), words_
         assert site.rows("payments") == paid
@@ -531,6 +531,7 @@ MEMBERS = "a_change_of_members_loses_no_call_whenever_it_fails"
 DISK = "a_node_whose_disk_is_full_says_so_and_goes_on_when_there_is_space"
 COMMITS = "a_node_that_is_killed_at_any_commit_has_its_long_values"
 PIPES = "each_process_is_killed_and_a_second_reader_adds_nothing"
+LOST = "the_calls_of_a_removed_replica_are_reported_until_they_are_forgotten"
 DROPPED = "hidden_rows_survive_backups_and_exports_until_they_are_dropped"
 
 
@@ -556,6 +557,7 @@ WRITERS = {
     "idle": (NO_FILE, FOREIGN, ORDER, ORDER),
     "ldfi": (OUTPUT, NO_CLUSTER, OUTPUT, OUTPUT),
     "load": (Exempt("it writes only a temporary file"), FOREIGN, LOAD, LOAD),
+    "lost-calls": (NO_FILE, FOREIGN, LOST, LOST),
     "members": (NO_FILE, FOREIGN, f"{MEMBERS} {ORDER}", f"{MEMBERS} {ORDER}"),
     "new": (NEW, NO_CLUSTER, NEW, NEW),
     "node": (WRONG, WRONG, DISK, COMMITS),

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import click
 
+from bloomish.files import DRAFT, NewFile, make_folder, replace_files
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.network.files import DRAFT, replace_file
 
 TEMPLATE = Path(__file__).parent / "template"
 SUMMARY = TEMPLATE / "AGENTS.md.txt"
@@ -36,9 +36,9 @@ def new(folder: Path) -> None:
     files = _files(name)
     if folder.exists() and not _is_unfinished(folder, files):
         raise BloomishError(f"{folder} is not empty", cure="choose a new name, or an empty folder")
-    folder.mkdir(parents=True, exist_ok=True)
-    for file, content in files.items():
-        replace_file(folder / file, content)
+    make_folder(folder)
+    replace_files(NewFile(folder / file, content) for file, content in files.items())
+    for file in files:
         click.echo(folder / file)
     click.echo(f"\nNext: cd {shlex.quote(str(folder))} && bloomish check {name}.py")
 

@@ -9,6 +9,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from bloomish import ir
+from bloomish.files import destination
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.service import SERVING
@@ -35,7 +36,7 @@ def stored(
 
     `rosters` is called with the name of the stored node, and returns that node's rosters.
     """
-    node, program, tables = _read(path)
+    node, program, tables = read_store(path)
 
     async def read(selections: Sequence[Selection]) -> list[list[Row]]:
         return [one.of(tables[one.collection]) for one in selections]
@@ -47,8 +48,9 @@ def stored(
     return replace(whole, program=as_written(program), read=whole.rows, held=held)
 
 
-def _read(path: Path) -> tuple[str, ir.Program, dict[str, list[Row]]]:
+def read_store(path: Path) -> tuple[str, ir.Program, dict[str, list[Row]]]:
     """Return node, program and tables of a store.  Opening a store writes, so this opens a copy."""
+    path = destination(path)
     with TemporaryDirectory(prefix="bloomish-") as folder:
         copy = Path(folder) / "copy.sqlite"
         try:

@@ -54,6 +54,8 @@ SURVIVES = 3
 """A log with fewer members stops when one of them fails."""
 FRESH = 15.0
 """A repair counts as a problem for this many seconds, so that a polling script notices it."""
+SHOWN_CALLS = 3
+"""How many ids of lost calls a finding names."""
 SLOW_OR_CUT = (
     "ask again. If this stays, look at the load of the machines, at the network between them, and "
     "at their cluster files"
@@ -132,6 +134,7 @@ def health(statuses: Statuses) -> Health:
         )
         for group in lost_groups(statuses)
     ]
+    found += _of_lost_calls(up, former_members(statuses))
     for name in statuses:
         if name not in spare:
             found += (Finding(*one, name) for one in _of_node(name, statuses))
@@ -209,6 +212,12 @@ def logs_in(statuses: Statuses) -> dict[tuple[str, str], dict[str, LogStatus]]:
 def members_in(states: Mapping[str, LogStatus]) -> Sequence[str]:
     """Return the members of the latest epoch that a replica knows."""
     return max(states.values(), key=lambda log: log.get("epoch", 0))["members"]
+
+
+def former_members(statuses: Statuses) -> set[str]:
+    """Return the replicas that have answered, and that the latest epoch of their log lacks."""
+    logs = logs_in(statuses).values()
+    return {name for states in logs for name in states.keys() - members_in(states)}
 
 
 def lost_groups(statuses: Statuses) -> dict[str, list[str]]:
@@ -306,6 +315,31 @@ def _of_guards(guards: Mapping[str, GuardsStatus]) -> Iterator[Finding]:
             text = f"{one} runs with {found[0]}, but {other} with {found[1]}"
             yield Finding(f"{text}, so they exchange no rows", SAME_NODES)
             return
+
+
+def _of_lost_calls(up: Mapping[str, Status], former: Collection[str]) -> Iterator[Finding]:
+    """Yield the replicas that have answered free calls which the log will never take."""
+    for name, status in up.items():
+        service = service_of(status)
+        if lost := service.get("lost"):
+            shown = ", ".join(lost[:SHOWN_CALLS]) + ", and more" * (len(lost) > SHOWN_CALLS)
+            yield Finding(
+                f"has answered {counted(len(lost), 'free call')} that the log cannot take, because "
+                "an operator has written, or because the version or the members have changed: "
+                f"{shown}",
+                "keep its disk. `bloomish lost-calls` prints these calls. Repeat them, and then "
+                "run `bloomish lost-calls --forget`",
+                name,
+            )
+        if name in former and service["pending"]:
+            yield Finding(
+                f"was removed, and has answered {counted(service['pending'], 'free call')} that it "
+                "has not brought into the log. It has not heard of its removal, and may answer "
+                "more",
+                "keep its disk, and let it reach the members with their version of the program. "
+                "`bloomish lost-calls` prints these calls",
+                name,
+            )
 
 
 def _of_gaps(up: Mapping[str, Status]) -> Iterator[Finding]:
@@ -494,14 +528,6 @@ def _of_node(name: str, statuses: Statuses) -> Iterator[tuple[str, str]]:
         yield (
             f"{view} is suspended, because a rule fails on the stored rows; see the node's log",
             "correct the rule or the rows; the node tries again by itself",
-        )
-    if lost := service_of(status).get("lost"):
-        yield (
-            f"has answered {counted(len(lost), 'free call')} that the log cannot take, because an "
-            "operator has written, or because the version or the members have changed: "
-            f"{', '.join(lost)}",
-            f"repeat them; the table {SERVING}.lost of this replica has their writes. "
-            "Then empty its folder, and run `bloomish members replace`",
         )
     if (waited := status.get("undecided_seconds", 0)) > STUCK:
         yield (

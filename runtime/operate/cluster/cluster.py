@@ -28,6 +28,7 @@ from typing import Any, Literal
 from bloomish.analysis.load import CannotBeCoordinated, load_target, missing_coordination
 from bloomish.deprecated.files import DirectoryFile
 from bloomish.deprecated.running import former_launch
+from bloomish.files import destination
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.cluster import Cluster
 from bloomish.notation.program import ProgramMeta
@@ -515,7 +516,7 @@ class RunningCluster:
             # Another run, or the user, may have written the file since.
             path = self._settings.cluster_file
             if path and self._told and Path(path).read_bytes() == self._told:
-                Path(path).unlink()
+                destination(Path(path)).unlink()
 
 
 def require_of_a_run(cluster_file: Path) -> None:

@@ -13,11 +13,11 @@ from pathlib import Path
 from typing import Any, BinaryIO
 
 from bloomish import ir
+from bloomish.files import replace_file
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.input.json_values import json_value
 from bloomish.runtime.input.row_text import format_of
 from bloomish.runtime.input.stream_records import LONGEST
-from bloomish.runtime.network.files import replace_file
 from bloomish.runtime.operate.pipes.interface import Chunk, Cursor, Results, Sink, Source
 from bloomish.runtime.operate.replacing import begins_with, require_replaceable
 from bloomish.runtime.store.disk import sync_folder

@@ -19,7 +19,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
-from bloomish.runtime.network.files import replace_file
+from bloomish.files import replace_file
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.operate.cluster.launcher import StartFailed
 from bloomish.runtime.operate.replacing import begins_with, require_replaceable

@@ -3,13 +3,14 @@
 import asyncio
 import errno
 import os
+from itertools import count
 from pathlib import Path
 
 import pytest
 
 from bloomish import launch
 from bloomish.cli.main import run
-from bloomish.runtime.network.files import replace_file
+from bloomish.files import WriteFailed, replace_file
 
 PROGRAM = """
 from bloomish import *
@@ -77,11 +78,101 @@ def test_an_export_writes_nothing_into_a_folder_with_another_file_of_its_names(n
     assert [*own.parent.iterdir()] == [own] and own.read_text() == "mine"
 
 
-def test_a_full_disk_leaves_the_old_content(monkeypatch):
-    def full(descriptor):
-        raise OSError(errno.ENOSPC, "No space left on device")
+def fill_disk(monkeypatch, after):
+    """Let all syncs but the first few fail, as on a full disk."""
+    counter, sync = count(), os.fsync
 
-    monkeypatch.setattr(os, "fsync", full)
+    def sync_until_full(descriptor):
+        if next(counter) >= after:
+            raise OSError(errno.ENOSPC, "No space left on device")
+        sync(descriptor)
+
+    monkeypatch.setattr(os, "fsync", sync_until_full)
+
+
+@pytest.mark.slow(quick=1)
+@pytest.mark.parametrize(
+    "command", ["sim echo_slips.py --seed 1 --trace link", "coordinate echo_slips.py -o link"]
+)
+def test_a_link_stays_and_its_destination_is_written(command, capsys):
+    Path("link").symlink_to("elsewhere/output")
+    assert run(command.split()) == 2
+    assert "cannot write link, a link to elsewhere/output: No such" in capsys.readouterr().err
+    Path("elsewhere").mkdir()
+    for _ in ("a new file", "an earlier file"):
+        assert run(command.split()) in (0, 3)
+        assert Path("link").is_symlink() and Path("elsewhere/output").read_bytes()
+
+
+def test_a_cycle_of_links_is_an_error():
+    Path("link").symlink_to("link")
+    with pytest.raises(WriteFailed, match="cannot write link, a link to link: Too many levels"):
+        replace_file(Path("link"), b"new")
+
+
+@pytest.mark.slow
+def test_a_run_writes_and_removes_its_cluster_file_behind_a_link():
+    (link := Path("link.toml")).symlink_to("run.toml")
+
+    async def main():
+        async with launch("echo_slips.py", cluster_file=link, check=False):
+            assert "echo-0" in Path("run.toml").read_text()
+
+    asyncio.run(main())
+    assert link.is_symlink() and not Path("run.toml").exists()
+
+
+@pytest.mark.slow
+def test_a_plan_is_saved_behind_a_link():
+    assert run(["new", "linked_shop"]) == 0
+    save = ["coordinate", str(Path("linked_shop/linked_shop.py").absolute()), "--save-plan"]
+    assert run(save) == 0
+    (lock,) = Path("linked_shop").glob("*.plan.json")
+    content = lock.read_text()
+    lock.unlink()
+    lock.symlink_to("../plan")
+    assert run(save) == 0
+    assert lock.is_symlink() and Path("plan").read_text() == content
+
+
+@pytest.mark.slow
+def test_an_export_follows_a_link_only_to_its_own_file(capsys):
+    export = "export kubernetes manifests --cluster cluster.toml --insecure".split()
+    assert run(export) == 0
+    listing = Path("manifests/kustomization.yaml")
+    content = listing.read_text()
+    listing.rename("moved")
+    Path("moved").write_text(content + "# outdated")
+    listing.symlink_to("../moved")
+    assert run(export) == 0
+    assert listing.is_symlink() and Path("moved").read_text() == content
+    Path("own.py").write_text("mine")
+    Path("manifests/echo_slips.py").unlink()
+    Path("manifests/echo_slips.py").symlink_to("../own.py")
+    assert run(export) == 2 and Path("own.py").read_text() == "mine"
+
+
+@pytest.mark.slow(quick=1)
+@pytest.mark.parametrize(
+    "command",
+    [
+        "new output",
+        "certificates output echo-0",
+        "export kubernetes output --cluster cluster.toml --insecure",
+    ],
+)
+def test_files_that_belong_together_are_all_written_or_none(command, monkeypatch, capsys):
+    with monkeypatch.context() as patch:
+        fill_disk(patch, after=3)
+        assert run(command.split()) == 74
+    said = capsys.readouterr()
+    assert not said.out and "cannot write output/" in said.err and "make room" in said.err
+    assert not any(path.is_file() for path in Path("output").rglob("*"))
+    assert run(command.split()) == 0
+
+
+def test_a_full_disk_leaves_the_old_content(monkeypatch):
+    fill_disk(monkeypatch, after=0)
     with pytest.raises(OSError, match="No space"):
         replace_file(Path("cluster.toml"), b"new")
     assert Path("cluster.toml").read_text() == CLUSTER and len([*Path().iterdir()]) == 2

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import random
 import shutil
@@ -19,7 +20,9 @@ from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
 from bloomish.runtime.store import database, journal, moving, net, tables
+from bloomish.runtime.store.completeness import accept_gap, gap_in, missing_endings
 from bloomish.runtime.store.store import Store
+from bloomish.runtime.store.transfer import export_rows
 
 pytestmark = pytest.mark.usefixtures("quiet_log")
 with_engine = pytest.mark.skipif(not engine_built(), reason="the engine was not built here")
@@ -159,6 +162,34 @@ def test_sqlite_omits_long_values_that_the_next_journal_removes(
 
 
 @with_engine
+def test_a_file_with_omitted_rows_opens_alone_if_the_loss_is_accepted(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(journal, "ROOM", 15_000)
+    monkeypatch.setattr(moving, "PATIENCE", 0.0)
+    (live := tmp_path / "live").mkdir()
+    writer, long = Writer(live, Copies), next(iter(LONG.values()))
+    for key in (1, 2, 3):
+        writer.put(key, long(str(key)))
+    monkeypatch.setattr(journal, "LIGHT", 1)
+    writer.store.commit()
+    writer.put(1, "one")
+    monkeypatch.setattr(journal, "LIGHT", 1_000)
+    writer.store.commit()
+    while writer.store.tidy():
+        pass
+    ignored = shutil.ignore_patterns("*.journal", "*.mark")
+    alone = shutil.copytree(live, tmp_path / "alone", ignore=ignored) / "x-0.sqlite"
+    writer.store.close()
+    gap = gap_in(alone, alone, missing_endings(alone))
+    assert gap is not None and gap.lacks_rows
+    warnings: list[str] = []
+    accept_gap(alone, gap, True, (), warnings.append)
+    assert "rows with long values are missing" in warnings[-1]
+    rows = [json.loads(line) for line in export_rows(alone, ())]
+    assert [row["row"]["key"] for row in rows if row["table"] == "plain"] == [2, 3]
+
+
 def test_a_long_value_that_the_journal_has_lost_does_not_reach_sqlite(tmp_path: Path) -> None:
     writer = Writer(tmp_path, Copies)
     writer.put(1, "x" * 100_000)
