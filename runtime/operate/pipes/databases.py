@@ -3,12 +3,16 @@
 The cursors are rows of the table `bloomish_cursors`.  Each transaction deletes them, checks that
 they are the ones that this sink has written, and writes the new ones.  So of two sinks with the
 same cursors, only one stores the next results.
+
+Each transaction also checks that the table of the results is still there.  Its rows are counted
+only at a start, and after the table was replaced, because a count reads the whole table.
 """
 
 from __future__ import annotations
 
 import json
 import logging
+import os
 import sqlite3
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -16,9 +20,10 @@ from contextlib import contextmanager
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, counted
 from bloomish.runtime.input.json_values import json_value, shape
-from bloomish.runtime.operate.pipes.interface import Cursor, Results, Sink, Unreachable
+from bloomish.runtime.operate.pipes.files import has_name
+from bloomish.runtime.operate.pipes.interface import Cursor, Incomplete, Results, Sink, Unreachable
 
 CURSORS = (
     "CREATE TABLE IF NOT EXISTS bloomish_cursors (target text, node text, identity text NOT NULL, "
@@ -26,6 +31,8 @@ CURSORS = (
 )
 JSON = "json"
 """Stands for each type that has no counterpart in SQL."""
+COUNT_SECONDS = 10
+"""For how long PostgreSQL may count the rows of a table."""
 log = logging.getLogger("bloomish.sink")
 
 
@@ -42,7 +49,7 @@ def _kind(type_: ir.Type) -> str:
 
 
 class _TableSink(Sink):
-    """What both databases have in common.  A table that is missing is created."""
+    """What both databases have in common.  A table is created before its first result."""
 
     TYPES: Mapping[str, str]
     """The SQL type for the name of each type of the language, and for JSON."""
@@ -62,6 +69,17 @@ class _TableSink(Sink):
         """Begin a transaction."""
 
     @abstractmethod
+    def _version(self, table: str) -> object:
+        """Return a value that changes when a table is replaced; None if the table is missing."""
+
+    @abstractmethod
+    def _count(self) -> int | None:
+        """Return how many rows the table has, or None if that cannot be found out."""
+
+    def _commit(self) -> None:
+        self._database.execute("COMMIT")
+
+    @abstractmethod
     def _explained(self, fault: Exception) -> Exception:
         """Return an error of the driver as `Unreachable` or as another `BloomishError`."""
 
@@ -79,7 +97,7 @@ class _TableSink(Sink):
             self._database = self._database or self._connect()
             self._begin()
             yield self._database
-            self._database.execute("COMMIT")
+            self._commit()
         except Exception as fault:
             self.close()  # this rolls the transaction back
             raise self._explained(fault) from None
@@ -89,13 +107,47 @@ class _TableSink(Sink):
         self._name = ".".join(map(_quoted, self._table.split(".") if self._table else [output]))
         types = (self.TYPES.get(_kind(one.type), self.TYPES[JSON]) for one in columns)
         listed = ", ".join(f"{_quoted(c.name)} {t}" for c, t in zip(columns, types, strict=True))
+        self._creation = f"CREATE TABLE IF NOT EXISTS {self._name} ({listed})"
         with self._transaction() as database:
             self._create("bloomish_cursors", CURSORS)
-            self._create(self._name, f"CREATE TABLE IF NOT EXISTS {self._name} ({listed})")
             select = "SELECT node, identity, number, since FROM bloomish_cursors WHERE target = "
             found = database.execute(select + self.MARK, [self._target]).fetchall()
-        self._cursors = {Cursor(*row) for row in found}
+            self._cursors = {Cursor(*row) for row in found}
+            if not any(cursor.number for cursor in self._cursors):
+                self._create(self._name, self._creation)
+        self._checked_version: object = None
+        with self._transaction():  # a long count must not hold the lock for creating tables
+            self._check_table()
         return sorted(self._cursors)
+
+    def _check_table(self) -> None:
+        """Raise Incomplete if the table is gone.  Warn if it has fewer rows than it has got."""
+        version = self._version(self._name)
+        stored = sum(cursor.number for cursor in self._cursors)
+        if version is None:
+            raise Incomplete(
+                f"the table {self._target} is gone, but the sink has stored results in it",
+                cure="restore the table. The nodes keep the results that follow. To go on "
+                f"without the earlier ones, run: {self._creation}",
+            )
+        is_new = version != self._checked_version
+        self._checked_version = version
+        # After `--from`, the numbers also count the results that were skipped.
+        if not (is_new and stored) or any(cursor.since for cursor in self._cursors):
+            return
+        if (rows := self._count()) is None:
+            log.warning(
+                "NOTE: cannot count the rows of %s, so missing ones go unnoticed", self._target
+            )
+        elif rows < stored:
+            log.warning(
+                "warning: the table %s has %s, but the sink has stored %s in it\n"
+                "  help: that is fine if you have deleted old results. If the table was restored "
+                "without `bloomish_cursors`, replay the stream to get the missing results",
+                self._target,
+                counted(rows, "row"),
+                counted(stored, "result"),
+            )
 
     def _create(self, table: str, statement: str) -> None:
         self._database.execute(statement)
@@ -110,6 +162,7 @@ class _TableSink(Sink):
                     f"another sink has written to the table {self._target}",
                     cure="run only one sink for an output",
                 )
+            self._check_table()
             insert = f"INSERT INTO bloomish_cursors VALUES ({', '.join([mark] * 5)})"
             database.cursor().executemany(insert, [(self._target, *one) for one in cursors])
             if results.rows:
@@ -150,10 +203,33 @@ class SqliteSink(_TableSink):
     def _connect(self) -> Any:
         database = sqlite3.connect(self._place, timeout=30, isolation_level=None)
         database.execute("PRAGMA synchronous = EXTRA")
+        self._file = os.stat(self._place)
         return database
 
     def _begin(self) -> None:
+        self._require_same_file()
         self._database.execute("BEGIN IMMEDIATE")
+
+    def _commit(self) -> None:
+        super()._commit()
+        self._require_same_file()
+
+    def _require_same_file(self) -> None:
+        """Raise Unreachable if the open file has lost its name.  SQLite may not notice that."""
+        if not has_name(self._file, self._place):
+            raise Unreachable(f"{self._place} was moved, replaced or removed")
+
+    def _version(self, table: str) -> object:
+        try:
+            self._database.execute(f"SELECT 1 FROM {table} LIMIT 0").fetchall()
+        except sqlite3.OperationalError as fault:
+            if str(fault).startswith("no such table"):
+                return None
+            raise
+        return self._database.execute("PRAGMA schema_version").fetchone()
+
+    def _count(self) -> int | None:
+        return int(self._database.execute(f"SELECT count(*) FROM {self._name}").fetchone()[0])
 
     def _explained(self, fault: Exception) -> Exception:
         if not isinstance(fault, sqlite3.Error):
@@ -221,8 +297,23 @@ class PostgresqlSink(_TableSink):
     def _create(self, table: str, statement: str) -> None:
         """Create a table only if it is missing, so that a user without that right can write."""
         self._database.execute("SELECT pg_advisory_xact_lock(hashtext('bloomish_cursors'))")
-        if self._database.execute("SELECT to_regclass(%s)", [table]).fetchone() == (None,):
+        if self._version(table) is None:
             self._database.execute(statement)
+
+    def _version(self, table: str) -> object:
+        select = "SELECT oid, relfilenode FROM pg_class WHERE oid = to_regclass(%s)"
+        return self._database.execute(select, [table]).fetchone()  # TRUNCATE changes the file
+
+    def _count(self) -> int | None:
+        database, errors = self._database, self._driver.errors
+        database.execute("SAVEPOINT counting")
+        database.execute(f"SET LOCAL statement_timeout = '{COUNT_SECONDS}s'")
+        try:
+            rows = int(database.execute(f"SELECT count(*) FROM {self._name}").fetchone()[0])
+        except (errors.InsufficientPrivilege, errors.QueryCanceled):
+            rows = None
+        database.execute("ROLLBACK TO SAVEPOINT counting")  # this also ends the time limit
+        return rows
 
     def _explained(self, fault: Exception) -> Exception:
         text = " ".join(str(fault).split())

@@ -14,6 +14,10 @@ class Unreachable(BloomishError):
     """The system behind a source or a sink fails for now.  It is closed, and opened again."""
 
 
+class Incomplete(BloomishError):
+    """A sink lacks results: its cursors do not fit, its table is gone, or a rule fails."""
+
+
 class Chunk(NamedTuple):
     """The next records of one partition."""
 

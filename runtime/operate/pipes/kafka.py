@@ -3,7 +3,12 @@
 The source joins no consumer group, and commits no offsets to Kafka: its node has them.  It reads
 only committed records.  Offsets have gaps, where records were aborted or compacted, and where a
 transaction has left its marker.  So only the broker's end-of-partition event says that a partition
-has nothing more.
+has nothing more.  That event also comes at an open transaction.  So a source that ends its input
+goes on to the high watermark, which is behind all records, committed or not.
+
+A broker may lose the tail of its log, and give the same offsets to other records.  These have a
+later leader epoch.  So a position has the epoch of its last record, and the broker says where that
+epoch has ended (KIP-320).
 
 The sink writes the results, and its cursors to a second topic, in one transaction.  Its
 `transactional.id` is always the same, so a new sink fences the old one.
@@ -13,12 +18,13 @@ from __future__ import annotations
 
 import json
 import logging
+import math
 import time
 from collections import defaultdict, deque
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import parse_qsl, urlsplit
 
 from bloomish import ir
@@ -44,7 +50,11 @@ try:
         TopicCollection,
         TopicPartition,
     )
-    from confluent_kafka.admin import AdminClient, NewTopic  # type: ignore[attr-defined]
+    from confluent_kafka.admin import (  # type: ignore[attr-defined]
+        AdminClient,
+        NewTopic,
+        OffsetSpec,
+    )
 except ImportError:
     raise BloomishError(
         "Kafka needs the package confluent-kafka",
@@ -67,6 +77,8 @@ REFUSED = (
     KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
 )
 """The errors that another attempt would only repeat."""
+TOPIC_ID = "topic_id"
+"""The header of a record with cursors that names the topic which has got the results."""
 log = logging.getLogger("bloomish.kafka")
 
 
@@ -123,13 +135,25 @@ class _Topic:
         return asked[self.name]
 
 
+class _Position(NamedTuple):
+    """Where a partition goes on.  Positions of release 0.8.0 have only the first two fields."""
+
+    offset: int | None
+    topic_id: str
+    epoch: int | None = None
+    """The leader epoch of the last record that was read."""
+    after_record: int | None = None
+    """The offset after that record.  Markers and aborted records lie between it and `offset`."""
+
+
 class KafkaSource(Source):
-    """Reads the values of a topic as JSON.  A position is an offset and the topic's id."""
+    """Reads the values of a topic as JSON.  If it `is_whole`, it waits for open transactions."""
 
     place_name = "offset"
 
-    def __init__(self, url: str) -> None:
+    def __init__(self, url: str, is_whole: bool = False) -> None:
         self._topic = topic = _Topic(url)
+        self._is_whole = is_whole
         self.name = topic.name
         self._admin: Any = None
         self._consumer: Any = None
@@ -137,15 +161,16 @@ class KafkaSource(Source):
             raise BloomishError("`partitions` are numbers", cure="write ?partitions=0,2")
 
     def open(self, positions: Mapping[str, Any]) -> None:
-        stored = {int(name): one for name, one in positions.items() if one}
-        self._offsets: dict[int, int | None] = {}
-        """For each partition: the next offset, if that is known."""
+        stored = {int(name): _Position(*fields) for name, fields in positions.items() if fields}
+        self._positions: dict[int, _Position] = {}
+        self._blocked_since: dict[int, float] = {}
+        """Since when each partition waits for an open transaction."""
         self._at_end, self._unread = set[int](), deque[Any]()
         with self._topic.errors():
             self._admin = AdminClient(self._topic.settings)
             described = self._topic.ask(self._admin).result()
             self._id = str(described.topic_id)
-            if any(topic_id != self._id for _, topic_id in stored.values()):
+            if any(position.topic_id != self._id for position in stored.values()):
                 raise BloomishError(
                     f"the topic {self._topic.name} was made anew, or is in another Kafka, so the "
                     "stored offsets mean nothing",
@@ -156,14 +181,34 @@ class KafkaSource(Source):
             if missing := wanted - {one.id for one in described.partitions}:
                 raise BloomishError(f"the topic {self._topic.name} has no partition {min(missing)}")
             for number in sorted(wanted or {one.id for one in described.partitions}):
-                self._offsets[number] = stored[number][0] if number in stored else None
-            starts = (
-                (n, OFFSET_BEGINNING if at is None else at) for n, at in self._offsets.items()
-            )
+                self._positions[number] = stored.get(number) or _Position(None, self._id)
+            starts = [self._start(number) for number in self._positions]
             self._consumer = self._topic.consumer()
-            self._consumer.assign([TopicPartition(self._topic.name, *one) for one in starts])
+            self._consumer.assign(starts)
+            for start in starts:
+                if start.leader_epoch is not None:
+                    self._consumer.seek(start)  # a seek always compares the epoch with the log
         self._asked: Any = None
         self._refreshed = time.monotonic()
+
+    def _start(self, partition: int) -> Any:
+        """Return where the consumer begins to read a partition."""
+        offset, _, epoch, after_record = self._positions[partition]
+        if offset is None:
+            return TopicPartition(self._topic.name, partition, OFFSET_BEGINNING)
+        if epoch is None or after_record is None:
+            return TopicPartition(self._topic.name, partition, offset)
+        # A marker may be of a later epoch than the last record, so the markers are read again,
+        # unless retention has deleted them.
+        if after_record < offset:
+            offset = min(offset, max(after_record, self._first_offset(partition)))
+        return TopicPartition(self._topic.name, partition, offset, leader_epoch=epoch)
+
+    def _first_offset(self, partition: int) -> int:
+        earliest = OffsetSpec.earliest()  # type: ignore[no-untyped-call]
+        wanted = {TopicPartition(self._topic.name, partition): earliest}
+        (answer,) = self._admin.list_offsets(wanted, request_timeout=PATIENCE).values()
+        return int(answer.result().offset)
 
     def _look_for_partitions(self) -> None:
         """Ask for the partitions now and then.  After a change, the source is opened again."""
@@ -173,7 +218,7 @@ class KafkaSource(Source):
             if str(described.topic_id) != self._id:
                 raise Unreachable(f"the topic {self._topic.name} was made anew")
             numbers = {one.id for one in described.partitions}
-            if not self._topic.partitions and numbers - self._offsets.keys():
+            if not self._topic.partitions and numbers - self._positions.keys():
                 raise Unreachable(f"the topic {self._topic.name} has new partitions")
         elif self._asked is None and time.monotonic() - self._refreshed > REFRESH:
             self._asked = self._topic.ask(self._admin)
@@ -190,37 +235,94 @@ class KafkaSource(Source):
                 if (error := message.error()) is not None:
                     self._handle(error, number, message.offset())
                     continue
+                offset = message.offset()
                 values[number].append(message.value())
-                places[number].append(offset := message.offset())
-                self._offsets[number], size = offset + 1, size + len(message)
-                self._at_end.discard(number)
+                places[number].append(offset)
+                size += len(message)
+                self._move(number, offset, message.leader_epoch())
             return [
-                Chunk(values[n], (offset, self._id), self._lag(n), str(n), places[n])
-                for n, offset in self._offsets.items()
+                Chunk(values[number], position, self._lag(number), str(number), places[number])
+                for number, position in self._positions.items()
             ]
+
+    def _move(self, partition: int, offset: int, epoch: int | None) -> None:
+        """Move a position behind a record."""
+        if offset < (self._positions[partition].after_record or 0):
+            log.warning(
+                "%s. The source reads from the offset %s again, because of auto.offset.reset",
+                self._lost_tail(partition),
+                offset,
+            )
+        self._positions[partition] = _Position(offset + 1, self._id, epoch, offset + 1)
+        self._at_end.discard(partition)
+        self._blocked_since.pop(partition, None)
+
+    def _lost_tail(self, partition: int) -> str:
+        return (
+            f"Kafka has lost the tail of partition {partition} of the topic {self._topic.name}, "
+            f"which was read up to the offset {self._positions[partition].offset}"
+        )
 
     def _handle(self, error: Any, partition: int, offset: int) -> None:
         if error.code() == KafkaError._PARTITION_EOF:
-            self._offsets[partition] = offset
+            position = self._positions[partition]
+            if offset < (position.after_record or 0):  # `auto.offset.reset` has gone back
+                log.warning("%s. It now ends at the offset %s", self._lost_tail(partition), offset)
+                position = _Position(offset, self._id)
+            self._positions[partition] = position._replace(offset=offset)
             self._at_end.add(partition)
-        elif error.code() == KafkaError._AUTO_OFFSET_RESET:
-            raise BloomishError(
-                f"partition {partition} of the topic {self._topic.name} no longer has the offset "
-                f"{self._offsets.get(partition)}: Kafka has deleted records that were not read",
-                cure="to go on without them, add `?auto.offset.reset=earliest` to the URL, once",
-            )
+        elif error.code() in (KafkaError._AUTO_OFFSET_RESET, KafkaError._LOG_TRUNCATION):
+            raise self._lost_offset(partition, error)
         elif error.fatal() or error.code() in REFUSED:
             raise KafkaException(error)
         else:  # the client repairs this by itself
             log.info("%s", error.str())
 
+    def _lost_offset(self, partition: int, error: Any) -> BloomishError:
+        """Return why the log of a partition does not have the position."""
+        position = self._positions[partition]
+        if (position.offset or 0) < self._first_offset(partition):
+            return BloomishError(
+                f"partition {partition} of the topic {self._topic.name} no longer has the offset "
+                f"{position.offset}: Kafka has deleted records that were not read",
+                cure="to go on without them, add `?auto.offset.reset=earliest` to the URL, once",
+            )
+        rereads = "its start, so that records count twice"
+        if position.epoch is not None:
+            rereads = "where its log was cut"
+        return BloomishError(
+            f"{self._lost_tail(partition)}. Other records may have taken these offsets. "
+            f"The driver says: {error.str()}",
+            cure="the nodes keep the rows of the lost records. To go on, add "
+            f"`?auto.offset.reset=earliest` to the URL, once. The source then reads the partition "
+            f"from {rereads}. Or replay the topic into a new cluster",
+        )
+
     def _lag(self, partition: int) -> int:
-        if partition in self._at_end:
+        is_at_end = partition in self._at_end
+        if is_at_end and not self._is_whole:
             return 0
-        ends = self._consumer.get_watermark_offsets(
+        _, high_watermark = self._consumer.get_watermark_offsets(
             TopicPartition(self._topic.name, partition), cached=True
         )
-        return max(1, int(ends[1]) - (self._offsets[partition] or 0))
+        offset = self._positions[partition].offset or 0
+        lag = int(high_watermark) - offset
+        if not is_at_end:
+            return max(1, lag)
+        # The high watermark may also be ahead because of records that are still on their way.
+        if lag <= 0:
+            self._blocked_since.pop(partition, None)
+        elif (
+            time.monotonic() - self._blocked_since.setdefault(partition, time.monotonic()) > REFRESH
+        ):
+            self._blocked_since[partition] = math.inf  # so that this is said once
+            log.warning(
+                "waiting: partition %s of the topic %s has an open transaction at the offset %s",
+                partition,
+                self._topic.name,
+                offset,
+            )
+        return max(0, lag)
 
     def close(self) -> None:
         if self._consumer is not None:
@@ -239,9 +341,13 @@ class KafkaSink(Sink):
         self._cursor_topic = f"{topic.name}.{output}.cursors"
         with topic.errors():
             admin = AdminClient(topic.settings)
-            topic.ask(admin).result()
+            self._topic_id = str(topic.ask(admin).result().topic_id).encode()
             self._create_cursor_topic(admin)
-            own = {"transactional.id": self._cursor_topic, "queue.buffering.max.messages": 0}
+            own = {
+                "transactional.id": self._cursor_topic,
+                "queue.buffering.max.messages": 0,
+                "allow.auto.create.topics": False,  # a deleted topic must not come back unnoticed
+            }
             self._producer = Producer(topic.settings | own)
             # This ends the open transaction of an older sink, so the cursors can no longer change.
             self._producer.init_transactions(PATIENCE)
@@ -259,12 +365,19 @@ class KafkaSink(Sink):
 
     def _stored_cursors(self) -> list[Cursor]:
         consumer, last = self._topic.consumer(), b"[]"
+        headers: dict[str, bytes] = {}
         try:
             consumer.assign([TopicPartition(self._cursor_topic, 0, OFFSET_BEGINNING)])
             while (message := consumer.poll(PATIENCE)) is not None:
                 if (error := message.error()) is None:
                     last = message.value()
+                    headers = dict(message.headers() or ())
                 elif error.code() == KafkaError._PARTITION_EOF:
+                    if headers.get(TOPIC_ID, self._topic_id) != self._topic_id:
+                        log.warning(
+                            "warning: the topic %s was made anew, so it lacks the earlier results",
+                            self._topic.name,
+                        )
                     return [Cursor(*one) for one in json.loads(last)]
                 elif error.code() not in (*UNKNOWN_TOPIC, KafkaError._UNKNOWN_PARTITION):
                     raise KafkaException(error)  # a topic that was just made may be unknown
@@ -279,7 +392,8 @@ class KafkaSink(Sink):
             for one in json_objects(self._columns, results):
                 key = json.dumps({name: one[name] for name in keys}) if keys else None
                 producer.produce(self._topic.name, json.dumps(one), key)
-            producer.produce(self._cursor_topic, json.dumps(cursors), "cursors", 0)
+            headers: dict[str, Any] = {TOPIC_ID: self._topic_id}
+            producer.produce(self._cursor_topic, json.dumps(cursors), "cursors", 0, headers=headers)
             producer.commit_transaction(PATIENCE)
 
     def close(self) -> None:

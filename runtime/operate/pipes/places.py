@@ -16,11 +16,11 @@ SQLITE = (".sqlite", ".sqlite3", ".db")
 
 
 def source_at(place: str, is_whole: bool) -> Source:
-    """Return the source for a place.  If it `is_whole`, nobody appends to a file any more."""
+    """Return the source for a place.  If it `is_whole`, the input ends with its last record."""
     if place.startswith("kafka://"):
         from bloomish.runtime.operate.pipes.kafka import KafkaSource  # it needs an extra
 
-        return KafkaSource(place)
+        return KafkaSource(place, is_whole)
     if found := OWN.fullmatch(place):
         source: Source = _own(found[1], found[2], Source)
         source.name = found[2] if source.name == Source.name else source.name

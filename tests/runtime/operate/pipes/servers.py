@@ -18,8 +18,8 @@ from tests.pages import ROOT
 from tests.runtime.node.replicas import free_port
 from tests.runtime.operate.pipes.pipeline import PATIENCE, wait_until
 
-JARS = ROOT / "build" / "kafka"
-"""`make build/kafka` fetches the broker from Maven."""
+JARS = Path(os.environ.get("KAFKA_LIBS") or ROOT / "build" / "kafka")
+"""`make build/kafka` fetches the broker from Maven.  KAFKA_LIBS may name another folder."""
 BROKER = """
 process.roles=broker,controller
 node.id=1
@@ -64,6 +64,7 @@ class Broker(Server):
     def __init__(self, folder):
         self._port, settings = free_port(), Path(folder, "broker.properties")
         self.address = f"127.0.0.1:{self._port}"
+        self.logs = Path(folder, "log")
         self.settings = {"bootstrap.servers": self.address, "enable.metrics.push": False}
         self.settings["log_level"] = 0
         settings.write_text(BROKER.format(port=self._port, controller=free_port(), folder=folder))
@@ -121,6 +122,10 @@ class Postgresql(Server):
         with suppress(psycopg.OperationalError):
             return bool(self.rows("SELECT 1"))
         return False
+
+    def run(self, statements):
+        with psycopg.connect(self.url) as database:
+            database.execute(statements)
 
     def rows(self, query):
         with psycopg.connect(self.url) as database, suppress(psycopg.errors.UndefinedTable):

@@ -12,6 +12,7 @@ from bloomish import BloomishError, ir
 from bloomish.pipes import Cursor, Results, Unreachable
 from bloomish.runtime.operate.pipes.databases import SqliteSink
 from bloomish.runtime.operate.pipes.files import FileSink, FileSource
+from bloomish.runtime.operate.pipes.interface import Incomplete
 
 TYPES = {"n": "int", 'a "b"; --': "str", "price": "Decimal", "time": "datetime"}
 COLUMNS = [ir.Column(name, ir.Plain(type_)) for name, type_ in TYPES.items()]
@@ -92,6 +93,100 @@ def test_the_file_sink_leaves_another_file_alone(text, tmp_path):
     with pytest.raises(BloomishError, match="no sink has written"):
         FileSink(str(path)).open("out", COLUMNS)
     assert path.read_text() == text
+
+
+def numbers_in(path):
+    return [json.loads(line)["_number"] for line in path.read_text().splitlines()]
+
+
+ROTATIONS = {
+    "create": lambda path: (path.rename(f"{path}.1"), path.touch()),
+    "nocreate": lambda path: path.rename(f"{path}.1"),
+    "copytruncate": lambda path: path.write_text(""),
+    "removed": lambda path: path.unlink(),
+}
+
+
+@pytest.mark.parametrize("is_running", [True, False])
+@pytest.mark.parametrize("rotation", ROTATIONS)
+def test_the_file_sink_follows_a_rotation(rotation, is_running, tmp_path):
+    path, other = tmp_path / "out.jsonl", Cursor("node-1", "life", 7)
+    with closing(FileSink(str(path))) as sink:
+        sink.open("out", COLUMNS)
+        for number in (1, 2, 3):
+            if number == 3:
+                ROTATIONS[rotation](path)
+            if number == 3 and not is_running:
+                sink.close()
+                assert sink.open("out", COLUMNS) == [Cursor("node-0", "life", 2), other]
+            batch, cursors = results(number, number)
+            sink.write(batch, [*cursors, other])
+    assert numbers_in(path) == [3]
+    with closing(FileSink(str(path))) as sink:
+        assert sink.open("out", COLUMNS) == [Cursor("node-0", "life", 3), other]
+
+
+def test_the_lines_of_a_killed_sink_are_found_in_the_rotated_file(tmp_path):
+    path, cursor_file = tmp_path / "out.jsonl", tmp_path / "out.jsonl.cursors"
+    with closing(FileSink(str(path))) as sink:
+        sink.open("out", COLUMNS)
+        sink.write(*results(1, 2))
+        before_the_kill = cursor_file.read_text()
+        sink.write(*results(3, 4))
+    cursor_file.write_text(before_the_kill)
+    path.rename(tmp_path / "out.jsonl-20300131")
+    with closing(FileSink(str(path))) as sink:
+        assert sink.open("out", COLUMNS) == [Cursor("node-0", "life", 4)]
+
+
+def test_a_running_file_sink_notices_that_its_file_was_put_back(tmp_path):
+    path = tmp_path / "out.jsonl"
+    with closing(FileSink(str(path))) as sink:
+        sink.open("out", COLUMNS)
+        sink.write(*results(1, 2))
+        earlier = path.read_text()
+        sink.write(*results(3, 4))
+        path.write_text(earlier)
+        with pytest.raises(Unreachable, match="no longer ends with the last result"):
+            sink.write(*results(5, 5))
+    assert numbers_in(path) == [1, 2]
+
+
+def run_sql(path, script):
+    with closing(sqlite3.connect(path)) as database:
+        database.executescript(script)
+
+
+def test_missing_rows_get_a_warning_and_a_missing_table_stops_the_sink(tmp_path, caplog):
+    path = str(tmp_path / "out.sqlite")
+    with closing(SqliteSink(path, "")) as sink:
+        sink.open("out", COLUMNS)
+        sink.write(*results(1, 2))
+        run_sql(path, "CREATE TABLE saved AS SELECT * FROM out")
+        sink.write(*results(3, 3))
+        assert not caplog.text
+        run_sql(path, "DROP TABLE out; ALTER TABLE saved RENAME TO out")
+        sink.write(*results(4, 4))
+        assert "has 2 rows, but the sink has stored 3 results" in caplog.text
+        sink.open("out", COLUMNS)
+        assert "has 3 rows, but the sink has stored 4 results" in caplog.text
+        run_sql(path, "DROP TABLE out")
+        with pytest.raises(Incomplete, match="the table out is gone"):
+            sink.write(*results(5, 5))
+        with pytest.raises(Incomplete, match="the table out is gone") as refusal:
+            sink.open("out", COLUMNS)
+        run_sql(path, str(refusal.value).partition("run: ")[2])
+        assert sink.open("out", COLUMNS) == [Cursor("node-0", "life", 4)]
+
+
+def test_a_sink_does_not_write_to_a_database_that_was_removed(tmp_path):
+    path = tmp_path / "out.sqlite"
+    run_sql(path, "PRAGMA journal_mode = WAL")  # in this mode, SQLite itself would go on
+    with closing(SqliteSink(str(path), "")) as sink:
+        sink.open("out", COLUMNS)
+        path.unlink()
+        with pytest.raises(Unreachable, match="moved, replaced or removed"):
+            sink.write(*results(1, 2))
 
 
 def test_results_and_cursors_share_a_transaction(tmp_path):

@@ -1,6 +1,7 @@
 """Sources and sinks with a real broker and a real PostgreSQL.  `make test-hosted` runs these."""
 
 import json
+import os
 import re
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -13,6 +14,7 @@ import pytest
 from bloomish import BloomishError, ir
 from bloomish.pipes import Cursor, Results, Unreachable
 from bloomish.runtime.operate.pipes.databases import PostgresqlSink
+from bloomish.runtime.operate.pipes.interface import Incomplete
 from tests.runtime.operate.pipes.pipeline import (
     GUIDE,
     NODES,
@@ -81,6 +83,139 @@ def test_only_committed_records_are_read_and_markers_are_passed(broker):
     assert [positions[name][0] for name in "01"] == [6, 0]
     producer.commit_transaction(PATIENCE)
     assert read_all(url, positions, 1) == ["d"] and read_all(url, positions, 0) == []
+
+
+@pytest.mark.parametrize("end", ["commit", "abort"])
+def test_an_input_ends_only_behind_an_open_transaction(end, broker, caplog):
+    from confluent_kafka import Producer
+
+    from bloomish.runtime.operate.pipes.places import source_at
+
+    def read():
+        (chunk,) = source.read()
+        found.extend(chunk.records)
+        return chunk.lag
+
+    def is_waiting():
+        assert read()
+        return "has an open transaction at the offset 1" in caplog.text
+
+    url, found = broker.topic(end), []
+    broker.produce(end, "a")
+    producer = Producer(broker.settings | {"transactional.id": end})
+    producer.init_transactions(PATIENCE)
+    producer.begin_transaction()
+    producer.produce(end, "b")
+    producer.flush(PATIENCE)
+    broker.produce(end, "c")
+    with closing(source_at(url, is_whole=True)) as source:
+        source.open({})
+        wait_until(is_waiting)
+        getattr(producer, f"{end}_transaction")(PATIENCE)
+        wait_until(lambda: not read())
+    assert b"".join(found) == (b"abc" if end == "commit" else b"ac")
+
+
+def test_a_lost_tail_stops_a_source_and_a_mere_restart_does_not(broker, caplog):
+    from confluent_kafka import Producer, TopicPartition
+
+    from bloomish.runtime.operate.pipes.kafka import KafkaSource
+
+    names = ("overwritten", "shorter", "whole")
+    urls = {name: broker.topic(name) for name in names}
+    positions, sizes = {name: {} for name in names}, {}
+    for name in names:
+        broker.produce(name, "ab")
+        (segment,) = (broker.logs / f"{name}-0").glob("*.log")
+        sizes[segment] = segment.stat().st_size if name != "whole" else None
+        broker.produce(name, "cd")
+        assert read_all(urls[name], positions[name], 4) == [*"abcd"]
+    with closing(KafkaSource(urls["overwritten"])) as running:
+        running.open(positions["overwritten"])
+        wait_until(lambda: not running.read()[0].lag)
+        broker.close()
+        for segment, size in sizes.items():
+            os.truncate(segment, size or segment.stat().st_size)
+        broker.start()
+        broker.produce("overwritten", "xyz")
+
+        def has_stopped():
+            try:
+                assert not running.read()[0].records
+            except Unreachable:  # as the command does
+                running.close()
+                running.open(positions["overwritten"])
+            except BloomishError as error:
+                return "has lost the tail of partition 0" in str(error)
+
+        wait_until(has_stopped)
+    for name, rest in (("overwritten", "xyz"), ("shorter", "")):
+        with pytest.raises(BloomishError, match="has lost the tail .* up to the offset 4"):
+            read_all(urls[name], dict(positions[name]), 1)
+        caplog.clear()
+        going_on = f"{urls[name]}?auto.offset.reset=earliest"
+        assert read_all(going_on, positions[name], len(rest)) == [*rest]
+        assert "has lost the tail" in caplog.text
+        assert read_all(urls[name], positions[name], 0) == []
+
+    # The position moves over an aborted record of a later epoch, which retention then deletes.
+    without_epoch = {"0": positions["whole"]["0"][:2]}
+    producer = Producer(broker.settings | {"transactional.id": "later"})
+    producer.init_transactions(PATIENCE)
+    producer.begin_transaction()
+    producer.produce("whole", "aborted")
+    producer.flush(PATIENCE)
+    producer.abort_transaction(PATIENCE)
+    wait_until(
+        lambda: read_all(urls["whole"], positions["whole"], 0) or positions["whole"]["0"][0] == 6
+    )
+    assert read_all(urls["whole"], positions["whole"], 0) == []
+    broker.produce("whole", "e")
+    assert read_all(urls["whole"], without_epoch, 1) == ["e"]
+    (deleting,) = broker.admin.delete_records([TopicPartition("whole", 0, 6)]).values()
+    deleting.result()
+    assert read_all(urls["whole"], positions["whole"], 1) == ["e"]
+
+
+def test_a_sink_warns_of_a_topic_that_was_made_anew(broker, caplog):
+    from bloomish.runtime.operate.pipes.kafka import KafkaSink
+
+    url, cursors = broker.topic("anew"), [Cursor("node-0", "life", 1)]
+    with closing(KafkaSink(url)) as sink:
+        sink.open("out", COLUMNS)
+        sink.write(Results("node-0", "life", [1], [(1, "a")]), cursors)
+        assert sink.open("out", COLUMNS) == cursors and "made anew" not in caplog.text
+        broker.admin.delete_topics(["anew"])["anew"].result()
+        broker.wait_for("anew", 0)
+        broker.topic("anew")
+        assert sink.open("out", COLUMNS) == cursors and "made anew" in caplog.text
+
+
+def test_postgresql_is_checked_for_its_table_and_its_rows(postgresql, caplog):
+    def write(number):
+        sink.write(Results("n", "life", [number], [(number, "a")]), [Cursor("n", "life", number)])
+
+    with closing(PostgresqlSink(postgresql.url, "checked")) as sink:
+        sink.open("out", COLUMNS)
+        write(1)
+        assert not caplog.text
+        postgresql.run("TRUNCATE checked")
+        write(2)
+        assert "has 0 rows, but the sink has stored 1 result" in caplog.text
+    postgresql.run(
+        "CREATE USER writer; GRANT INSERT ON checked TO writer; "
+        "GRANT ALL ON bloomish_cursors TO writer"
+    )
+    with closing(PostgresqlSink(postgresql.url.replace("postgres@", "writer@"), "checked")) as sink:
+        sink.open("out", COLUMNS)
+        assert "cannot count the rows" in caplog.text
+        write(3)
+        postgresql.run("DROP TABLE checked")
+        with pytest.raises(Incomplete, match="the table checked is gone"):
+            write(4)
+        with pytest.raises(Incomplete, match="the table checked is gone"):
+            sink.open("out", COLUMNS)
+    assert postgresql.rows("SELECT number FROM bloomish_cursors WHERE target = 'checked'") == [(3,)]
 
 
 def test_lost_records_and_another_topic_are_refused(broker):
