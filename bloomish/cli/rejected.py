@@ -20,15 +20,14 @@ from bloomish.runtime.operate.cluster.statuses import as_operator
 @CLUSTER_FILE
 @FORMAT
 def rejected(cluster_file: str, form: str) -> int:
-    """Print the latest rows that were late, implausible, unreadable or rejected.
+    """Print the latest rows that were late, unreadable, rejected or dropped.
 
     \b
     Examples:
         bloomish rejected --cluster cluster.toml
 
-    Each row comes with its reason, and with its position if it is from a source. A node keeps the
-    latest 1,000 late, implausible and unreadable rows on disk. It keeps the rows that have made a
-    tick fail until it stops.
+    Each row comes with its reason, and with its position if it is from a source. A node of a
+    pipeline keeps the latest 1,000 on disk. Any other node keeps them until it stops.
 
     Exit status: 0 if all nodes have answered, 1 if not.
     """
@@ -37,17 +36,22 @@ def rejected(cluster_file: str, form: str) -> int:
 
 async def _print(file: ClusterFile, as_json: bool) -> int:
     status = 0
-    for name in file.nodes:
+    names = [*file.nodes]
+    for name in names:
         try:
             async with as_operator(name, cluster=file.path, wait=False) as node:
                 rows = await node.rejected_rows()
+                group = (await node.status()).get("group")
+            if group and group["node"] not in names:  # a replicated node has rows of its own
+                names.append(group["node"])
         except NodeUnavailable as fault:
             click.echo(f"bloomish: {fault}", err=True)
             rows, status = [], 1
         for one in rows:
             if as_json:
                 line = {"node": name, "collection": one.collection, "row": row_json(one.row)}
-                origin = {"kind": one.kind, "partition": one.partition, "place": one.place}
+                (place,) = row_json((one.place,))
+                origin = {"kind": one.kind, "partition": one.partition, "place": place}
                 click.echo(json.dumps(line | origin | {"reason": one.reason}))
             else:
                 reason = " ".join(one.reason.split())

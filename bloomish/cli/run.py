@@ -34,6 +34,7 @@ from bloomish.runtime.input.times import Times
 from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.network.tls import Credentials, CredentialsMissing
 from bloomish.runtime.node.replica.membership import membership_inputs
+from bloomish.runtime.node.status.dropped import drop_counts, drop_text
 from bloomish.runtime.operate.cluster.cluster import (
     Restart,
     RunningCluster,
@@ -223,7 +224,7 @@ def run(
     reads standard input. Otherwise you can type rows at a terminal, as in `want(1, "key", "value")`
     or `client-1: want(...)`. Enter shows the counters, and Ctrl-D ends the input and the run.
 
-    Exit status: 0 if all went well, 1 if a node died, rows were late, refused or rejected, or an
+    Exit status: 0 if all went well, 1 if a node died, rows were late or otherwise dropped, or an
     invariant was violated.
     """
     if reload:
@@ -373,6 +374,8 @@ class _Session:
             self.output.message(f"the run could not be started: {fault}")
             return 1
         late = self.marks.late_by_input() | _refused_as_late(self.late_before, statuses)
+        for problem in _dropped(self.late_before, statuses):
+            self.output.problem(problem)
         self.output.summary(statuses, time.monotonic() - started, late)
         if self.signal:
             return 128 + self.signal
@@ -601,6 +604,17 @@ def _refused_as_late(before: Mapping[str, Status], after: Mapping[str, Status]) 
         earlier = before[name].get("late_rows", {}) if name in before else {}
         found += Counter(status.get("late_rows", {})) - Counter(earlier)
     return found
+
+
+def _dropped(before: Mapping[str, Status], after: Mapping[str, Status]) -> list[str]:
+    """Return the problems about rows that the nodes have dropped, and that no counter shows."""
+    problems = []
+    for name, status in after.items():
+        earlier = drop_counts(before[name]) if name in before else Counter()
+        for key, rows in (drop_counts(status) - earlier).items():
+            if key.kind not in ("late", "rejected", "refused"):
+                problems.append(f"{name}: dropped {drop_text(key, rows)}")
+    return problems
 
 
 async def _quiet(cluster: RunningCluster, feeding: asyncio.Future[None]) -> None:

@@ -10,8 +10,9 @@ from bloomish.cli.options import CLUSTER_FILE
 from bloomish.cli.source import counting, say
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.operate.pipes.interface import Incomplete
 from bloomish.runtime.operate.pipes.places import sink_at
-from bloomish.runtime.operate.pipes.writing import Incomplete, run_sink
+from bloomish.runtime.operate.pipes.writing import run_sink
 
 
 @click.command()
@@ -42,8 +43,9 @@ def sink(pair: str, cluster_file: str, table: str, since: str, until_quiet: bool
     own. The sink stores its cursors in the same transaction as the results. So after a kill, run
     the same command again. The command waits for nodes that are down.
 
-    Exit status: 0 if it has stored all results, 1 if its cursors do not fit the cluster, or
-    if --until-quiet finds that a rule fails on the stored rows.
+    Exit status: 0 if it has stored all results, 1 if its cursors do not fit the cluster or its
+    table is gone. With --until-quiet also 1 if a rule fails on the stored rows, or if a node has
+    dropped rows meanwhile.
     """
     output, _, place = pair.partition("=")
     if not (output and place) or "/" in output:

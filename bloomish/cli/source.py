@@ -18,10 +18,11 @@ from bloomish.ir.visible import visible
 from bloomish.runtime.input.times import Times
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.pipes.admission import Reading
+from bloomish.runtime.operate.pipes.drops import DROPPED
 from bloomish.runtime.operate.pipes.places import source_at
 from bloomish.runtime.operate.pipes.reading import Feeding, Stop, run_sources
 
-NOT_INSERTED = ("late", "implausible", "unreadable", "rejected")
+NOT_INSERTED = ("late", "implausible", "unreadable", "rejected", DROPPED)
 
 
 def say(text: str) -> None:
@@ -123,7 +124,7 @@ def source(
     same command again. The command waits for nodes that are down.
 
     Exit status: 0 if all records have become rows, 1 if some were late, implausible, unreadable or
-    rejected.
+    rejected, or if a node has dropped rows meanwhile.
     """
     if name and len(pairs) > 1:
         raise click.UsageError("--name is for a single source.")

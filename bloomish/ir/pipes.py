@@ -14,6 +14,12 @@ PIPES = "stream_pipes"
 MOVED, POSITIONS = f"{PIPES}.moved", f"{PIPES}.positions"
 DECLARE_IDLE, IDLE = f"{PIPES}.declare_idle", f"{PIPES}.idle"
 PUT_ASIDE, ASIDE = f"{PIPES}.put_aside", f"{PIPES}.aside"
+KEPT = 1_000
+"""How many of the rows that were set aside or dropped a node keeps."""
+DROPPING = f"{PIPES}.dropping"
+"""The path of the collections for the rows that a node drops."""
+DROP, DROPPED, DROP_COUNTS = f"{DROPPING}.drop", f"{DROPPING}.dropped", f"{DROPPING}.counts"
+BLAME, POSTPONE, REPLAYED = f"{DROPPING}.blame", f"{DROPPING}.postpone", f"{DROPPING}.replayed"
 
 
 def outbox(output: str) -> str:
@@ -22,8 +28,9 @@ def outbox(output: str) -> str:
 
 
 def is_bookkeeping(table: str) -> bool:
-    """Return whether a table only counts the results of a sink, and may go with its output."""
-    return table.startswith(outbox("")) and not table.endswith(".waiting")
+    """Return whether a table only counts results or dropped rows, so an upgrade may drop it."""
+    is_of_sink = table.startswith(outbox("")) and not table.endswith(".waiting")
+    return is_of_sink or table == DROP_COUNTS
 
 
 def with_durable_ways(programs: Mapping[str, ir.Program]) -> Mapping[str, ir.Program]:

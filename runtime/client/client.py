@@ -14,6 +14,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast, overload
@@ -36,7 +37,7 @@ from bloomish.runtime.client.requests import USUAL, Request, unsendable
 from bloomish.runtime.client.session import Dial, Session
 from bloomish.runtime.client.state.objects import SharedState
 from bloomish.runtime.client.watch import Change, Item, Watch
-from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, RejectedRow, Row
+from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, RejectedRow, Row, is_same_rejection
 from bloomish.runtime.evaluate.evaluators import engine_built
 from bloomish.runtime.evaluate.selection import LIMIT, Comparison, Selection, in_order
 from bloomish.runtime.network.directory import Directory
@@ -426,16 +427,37 @@ class RemoteNode(SharedState):
     async def rejected_rows(self) -> list[RejectedRow]:
         """Return the rows that made ticks fail, oldest first.
 
-        After them come the latest rows of a stream that were late, implausible or unreadable.
-        These have negative numbers, and cannot be replayed.
+        After them come the latest rows that were dropped for another reason, or before the node's
+        last start.  These have negative numbers, and cannot be replayed.
         """
         rows: list[RejectedRow] = []
         while page := await self._session.request("rejected_rows", rows[-1].number if rows else 0):
             for number, collection, row, tick, reason in page:
                 (decoded,) = self._known(collection).received([row])
                 rows.append(RejectedRow(number, collection, decoded, tick, reason))
-        aside: list[Any] = await self.contents(ASIDE) if ASIDE in self.collections else []
-        return rows + [RejectedRow(-n, input, row, 0, *why) for n, (_, input, row, *why) in aside]
+        places = {row.number: place for place, row in enumerate(rows)}
+        for number, entry in await self._dropped_entries():
+            serial, collection, row, *why = entry
+            dropped = RejectedRow(-number, collection, row, 0, *why)
+            if serial in places and is_same_rejection(known := rows[places[serial]], entry):
+                rows[places[serial]] = replace(
+                    dropped, number=serial, row=known.row, tick=known.tick
+                )
+            else:
+                rows.append(dropped)
+        return rows
+
+    async def _dropped_entries(self) -> list[Any]:
+        """Return the numbered entries that the node has set aside, on disk or in memory."""
+        if ASIDE in self.collections:
+            return await self.contents(ASIDE)
+        entries: list[Any] = []
+        has_dropped = "dropped_rows" in await self.status()  # earlier releases lack the request
+        while has_dropped:
+            page = await self._session.request("dropped_rows", entries[-1][0] if entries else 0)
+            entries += ((entry[0], entry) for entry in page)
+            has_dropped = bool(page)
+        return entries
 
     set_aside = former_name("set_aside", "rejected_rows")
 

@@ -14,7 +14,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
-from typing import NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from bloomish.ir import Program, Span
 from bloomish.ir.service import SCANNING
@@ -91,10 +91,17 @@ class RejectedRow:
     tick: int
     reason: str
     kind: str = "rejected"
-    """For a row that was set aside: "late", "implausible" or "unreadable"."""
+    """Or "skipped", "missed", "refused", "undeliverable", "late", "implausible", "unreadable"."""
     partition: str | None = None
-    place: int | str | None = None
-    """For a record of a source: its line or offset in the `partition`."""
+    place: Any = None
+    """The line or offset in the `partition` of a source.  For a skipped row: its time or slot."""
+
+
+def is_same_rejection(row: RejectedRow, entry: Sequence[object]) -> bool:
+    """Return whether an entry that a node has set aside on disk is this row from its memory."""
+    number, collection, _, reason, kind = entry[:5]
+    is_alike = (number, collection, kind) == (row.number, row.collection, row.kind)
+    return is_alike and str(reason).endswith(row.reason)
 
 
 class TickFailed(Exception):

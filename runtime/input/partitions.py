@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 MOVED_ON = "another reader has moved the position, so this one goes on from there"
@@ -27,6 +28,22 @@ class Partition(NamedTuple):
     late: int = 0
     implausible: int = 0
     unreadable: int = 0
+
+
+class Span(NamedTuple):
+    """Where some rows of a batch were read, in the order of these rows."""
+
+    partition: str
+    place_name: str
+    rows: int
+    places: int | Sequence[int | str]
+    """The place of each row.  Consecutive numbers are given by the first one."""
+
+    def all_places(self) -> Sequence[int | str]:
+        """Return the place of each row."""
+        if isinstance(self.places, int):
+            return range(self.places, self.places + self.rows)
+        return self.places
 
 
 def source_name(input: str, name: str) -> str:

@@ -191,6 +191,14 @@ class SourceStatus(TypedDict):
     holds_back: bool
 
 
+class DroppedStatus(TypedDict):
+    """How many rows of a collection a node has dropped for one kind of reason."""
+
+    collection: str
+    kind: str
+    rows: int
+
+
 class SinkStatus(TypedDict):
     """How many results of an output its sink has stored, and how many wait."""
 
@@ -305,6 +313,7 @@ class Status(TypedDict):
     unanswered_inserts: NotRequired[int]
     rejected_rows: int
     rejected_log_rows: NotRequired[int]
+    dropped_rows: NotRequired[Sequence[DroppedStatus]]
     suspended: NotRequired[Sequence[str]]
     service: NotRequired[ServiceStatus | None]
 

@@ -137,6 +137,7 @@ class Node:
         self.loop = loop = Loop(
             self, context, core, schedule, sender, self._repeats, self.observer, latencies.tick
         )
+        sender.on_undeliverable = loop.undeliverable
         self.clients = clients = ClientRequests(
             program, values, self, loop, schedule, traffic, self.observer
         )
@@ -144,6 +145,7 @@ class Node:
             program, self, loop, clients, upkeep, repair_files, recorder
         )
         sources, sinks = Sources(program, evaluator, clients), Sinks(program, core, clients)
+        core.dropped_rows.origin_of = sources.origin_of
         self.administration.sources, self.administration.sinks = sources.status, sinks.status
         clients.verbs |= sources.verbs | sinks.verbs
         self.copies = Copies(context.address, self, upkeep, clients.replies)

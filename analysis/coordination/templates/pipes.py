@@ -5,15 +5,29 @@ a commit with the deletion of the rows that it was computed from.
 """
 
 from bloomish import (
-    Any, Key, Program, _, count, index, input, max_, notin, scratch, table, variables,
+    Any,
+    Key,
+    Program,
+    _,
+    count,
+    field,
+    index,
+    input,
+    max_,
+    notin,
+    scratch,
+    sum_,
+    table,
+    variables,
 )
 
 entry, identity, last, more, name, number, old, rank, row, state, version = variables(
     "entry identity last more name number old rank row state version"
 )
+kind, serial = variables("kind serial")
 
 KEPT = 1_000
-"""How many of the rows that were set aside a node keeps."""
+"""How many of the rows that were set aside a node keeps.  `ir/pipes.py` has the same number."""
 
 
 class Counting(Program):
@@ -25,7 +39,7 @@ class Counting(Program):
 
     before(number) <= total(_, number)
     before(0) <= notin(total(_, _))
-    total(0, number + more) <+- before(number) & added(more)
+    total(0, number + more) < +-before(number) & added(more)
 
 
 class Sources(Counting):
@@ -38,7 +52,7 @@ class Sources(Counting):
     idle = table(partition=str, records=int, durable=True)
 
     positions <= moved
-    positions(name, old, state) <- (
+    positions(name, old, state) < -(
         moved(name, version, _) & positions(name, old, state) & (old < version)
     )
     idle <= declare_idle
@@ -56,10 +70,38 @@ class Sources(Counting):
     aside(number + rank + 1, entry) <= (
         ranked(rank, entry) & Counting.before(number) & Counting.added(more) & (rank >= more - KEPT)
     )
-    aside(old) <- (
-        Counting.added(more) & Counting.before(number) & aside(old, _)
+    aside(old) < -(
+        Counting.added(more)
+        & Counting.before(number)
+        & aside(old, _)
         & (old <= number + more - KEPT)
     )
+
+
+class Dropping(Program):
+    """Counts the rows that the node drops: see `runtime/node/step/dropped_rows.py`.
+
+    Each entry of `dropped` is also set aside.  It has the form of those in `Sources`.
+    """
+
+    drop = input(entry=Any, rows=int)
+    # These two explain the ranks that a tick skips, for the rules in `runtime/node/pipes/rules.py`.
+    blame = input(skip=str, start=int, end=int, reason=str)
+    postpone = input(start=int)
+    # A rejected row is tried again.  It was set aside under this `number`.
+    replayed = input(serial=int, collection=str, number=int)
+
+    dropped = scratch(entry=Any, rows=int)
+    changes = scratch(entry=Any, collection=str, kind=str, rows=int)
+    in_tick = scratch(collection=Key(str), kind=Key(str), rows=int)
+    counts = table(collection=Key(str), kind=Key(str), rows=int, durable=True)
+
+    dropped <= drop
+    changes(entry, field(entry, 1, str), field(entry, 4, str), more) <= dropped(entry, more)
+    changes(serial, name, "rejected", -1) <= replayed(serial, name, _)
+    in_tick(name, kind, sum_(more)) <= changes(_, name, kind, more)
+    counts(name, kind, more) < +in_tick(name, kind, more) & notin(counts(name, kind, _))
+    counts(name, kind, old + more) < +-in_tick(name, kind, more) & counts(name, kind, old)
 
 
 class Outbox(Counting):
@@ -87,5 +129,5 @@ class Outbox(Counting):
     )
 
     newest(max_(number)) <= acknowledge(number)
-    acknowledged(0, last, identity) <+- newest(last) & waiting(last, identity, _)
-    waiting(number) <- newest(last) & waiting(number, _, _) & (number <= last)
+    acknowledged(0, last, identity) < +-newest(last) & waiting(last, identity, _)
+    waiting(number) < -newest(last) & waiting(number, _, _) & (number <= last)

@@ -80,6 +80,7 @@ class Administration:
             "pause_logs": self._pause_logs,
             "why_not_ready": self._why_not_ready,
             "rejected_rows": self._rejected_rows,
+            "dropped_rows": self._dropped_rows,
             "replay": self._replay,
             "introduce": self._introduce,
             "greet": self._greet,
@@ -162,6 +163,8 @@ class Administration:
         core, context = self._node.core, self._node.transport.context
         if of_logs := sum(row.collection in core.logs.repeated for row in core.rejected_rows.rows):
             status["rejected_log_rows"] = of_logs
+        if dropped := core.dropped_rows.status(core.rejected_rows.rows):
+            status["dropped_rows"] = dropped
         if context.kept_plan:
             status["kept_plan"] = context.kept_plan
         if context.adopted:
@@ -237,6 +240,16 @@ class Administration:
                 size += len(pack(page[-1]))
         reply(client, request, page)
 
+    def _dropped_rows(self, client: ClientConnection, request: int, after: int) -> None:
+        """Reply with the next page of the other rows that the node has dropped, from its memory."""
+        page: list[Row] = []
+        size = 0
+        for dropped in self._node.core.dropped_rows.in_memory:
+            if dropped.serial > after and size < UPDATE_MAXIMUM // 4:
+                page.append(dropped.entry)
+                size += len(pack(page[-1]))
+        reply(client, request, page)
+
     def _replay(self, session: ClientSession, request: int, numbers: Sequence[int] | None) -> None:
         """Replay rejected rows: put them into the next tick."""
         core = self._node.core
@@ -244,6 +257,7 @@ class Administration:
         arrivals = core.evaluator.arrivals()
         arrivals += [(entry.collection, entry.row) for entry in rows]
         core.evaluator.set_arrivals(arrivals)
+        core.dropped_rows.replayed(rows)
         reply(session, request, len(rows))
         for entry in rows:
             self._loop.inserted(entry.collection, [entry.row])

@@ -1,21 +1,36 @@
 """Adds the rules for sources and sinks to the program of a real node.
 
-They come after the coordination, because they change no result.  So no plan, proof or printed
-program has them.
+They come after the coordination, because they change no result of a rule.  So no plan, proof or
+printed program has them.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
+from typing import Any
 
 from bloomish import ir
 from bloomish.checks.ephemeral import is_ephemeral
 from bloomish.ir.embedding import embedded, free_names, merged
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.pipes import PIPES, POSITIONS, outbox
-from bloomish.ir.waits import LATE, ORDER, flat, inserted_paths, is_inserted
+from bloomish.ir.pipes import (
+    ASIDE,
+    BLAME,
+    DROP,
+    DROPPED,
+    DROPPING,
+    PIPES,
+    POSITIONS,
+    POSTPONE,
+    REPLAYED,
+    outbox,
+)
+from bloomish.ir.waits import LATE, NEXT, ORDER, flat, inserted_paths, is_inserted
 from bloomish.ir.walk import atoms_of
+from bloomish.programs.log.interface import DELIVER, SKIP
 from bloomish.runtime.node.replica.membership import log_prefixes
+from bloomish.runtime.node.step.rejected_rows import skip_inputs
 from bloomish.targets.load import load
 from bloomish.targets.roles import Roles
 
@@ -34,12 +49,12 @@ def with_pipes(program: ir.Program, declared: Roles) -> ir.Program:
             )
         return program
     if any(one.name == POSITIONS for one in program.collections):
-        return program  # it is the program of a store
+        return _with_dropping(program)  # it is the program of a store
     feeds_a_sink = any(c.sink for role in declared.roles for c in role.program.collections) and any(
         one.durable or one.sink for one in program.collections
     )
-    if feeds_a_sink or LATE in inserted_paths(program):
-        program = _with_sources(program)
+    if feeds_a_sink or {LATE, ORDER} & inserted_paths(program):
+        program = _with_dropping(_with_sources(program))
     for output in sinks:
         program = _with_outbox(program, output, declared.spec.coordinate)
     return program
@@ -74,6 +89,57 @@ def _with_sources(program: ir.Program) -> ir.Program:
             entry = ir.TupleExpr((ir.Const(0), ir.Const(input.name), ir.TupleExpr(row), *why))
             rules.append(ir.Rule("", f"{PIPES}.entries", (entry,), "<=", (ir.Atom(refused, row),)))
     return _with_rules(_with_module(program, PIPES, "Sources"), PIPES, *rules)
+
+
+def _with_dropping(program: ir.Program) -> ir.Program:
+    """Count the rows that the node drops, and set them aside."""
+    names = {collection.name for collection in program.collections}
+    if DROP in names:
+        return program
+    entry, number, wild = ir.Var("entry"), ir.Var("number"), ir.Wild()
+    is_replayed = ir.Atom(REPLAYED, (wild, wild, number)), ir.Atom(ASIDE, (number, entry))
+    rules = [
+        ir.Rule("", f"{PIPES}.entries", (entry,), "<=", (ir.Atom(DROPPED, (entry, wild)),)),
+        ir.Rule("", ASIDE, (number, entry), "<-", is_replayed),
+    ]
+    for skip in skip_inputs(program):
+        if f"{skip.removesuffix(SKIP)}candidate" in names:
+            rules += _for_skipped_commands(program, skip)
+    return _with_rules(_with_module(program, DROPPING, "Dropping"), DROPPING, *rules)
+
+
+def _for_skipped_commands(program: ir.Program, skip: str) -> Iterator[ir.Rule]:
+    """Yield the rules that drop the commands which a queue skips, because of the input `skip`."""
+    scope = skip.removesuffix(SKIP)
+    rank, slot, command, start, end, reason, key = map(
+        ir.Var, ("rank", "slot", "command", "start", "end", "reason", "key")
+    )
+    candidate = ir.Atom(f"{scope}candidate", (rank, slot, command))
+    from_start = ir.Condition(ir.Binary("<=", start, rank))
+    blame = ir.Atom(BLAME, (ir.Const(skip), start, end, reason))
+    is_blamed = blame, candidate, from_start, ir.Condition(ir.Binary("<", rank, end))
+
+    def dropping(name: str, row: tuple[Any, ...], place: ir.Expr, *tests: ir.Literal) -> ir.Rule:
+        why = reason, ir.Const("skipped"), ir.Const(None), place
+        entry = ir.TupleExpr((rank, ir.Const(name), ir.TupleExpr(row), *why))
+        return ir.Rule("", DROPPED, (entry, ir.Const(1)), "<=", (*is_blamed, *tests))
+
+    if scope != f"{ORDER}.":
+        yield dropping(scope + DELIVER, (command,), slot)
+        return
+    # The rules that deliver the commands in the order of time show how to read rows from them.
+    names = {NEXT + flat(collection.name): collection.name for collection in program.collections}
+    for rule in program.rules:
+        if rule.head in names:
+            tests = (literal for literal in rule.body if isinstance(literal, ir.Condition))
+            yield dropping(
+                names[rule.head], rule.args, ir.Field(command, 0, ir.Plain("Any")), *tests
+            )
+    # The search for failing commands gives up after some of them.  The commands of a tick have
+    # different keys, so the remaining ones can stay in the queue for the next tick.
+    is_postponed = ir.Atom(POSTPONE, (start,)), candidate, from_start
+    ripe = ir.Atom(f"{ORDER}.ripe", (key, command))
+    yield ir.Rule("", f"{ORDER}.held", (key, command), "<+", (*is_postponed, ripe))
 
 
 def _with_outbox(program: ir.Program, output: ir.Collection, is_coordinated: bool) -> ir.Program:

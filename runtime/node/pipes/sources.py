@@ -23,7 +23,7 @@ from bloomish.ir.waits import PREFIX, flat
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from bloomish.runtime.input.end_of_input import EndInput, beyond, end_inputs
-from bloomish.runtime.input.partitions import MOVED_ON, PASSED, Partition, partition_name
+from bloomish.runtime.input.partitions import MOVED_ON, PASSED, Partition, Span, partition_name
 from bloomish.runtime.network.context import ClientConnection
 from bloomish.runtime.network.framing import unpack_value
 from bloomish.runtime.network.node_status import SourceStatus
@@ -32,6 +32,7 @@ from bloomish.runtime.node.clients.reading import RequestError
 from bloomish.runtime.node.clients.replies import reply
 from bloomish.runtime.node.clients.requests import ClientRequests
 from bloomish.runtime.node.status.frontiers import time_text
+from bloomish.runtime.node.step.dropped_rows import Origin
 
 Positions = dict[str, tuple[int, Sequence[Any]]]
 """For each source: the version of its position, and its partitions as tuples."""
@@ -60,6 +61,25 @@ class PackedRows(Sequence[Row]):
         return self._rows[place]
 
 
+class _Batch:
+    """The last rows of one source, and where it has read them."""
+
+    def __init__(self, rows: PackedRows, packed_spans: bytes) -> None:
+        self._rows, self._packed_spans = rows, packed_spans
+
+    @cached_property
+    def origins(self) -> dict[Row, Origin]:
+        """The origin of each row.  It is computed only if a row is rejected."""
+        spans = (Span(*span) for span in unpack_value(self._packed_spans))
+        origins = (
+            Origin(span.partition, span.place_name, place)
+            for span in spans
+            for place in span.all_places()
+        )
+        pairs = [*zip(self._rows, origins, strict=False)]
+        return dict(reversed(pairs))  # of equal rows, the first one counts
+
+
 class _Feeder(NamedTuple):
     """A partition, or a stand-in for a source or an input that has none yet."""
 
@@ -82,6 +102,8 @@ class Sources:
         self._ends = [(end, _covered(program, end)) for end in end_inputs(program)]
         self._heard: dict[str, tuple[float, str, Mapping[str, int]]] = {}
         """For each source: when it has reported its lag, the unit, and the lag by partition."""
+        self._batches: dict[str, _Batch] = {}
+        """For each source: its last batch."""
 
     @property
     def verbs(self) -> dict[str, Callable[..., None]]:
@@ -92,6 +114,13 @@ class Sources:
             "lag": self._lag,
             "declare_idle": self._declare_idle,
         }
+
+    def origin_of(self, input: str, row: Row) -> Origin | None:
+        """Return where a source has read a row of the next tick, if it has."""
+        for source, batch in self._batches.items():
+            if source.partition(":")[0] == input and (origin := batch.origins.get(row)):
+                return origin
+        return None
 
     def _require_tables(self) -> None:
         if POSITIONS not in self._names:
@@ -164,8 +193,12 @@ class Sources:
         packed: bytes,
         earliest: Any,
         aside: Sequence[Row],
+        packed_spans: bytes = b"",
     ) -> None:
-        """Put rows and the position behind them into one tick.  `earliest` is their least time."""
+        """Put rows and the position behind them into one tick.  `earliest` is their least time.
+
+        `packed_spans` has a list of `Span`, which say where these rows were read.
+        """
         self._require_tables()
         input, (old, new), positions = source.partition(":")[0], versions, self._positions()
         if positions.get(source, (0,))[0] != old or new <= old:
@@ -177,6 +210,8 @@ class Sources:
         entries = [((order, *entry),) for order, entry in enumerate(aside)]
         own = (MOVED, [(source, new, state)]), (PUT_ASIDE, entries), (input, rows)
         self._put([*own, *self._marks(feeders, input)])
+        if packed_spans:
+            self._batches[source] = _Batch(rows, packed_spans)
         self._clients.expect_insert(session, request, input, rows)
 
     def _put(self, inserts: Sequence[tuple[str, Sequence[Row]]]) -> None:

@@ -41,6 +41,7 @@ from bloomish.runtime.node.replica.kept_commands import lost_rows_warning
 from bloomish.runtime.node.replica.logs import SAME_VERSION, STUCK
 from bloomish.runtime.node.status import memory
 from bloomish.runtime.node.status.clocks import CORRECT_CLOCK, duration, times_ahead, wrong_clocks
+from bloomish.runtime.node.status.dropped import drop_warnings
 from bloomish.runtime.node.status.groups import hosted_nodes, members_of
 from bloomish.runtime.node.status.pipes import pipe_warnings
 
@@ -610,6 +611,7 @@ def _warnings_of(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]
             "`bloomish rejected` prints the latest ones. To accept such rows in future, keep the "
             "watermark further behind",
         )
+    yield from drop_warnings(status)
     yield from pipe_warnings(status)
     if copied := sorted({one for log in status["logs"] for one in log.get("copied_tables", ())}):
         yield lost_rows_warning(copied)

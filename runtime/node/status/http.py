@@ -196,6 +196,10 @@ def _metrics(reading: _Reading) -> Iterator[Metric]:
     for name, count in status["late_rows"].items():
         late.add_metric([name], count)
     yield from (frontier, held, late)
+    dropped = GaugeMetricFamily("bloomish_dropped_rows", "Dropped", labels=["collection", "kind"])
+    for drop in status.get("dropped_rows", ()):
+        dropped.add_metric([drop["collection"], drop["kind"]], drop["rows"])
+    yield dropped
     yield from _gauges("source", "name", OF_SOURCES, status.get("sources", ()))
     yield from _gauges("sink", "output", OF_SINKS, status.get("sinks", ()))
     sizes = GaugeMetricFamily("bloomish_table_rows", "Rows of a table", labels=["table"])

@@ -14,7 +14,8 @@ from bloomish.ir.errors import counted
 from bloomish.ir.service import EDITED, SCANNING, TIMED
 from bloomish.ir.text import row_text
 from bloomish.ir.visible import visible
-from bloomish.programs.log.interface import SWITCH
+from bloomish.ir.waits import ORDER
+from bloomish.programs.log.interface import SKIP, SWITCH
 from bloomish.runtime.evaluate.evaluator import Refusal, RejectedRow, Series, Tick, TickFailed
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.node.replica.logs import SAME_VERSION, demanded_version
@@ -162,8 +163,11 @@ class Observer:
         counters.ticks_failed += len(failures)
         if (skipped := recovery.skipped) is not None:
             counters.ticks_failed += 1
-            is_local = skipped.rule.startswith((TIMED, SCANNING))
-            what = "a call has failed outside the log" if is_local else "skipped a command of a log"
+            what = "skipped a command of a log"
+            if skipped.rule.startswith((TIMED, SCANNING)):
+                what = "a call has failed outside the log"
+            elif any(commands.skip == f"{ORDER}.{SKIP}" for commands in recovery.skipped_commands):
+                what = "skipped a row in the order of time, which `bloomish rejected` prints"
             warn(f"skipped {skipped.rule}", f"{what}: {self.explained(skipped)}")
             self.event("skipped", str(skipped))
         counters.commands_skipped_alone += recovery.skipped_alone

@@ -53,6 +53,7 @@ from bloomish.runtime.node.replica.snapshots import Snapshots
 from bloomish.runtime.node.replica.stalls import Stalls
 from bloomish.runtime.node.replica.trials import MigrationTrial
 from bloomish.runtime.node.status.clocks import ClockSteps
+from bloomish.runtime.node.step.dropped_rows import DroppedRows
 from bloomish.runtime.node.step.durable_delivery import (
     LARGEST,
     DurableDelivery,
@@ -191,6 +192,7 @@ class Core:
         self.stalls = Stalls(program, evaluator, note)
         self.clock_steps = ClockSteps(evaluator)
         self.rejected_rows = RejectedRows()
+        self.dropped_rows = DroppedRows(program, evaluator, self.logs)
         self.suspended = suspended or SuspendedViews()
         self.tick_number = 0
         self.members: frozenset[str] = frozenset()
@@ -291,6 +293,8 @@ class Core:
             WATCH.reset(watching)
         if recovery or (self.stalls.watch.faults and not done.again):
             self.stalls.end_search()
+        for sender, refusals in refused:
+            self.dropped_rows.remember(self.dropped_rows.of_refusals(sender, refusals))
         self.tick_number = done.number
         again = done.again or bool(delivery.waiting)
         ready = Ready(done, _NO, again, recovery, refused, self._rows_early, changes=self._changes)
@@ -309,7 +313,12 @@ class Core:
         return ready
 
     def _receive(self, frames: Frames) -> list[tuple[str, Sequence[Refusal]]]:
-        return [(sender, self.evaluator.receive(frame).refused) for sender, frame in frames]
+        refused: list[tuple[str, Sequence[Refusal]]] = []
+        for sender, frame in frames:
+            if refusals := self.evaluator.receive(frame).refused:
+                self.dropped_rows.insert(self.dropped_rows.of_refusals(sender, refusals))
+                refused.append((sender, refusals))
+        return refused
 
     def _serve(self, ready: Ready, now: float) -> None:
         """Do what the rules ask for: snapshots, checksums, trials of migrations, and repairs."""
@@ -462,7 +471,9 @@ class Core:
             self.suspended.suspend,
             self.stalls,
             self.suspended.spare_rows,
+            self.dropped_rows.before_retry,
         )
+        self.dropped_rows.after_retry(recovery.skipped_commands)
         if recovery.skipped is not None:
             self.evaluator.left_out.note(recovery.skipped)
         return recovery

@@ -24,7 +24,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property
 from typing import Protocol
 
-from bloomish.runtime.evaluate.evaluator import RejectedRow, Row, Series, Tick, TickFailed
+from bloomish.runtime.evaluate.evaluator import Refusal, RejectedRow, Row, Series, Tick, TickFailed
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.framing import START_OF_DURABLE, START_OF_ROWS, channels_in_frame
 from bloomish.runtime.node.status.clocks import TrustedClock, uptime
@@ -32,6 +32,7 @@ from bloomish.runtime.node.status.latencies import Histogram
 from bloomish.runtime.node.status.observer import Observer
 from bloomish.runtime.node.step.commit_schedule import CommitSchedule
 from bloomish.runtime.node.step.core import Core, Sync
+from bloomish.runtime.node.step.dropped_rows import DroppedRow
 from bloomish.runtime.node.step.durable_delivery import Frames
 from bloomish.runtime.node.step.life import Life
 from bloomish.runtime.node.step.rejected_rows import UnrecoverableTick
@@ -151,7 +152,7 @@ class Loop:
             if received.rows:
                 self._has_new_rows = True
             if received.refused:
-                self._observer.refused(sender, received.refused)
+                self._refuse(sender, received.refused)
         if self._observer.recorder is not None:
             self._observer.recorder.received(sender, incarnation, number, body)
 
@@ -163,7 +164,21 @@ class Loop:
             if self._has_new_rows:
                 self.wake()
         else:
-            self._observer.refused(address, self._core.evaluator.receive(body).refused)
+            if refusals := self._core.evaluator.receive(body).refused:
+                self._refuse(address, refusals)
+            self.wake()
+
+    def _refuse(self, sender: str, refusals: Sequence[Refusal]) -> None:
+        self._observer.refused(sender, refusals)
+        self._drop(self._core.dropped_rows.of_refusals(sender, refusals))
+
+    def undeliverable(self, body: bytes, why: str) -> None:
+        """Drop the rows of a frame that cannot be sent."""
+        self._drop(self._core.dropped_rows.of_undeliverable(body, why))
+
+    def _drop(self, dropped: Sequence[DroppedRow]) -> None:
+        self._core.dropped_rows.add(dropped)
+        if dropped and self._core.dropped_rows.has_tables:
             self.wake()
 
     def _durable_arrived(self, sender: str, body: bytes) -> None:

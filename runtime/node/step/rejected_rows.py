@@ -28,9 +28,10 @@ that fault, the node rejects all arrived rows without a search, because each try
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
+from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.ir.errors import where
@@ -67,6 +68,8 @@ Probe = Callable[[Sequence[Arrival]], TickFailed | None]
 """Returns how the tick would fail with only these arrived rows."""
 Suspend = Callable[[TickFailed, bool], list[Arrival]]
 """See `SuspendedViews.suspend`."""
+BeforeRetry = Callable[[Sequence[RejectedRow], Sequence["SkippedCommands"]], None]
+"""See `DroppedRows.before_retry`."""
 
 
 @dataclass
@@ -103,6 +106,16 @@ class UnrecoverableTick(Exception):
         self.failure = failure
 
 
+class SkippedCommands(NamedTuple):
+    """The commands with the ranks from `start` up to `end`, which the input `skip` leaves out."""
+
+    skip: str
+    start: int
+    end: int
+    failure: TickFailed | None
+    """How the tick fails with them.  It is None if a function has failed only at first."""
+
+
 @dataclass(frozen=True)
 class Recovery:
     """A tick that succeeded after some rows were rejected or a command was skipped."""
@@ -117,6 +130,7 @@ class Recovery:
     """Why a log has stalled in a command, if it has."""
     skipped_alone: int = 0
     """How many commands a log that cannot stall has skipped for a fault of this machine."""
+    skipped_commands: Sequence[SkippedCommands] = ()
 
 
 def skip_inputs(program: ir.Program) -> tuple[str, ...]:
@@ -136,6 +150,7 @@ def recover(
     suspend: Suspend = lambda failure, last_resort: [],
     stalls: Stalls | None = None,
     spare_rows: Callable[[TickFailed], list[Arrival]] = lambda failure: [],
+    before_retry: BeforeRetry = lambda rejected, skipped: None,
 ) -> Recovery:
     """Take the tick that failed with `failure`, without the rows that make it fail.
 
@@ -147,11 +162,12 @@ def recover(
     has_met_fault = bool(stalls and stalls.watch.faults)
     remedies = _Remedies(evaluator, now, skips, suspend, stalls)
     skipping = remedies.find()
-    of_logs = remedies.skipped, remedies.stalled, remedies.skipped_alone
+    of_logs = remedies.skipped, remedies.stalled, remedies.skipped_alone, remedies.commands
     if stalls:
         stalls.watch.let_run()  # only functions that a command calls have a time limit
     if skipping or has_met_fault or not arrivals:  # a function may have failed only once
         evaluator.set_arrivals([*skipping, *arrivals])
+        before_retry([], remedies.commands)
         try:
             return Recovery(evaluator.tick(now), [], [], *of_logs)
         except TickFailed as other:
@@ -178,6 +194,7 @@ def recover(
             kept = [row for place, row in enumerate(arrivals) if place not in blamed]
             arrivals = kept + _stand_ins(evaluator, [arrivals[place] for place in blamed])
         evaluator.set_arrivals([*skipping, *arrivals])
+        before_retry(rejected, remedies.commands)
         try:
             return Recovery(evaluator.tick(now), rejected, failures, *of_logs)
         except TickFailed as again:
@@ -259,6 +276,7 @@ class _Remedies:
         self.skipped: TickFailed | None = None
         self.stalled: TickFailed | None = None
         self.skipped_alone = 0
+        self.commands: list[SkippedCommands] = []
 
     def find(self) -> list[Arrival]:
         """Return the rows that suspend views, skip commands and stall logs."""
@@ -325,7 +343,8 @@ class _Remedies:
             ranges[name] = blamed
         if self.stalled is None:
             self.skipped = _explained(failure)
-        return stalling + _rows_of(ranges) + self._blames(ranges)
+        self.commands = [*self._with_failures(ranges)]
+        return stalling + _rows_of(ranges) + self._blames()
 
     def _succeeds(self, ranges: Ranges, name: str, skipped: list[tuple[int, int]]) -> bool:
         found = self._probe(_rows_of({**ranges, name: skipped}))
@@ -356,17 +375,25 @@ class _Remedies:
         self.skipped_alone += len(faults)
         return []
 
-    def _blames(self, ranges: Ranges) -> list[Arrival]:
+    def _with_failures(self, ranges: Ranges) -> Iterator[SkippedCommands]:
+        """Yield each range of skipped commands, with the way in which it fails."""
+        for name in self._skips:
+            if ranges[name] == [(0, ALL)]:
+                continue  # this log stalls, and will deliver its commands again
+            for blamed in ranges[name]:
+                others = [other for other in ranges[name] if other != blamed]
+                failure = self._probe(_rows_of({**ranges, name: others}))
+                yield SkippedCommands(name, *blamed, failure and _explained(failure))
+
+    def _blames(self) -> list[Arrival]:
         """Return the rows that tell a service why each of its calls is skipped."""
+        if LOCAL_SKIP not in self._skips:
+            return []
         blames: list[Arrival] = []
-        for name in self._skips if LOCAL_SKIP in self._skips else ():
-            for blamed in ranges[name] if ranges[name] != [(0, ALL)] else ():
-                others = _rows_of({**ranges, name: [one for one in ranges[name] if one != blamed]})
-                if (why := self._probe(others)) is not None:
-                    why = _explained(why)
-                    place = f"{where(why.span)}: " if why.span.file else ""
-                    row = blamed[0], place + why.message
-                    blames.append((name.removesuffix(SKIP) + BLAME, row))
+        for skip, start, _, failure in self.commands:
+            if failure is not None:
+                place = f"{where(failure.span)}: " if failure.span.file else ""
+                blames.append((skip.removesuffix(SKIP) + BLAME, (start, place + failure.message)))
         return blames
 
 

@@ -31,6 +31,8 @@ class Sender:
         """Lets an answer to clients wait in the same queue as the frames."""
         self.bundles: Bundles | None = None
         """Holds some frames back, at the primary of a group."""
+        self.on_undeliverable: Callable[[bytes, str], None] = lambda body, why: None
+        """Gets each frame that cannot be sent, and the reason."""
         self._transport, self._commits = transport, commits
         self._traffic, self._recorder, self._to_self = traffic, recorder, to_self
 
@@ -84,6 +86,7 @@ class Sender:
             rows = count_rows(body)
             context.counters.rows_lost += rows
             context.warn("undeliverable", f"{counted(rows, 'row')} lost: {why}")
+            self.on_undeliverable(body, why)
         return False
 
     def _send_to_self(self, body: bytes) -> None:

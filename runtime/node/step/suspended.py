@@ -19,13 +19,16 @@ More is needed if a protocol or the state of a replica depends on the view:
 A live view of a stream is suspended even if it fails in the tick in which a row arrives.  It may
 fail only because a window is half filled, and a final result needs that row.
 
+A rule that is left out misses the rows that arrive meanwhile.  A node of a pipeline keeps these
+rows: see `dropped_rows.py`.
+
 The rules of a protocol itself are never suspended, unless only views depend on them.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Set
+from collections.abc import Container, Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass, field, replace
 from functools import partial, reduce
 from itertools import count
@@ -35,7 +38,8 @@ from bloomish.checks.ephemeral import SOURCES, VIEWS, ephemeral_collections
 from bloomish.checks.expression_types import COMPARISONS
 from bloomish.checks.late import checks_late
 from bloomish.ir.binding import is_positive
-from bloomish.ir.waits import LATE, ORDER, PREFIX, inserted_paths, is_inserted, path_in
+from bloomish.ir.pipes import DROPPED
+from bloomish.ir.waits import LATE, NEXT, ORDER, PREFIX, flat, inserted_paths, is_inserted, path_in
 from bloomish.ir.walk import variables_of, walk
 from bloomish.programs.log.interface import (
     BUSY,
@@ -162,7 +166,7 @@ def suspendable(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
     changed = replace(
         program,
         collections=(*program.collections, *added),
-        rules=(*guarded, *refusals),
+        rules=(*guarded, *refusals, *_for_missed_rows(program, graph, found)),
         # These rules wake the node themselves, so no tick needs to check.
         guards=(*program.guards, ir.Guard(SCOPE, ())),
     )
@@ -202,6 +206,7 @@ class _Graph:
         commands = [one + DELIVER for one in skipping]
         self._prompt = self._following(commands, SOURCES)
         self._refusable = self._following(commands, SOURCES - {"periodic"})
+        self._commands = commands
 
     def is_view(self, name: str) -> bool:
         return self.declared[name].kind in VIEWS
@@ -209,6 +214,16 @@ class _Graph:
     def is_passing(self, rule: ir.Rule) -> bool:
         """Return whether a rule reads an event.  Such a rule can fail for one tick only."""
         return bool(_events(rule, self._ephemeral))
+
+    def user_events(self, program: ir.Program) -> dict[str, str]:
+        """Return the collections whose rows are there for one tick only, with the user's names."""
+        names = self._following(self._commands, SOURCES - {"periodic"}, ("<=", "<+"))
+        found: dict[str, str] = {}
+        for name in self.declared:
+            if not is_inserted(program, name) and self._protocol_of(name) is None:
+                views = name, NEXT + flat(name), f"{LATE}.timely_{flat(name)}"
+                found |= dict.fromkeys(names.intersection(views), name)
+        return found
 
     def may_fail_later(self, rule: ir.Rule) -> bool:
         """Return whether a rule can fail in a tick without rows to reject or commands to skip."""
@@ -317,17 +332,20 @@ class _Graph:
             work += new
         return names
 
-    def _following(self, commands: Iterable[str], kinds: Set[str]) -> set[str]:
+    def _following(
+        self, commands: Iterable[str], kinds: Set[str], operators: Container[str] = ("<=",)
+    ) -> set[str]:
         """Return the collections that are empty unless a tick has certain events.
 
         These events are rows of the collections `commands`, or of any collection of the `kinds`.
+        Rules with the `operators` pass them on.
         """
         names = {*commands, *(name for name, one in self.declared.items() if one.kind in kinds)}
         work = list(names)
         while work:
             for head in {rule.head for rule in self.reading[work.pop()]} - names:
                 if self.is_view(head) and all(
-                    rule.op == "<=" and _events(rule, names) for rule in self.deriving[head]
+                    rule.op in operators and _events(rule, names) for rule in self.deriving[head]
                 ):
                     names.add(head)
                     work.append(head)
@@ -385,6 +403,24 @@ def _guarded(program: ir.Program, found: Mapping[str, _Suspension]) -> Iterator[
     for rule in program.rules:
         tests = stopped_by.get(rule.name)
         yield replace(rule, body=(*rule.body, *tests)) if tests else rule
+
+
+def _for_missed_rows(
+    program: ir.Program, graph: _Graph, found: Mapping[str, _Suspension]
+) -> Iterator[ir.Rule]:
+    """Yield the rules that drop each event which a rule misses, because a view is suspended."""
+    if DROPPED not in graph.declared:
+        return
+    events = graph.user_events(program)
+    for view, suspension in found.items():
+        reason = f"missed: a rule that reads it was left out, because {view} was suspended"
+        atoms = (atom for rule in suspension.stopped.values() for atom in _events(rule, {*events}))
+        for name in sorted({atom.collection for atom in atoms} - suspension.views):
+            row = tuple(ir.Var(f"cell_{n}") for n in range(len(graph.declared[name].columns)))
+            why = ir.Const(reason), ir.Const("missed")
+            entry = ir.TupleExpr((ir.Const(0), ir.Const(events[name]), ir.TupleExpr(row), *why))
+            body = ir.Atom(SUSPENDED, (ir.Const(view),)), ir.Atom(name, row)
+            yield ir.Rule(f"{view} misses {name}", DROPPED, (entry, ir.Const(1)), "<=", body)
 
 
 def _holding(graph: _Graph, needed: Iterable[str], brief: Iterable[str]) -> Iterator[ir.Rule]:

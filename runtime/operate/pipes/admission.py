@@ -23,7 +23,7 @@ from bloomish.ir.text import value_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.end_of_input import is_too_great
 from bloomish.runtime.input.jumps import Held, Jumps, span_like
-from bloomish.runtime.input.partitions import Partition, partition_name, source_name
+from bloomish.runtime.input.partitions import Partition, Span, partition_name, source_name
 from bloomish.runtime.input.stream_records import FEW, RecordReader, Unreadable
 from bloomish.runtime.input.times import Times
 from bloomish.runtime.network.framing import pack
@@ -67,6 +67,7 @@ class Packed(NamedTuple):
     data: bytes
     rows: int
     least: int
+    span: Span
 
 
 class Aside(NamedTuple):
@@ -85,6 +86,8 @@ class Batch:
     """What one commit of a node gets from a source."""
 
     rows: list[Row] = field(default_factory=list)
+    spans: list[Span] = field(default_factory=list)
+    """Where the `rows` were read."""
     packed: list[Packed] = field(default_factory=list)
     """Further rows."""
     aside: list[Aside] = field(default_factory=list)
@@ -108,6 +111,11 @@ class Batch:
         header = Packer().pack_array_header
         others = pack(self.rows).removeprefix(header(len(self.rows)))
         return b"".join([header(self.size), others, *(one.data for one in self.packed)])
+
+    def all_spans(self) -> bytes:
+        """Return where `all_rows` were read, as an array in MessagePack."""
+        spans = [*self.spans, *(packed.span for packed in self.packed)]
+        return pack([*map(tuple, spans)])
 
 
 class Admission:
@@ -147,7 +155,8 @@ class Admission:
             if found := native.read(records, self._next_id(state), state.newest or 0):
                 data, spread = found[0], Spread(*found[1])
                 if passed := self._if_within(state, spread):
-                    batch.packed.append(Packed(data, len(records), spread.least))
+                    span = self._span(state, places)
+                    batch.packed.append(Packed(data, len(records), spread.least, span))
                     return passed._replace(records=after)
             if len(records) > HALVED:
                 for half in (slice(len(records) // 2), slice(len(records) // 2, None)):
@@ -157,7 +166,7 @@ class Admission:
         rows = self._with_ids(state, rows)
         if are_rows and (passed := self._if_all_pass(state, rows)):
             state = passed
-            batch.rows += rows
+            self._pass(batch, state, rows, places)
         else:  # most parts of the chunk still pass as a whole
             for part in (slice(start, start + FEW) for start in range(0, len(rows), FEW)):
                 state = self._with_some(state, records[part], rows[part], places[part], batch)
@@ -172,7 +181,7 @@ class Admission:
         batch: Batch,
     ) -> Partition:
         if {*map(type, rows)} == {tuple} and (passed := self._if_all_pass(state, rows)):
-            batch.rows += rows
+            self._pass(batch, state, rows, places)
             return passed
         jumps = Jumps(self._reading.jump, state.newest, state.held)
         for record, row, place in zip(records, rows, places, strict=True):
@@ -180,7 +189,7 @@ class Admission:
             if isinstance(row, Unreadable):
                 self._set_aside(batch, state, (_text(record),), place, "unreadable", row.reason)
             elif row is not None and self._time is None:
-                batch.rows.append(row)
+                self._pass(batch, state, [row], [place])
             elif row is not None and is_too_great(row[self._time]):
                 why = "its time is so great that its window could never close"
                 self._set_aside(batch, state, row, place, "implausible", why)
@@ -268,7 +277,7 @@ class Admission:
                     why = f"the watermark had gone on to {value_text(self.floor)} without it"
                     self._set_aside(batch, state, row, place, "late", why)
                 else:
-                    batch.rows.append(row)
+                    self._pass(batch, state, [row], [place])
                 if state.newest is None or time > state.newest:
                     state = self._at(state, time)
         return state
@@ -281,13 +290,24 @@ class Admission:
                 state = state._replace(mark=mark if state.mark is None else max(mark, state.mark))
         return state._replace(newest=newest)
 
+    def _pass(
+        self, batch: Batch, state: Partition, rows: Sequence[Row], places: Sequence[object]
+    ) -> None:
+        batch.rows += rows
+        batch.spans.append(self._span(state, places))
+
+    def _span(self, state: Partition, places: Sequence[object]) -> Span:
+        partition = _text(partition_name(self._source, state.name))
+        if isinstance(places, range) and places.step == 1:
+            return Span(partition, self._place_name, len(places), places.start)
+        return Span(partition, self._place_name, len(places), [*map(_place, places)])
+
     def _set_aside(
         self, batch: Batch, state: Partition, row: Row, place: object, kind: str, why: str
     ) -> None:
         partition = partition_name(self._source, state.name)
         reason = _text(f"{kind}: {partition}, {self._place_name} {place}: {why}")
-        text = _text(place)  # a held row keeps its place as a text
-        at = int(text) if text.isdecimal() and int(text) < 2**63 else text
+        at = _place(place)
         batch.aside.append(Aside(self._input.name, row, reason, kind, _text(partition), at))
         batch.counts[kind] += 1
         batch.firsts.setdefault((kind, state.name), (row, reason))
@@ -299,6 +319,14 @@ def _counted(state: Partition, more: Counter[str]) -> Partition:
         implausible=state.implausible + more["implausible"],
         unreadable=state.unreadable + more["unreadable"],
     )
+
+
+def _place(place: object) -> int | str:
+    """Return a place as a node can store it."""
+    if type(place) is int and 0 <= place < 2**63:
+        return place
+    text = _text(place)  # a held row keeps its place as a text
+    return int(text) if text.isdecimal() and int(text) < 2**63 else text
 
 
 def _text(record: object) -> str:

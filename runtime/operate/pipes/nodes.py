@@ -67,6 +67,8 @@ class Nodes:
 
     async def get(self, name: str) -> RemoteNode:
         """Return the connection to a node, or raise NodeUnavailable."""
+        if name in self._open and not self._open[name].closed:
+            return self._open[name]  # without waiting for the connection to another node
         async with self._opening:
             if name not in self._open or self._open[name].closed:
                 path = self._file.path

@@ -18,6 +18,7 @@ from bloomish import ir
 from bloomish.checks.watermarks import watermarks
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.json import from_json
+from bloomish.ir.pipes import DROP, KEPT
 from bloomish.ir.text import row_text
 from bloomish.runtime.client.client import NodeUnavailable, RemoteNode, RequestFailed
 from bloomish.runtime.input.jumps import FOLLOWERS
@@ -29,12 +30,12 @@ from bloomish.runtime.input.partitions import (
     source_name,
 )
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.status.dropped import DropKey
 from bloomish.runtime.operate.pipes.admission import Admission, Batch, Reading
+from bloomish.runtime.operate.pipes.drops import DropWatch
 from bloomish.runtime.operate.pipes.interface import Chunk, Source, Unreachable
 from bloomish.runtime.operate.pipes.nodes import RETRY, Nodes, Notes, Say, Thread
 
-KEPT = 1_000
-"""A node keeps only so many of the rows that were set aside, so a batch brings no more."""
 MESSAGES = 64
 """A source waits while a node has more messages than this for a peer that has not taken them."""
 QUEUED = 3_000
@@ -75,7 +76,11 @@ async def run_sources(
     say: Say,
     counts: Counter[str],
 ) -> None:
-    """Run some sources.  Count the rows that they insert, and those that they do not."""
+    """Run some sources.
+
+    Count the rows that they insert, those that they do not, and those
+    that the nodes drop afterwards.
+    """
     notes = Notes(say)
     nodes = Nodes(file, notes)
     readers = [_Reader(one, nodes, notes, stop, counts) for one in feedings]
@@ -89,8 +94,12 @@ async def run_sources(
             )
         for reader in readers:  # no source may move the watermark before the node knows them all
             await nodes.patiently(reader.introduce)
-        tasks += (asyncio.create_task(reader.run()) for reader in readers)
-        await asyncio.gather(*tasks)
+        drops = DropWatch(nodes, notes, counts)
+        drops.counted_elsewhere = {(reader.node, reader.rejected) for reader in readers}
+        async with drops.running():
+            tasks += (asyncio.create_task(reader.run()) for reader in readers)
+            await asyncio.gather(*tasks)
+            await drops.look_until_rest()
     finally:
         for task in tasks:
             task.cancel()
@@ -109,6 +118,8 @@ class _Reader:
         self._feeding, self._source, self._in_thread = feeding, feeding.source, Thread()
         self._nodes, self._notes, self._stop, self._counts = nodes, notes, stop, counts
         self.name = source_name(feeding.input, feeding.source.name)
+        self.rejected = DropKey(feeding.input, "rejected")
+        """The dropped rows that the node names in its replies."""
         self._version, self._partitions = 0, dict[str, Partition]()
         self._lags: dict[str, int] = {}
         self._looked, self._rows_since = -LOOK, 0
@@ -246,9 +257,10 @@ class _Reader:
         versions = self._version, max(self._version + 1, time.time_ns())
         earliest = None if self._time is None else batch.earliest(self._time)
         state, aside = [*map(tuple, partitions.values())], batch.aside[-KEPT:]
-        rejected, reasons = await self._nodes.ask(
-            self.node, "insert_at", self.name, versions, state, batch.all_rows(), earliest, aside
-        )
+        arguments = [self.name, versions, state, batch.all_rows(), earliest, aside]
+        if DROP in (await self._nodes.get(self.node)).collections:  # earlier releases take no spans
+            arguments.append(batch.all_spans())
+        rejected, reasons = await self._nodes.ask(self.node, "insert_at", *arguments)
         self._version, self._partitions = versions[1], partitions
         self._rows_since += batch.size
         for row, reason in reasons[:1]:

@@ -15,24 +15,23 @@ from contextlib import suppress
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.pipes import outbox
 from bloomish.runtime.client.client import NodeUnavailable, RemoteNode
 from bloomish.runtime.input.cells import Numbers, cell_parser
 from bloomish.runtime.input.times import Times
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.cluster.rest import Rest
-from bloomish.runtime.operate.pipes.interface import Cursor, Results, Sink, Unreachable
+from bloomish.runtime.operate.pipes.drops import DROPPED, DropWatch
+from bloomish.runtime.operate.pipes.files import FileSink
+from bloomish.runtime.operate.pipes.interface import Cursor, Incomplete, Results, Sink, Unreachable
 from bloomish.runtime.operate.pipes.nodes import RETRY, Nodes, Notes, Say, Thread
 
 NAP, FEW = 0.25, 1_000
 """A sink sleeps for NAP seconds if no node has had FEW results, so that more share a commit."""
 QUIET = 0.5
 """Seconds without news after which a cluster is at rest."""
-
-
-class Incomplete(BloomishError):
-    """A sink cannot get all results: its cursors do not fit the nodes, or a rule fails."""
+LISTED = "`bloomish rejected` prints the latest ones"
 
 
 async def run_sink(
@@ -51,12 +50,21 @@ async def run_sink(
     notes = Notes(say)
     nodes = Nodes(file, notes)
     writer = _Writer(output.rpartition(":")[2], sink, nodes, notes, counts)
+    dropped = Counter[str]()
+    drops = DropWatch(nodes, notes, dropped)
     try:
         await writer.prepare(output.rpartition(":")[0], since)
-        await writer.run(until_quiet)
+        async with drops.running() as earlier:
+            if earlier:
+                say(f"NOTE: the nodes have dropped {counted(earlier, 'row')} earlier; {LISTED}")
+            await writer.run(until_quiet)
+            await drops.look()
     finally:
         await nodes.close()
         writer.close()
+    if rows := dropped[DROPPED]:
+        what = f"results may be missing: the nodes have dropped {counted(rows, 'row')}"
+        raise Incomplete(what, cure=LISTED)
 
 
 class _Writer:
@@ -85,7 +93,11 @@ class _Writer:
         self._columns = first.collections[output].columns
         _is_wanted(since, self._columns)
         await self._open()
-        if why := await nodes.patiently(self._misfit):
+        why = await nodes.patiently(self._misfit)
+        if why and isinstance(self._sink, FileSink) and self._sink.was_missing:
+            self._cursors = {}  # the file was removed for a new start, but its cursors were not
+            why = await nodes.patiently(self._misfit)
+        if why:
             if not since or any(one.since == since for one in self._cursors.values()):
                 raise self._refusal(why)
         elif self._cursors:

@@ -60,6 +60,11 @@ async def test_a_log_goes_on_without_a_command_that_fails(
             continue
         assert await node.contents("shares") == [(2, 10)]
         assert (await node.status())["counters"]["ticks_failed"] == 1
+        (skipped,) = await node.rejected_rows()
+        assert (skipped.kind, skipped.row) == ("skipped", (("give", 1, 0),))
+        assert "by zero" in skipped.reason
+        counted = {"collection": skipped.collection, "kind": "skipped", "rows": 1}
+        assert [*(await node.status())["dropped_rows"]] == [counted]
     assert "skipped a command of a log" in caplog.text
 
 

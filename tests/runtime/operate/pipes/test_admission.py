@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from bloomish import ir
-from bloomish.runtime.input.partitions import Partition
+from bloomish.runtime.input.partitions import Partition, Span
 from bloomish.runtime.network.framing import pack, unpack_value
 from bloomish.runtime.operate.pipes.admission import Admission, Batch, Reading
 from bloomish.runtime.operate.pipes.interface import Chunk
@@ -26,7 +26,12 @@ def admitted(records, sizes):
         start += len(some)
         admission = Admission(SOURCE, INPUT, 1, READING)
         state = Partition(*unpack_value(pack(admission.admit(state, Chunk(some, start), batch))))
+    spans = (Span(*span) for span in unpack_value(batch.all_spans()))
+    places = [place for span in spans for place in span.all_places()]
+    for (_, time), place in zip(unpack_value(batch.all_rows()), places, strict=True):
+        assert json.loads(records[place - 1]) == [time]
     batch.rows, batch.packed = sorted(unpack_value(batch.all_rows())), []
+    batch.spans = []
     return state, batch
 
 

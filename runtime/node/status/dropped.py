@@ -1,0 +1,57 @@
+"""Puts into words what a node's status says of the rows that it has dropped."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from bloomish.ir.errors import counted
+from bloomish.runtime.network.node_status import Status
+
+WHY = {
+    "late": "behind the watermark",
+    "rejected": "a rule has failed",
+    "skipped": "a rule has failed",
+    "missed": "a rule was suspended",
+    "refused": "no channel of this program fits",
+    "undeliverable": "too large, or for an unknown node",
+}
+
+
+class DropKey(NamedTuple):
+    """What a node counts its dropped rows by."""
+
+    collection: str
+    kind: str
+
+
+def drop_counts(status: Status) -> Counter[DropKey]:
+    """Return how many rows a node has dropped, late ones included."""
+    late = status.get("late_rows", {})
+    counts = Counter({DropKey(input, "late"): rows for input, rows in late.items()})
+    for dropped in status.get("dropped_rows", ()):
+        counts[DropKey(dropped["collection"], dropped["kind"])] = dropped["rows"]
+    return counts
+
+
+def drop_text(key: DropKey, rows: int) -> str:
+    """Return a text such as "2 rows of click (skipped: a rule has failed)"."""
+    why = f"{key.kind}: {WHY[key.kind]}" if key.kind in WHY else key.kind
+    return f"{counted(rows, 'row')} of {key.collection} ({why})"
+
+
+def drop_warnings(status: Status) -> Iterator[tuple[str, str]]:
+    """Yield each warning about a node's dropped rows, with its cure.
+
+    Late rows have a warning of their own.  Rejected rows that can be replayed are a problem.
+    """
+    counts = drop_counts(status)
+    rejected = sum(rows for key, rows in counts.items() if key.kind == "rejected")
+    reported = ("late", "rejected") if rejected <= status["rejected_rows"] else ("late",)
+    for key, rows in counts.items():
+        if key.kind not in reported:
+            yield (
+                f"has dropped {drop_text(key, rows)}",
+                "`bloomish rejected` prints the latest ones, with their reasons",
+            )

@@ -1,0 +1,246 @@
+"""The one path of the rows that a node drops: each is counted, and kept with its reason.
+
+    kind           the row
+    rejected       has made its tick fail: see `rejected_rows.py`
+    skipped        has failed when a queue or a log delivered it
+    missed         has arrived while a rule that reads it was suspended: see `suspended.py`
+    refused        has come from a peer, and does not fit its channel
+    undeliverable  is of a durable channel, but too large, or for a node that does not exist
+
+A node of a pipeline has tables for them: see `Dropping` in `templates/pipes.py`.  A row enters
+these tables in the very tick that drops it, so no crash can lose the row but keep its effect on a
+position.  Late rows, and the records that a source sets aside, are kept in the same table.  Other
+nodes keep their dropped rows in memory.
+
+A service needs none of this, because it answers each call that fails.  Messages of a log are left
+out too, because a log repeats what it needs.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, deque
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import cached_property
+from itertools import count
+from typing import Any, NamedTuple
+
+from bloomish import ir
+from bloomish.ir.pipes import ASIDE, BLAME, DROP, DROP_COUNTS, KEPT, PIPES, POSTPONE, REPLAYED
+from bloomish.ir.waits import ORDER
+from bloomish.programs.log.interface import DELIVER, SKIP
+from bloomish.runtime.evaluate.evaluator import (
+    Evaluator,
+    Refusal,
+    RejectedRow,
+    Row,
+    RowRefused,
+    is_same_rejection,
+)
+from bloomish.runtime.network.framing import rows_in_frame
+from bloomish.runtime.network.node_status import DroppedStatus
+from bloomish.runtime.node.replica.logs import Logs
+from bloomish.runtime.node.step.durable_delivery import durable_channels
+from bloomish.runtime.node.step.rejected_rows import ALL, LIMIT, SkippedCommands
+
+SHOWN = 1_000
+"""How many characters are kept of a row that no table can hold."""
+UNKNOWN = "?"
+"""Stands for each channel that the program lacks, so that peers cannot add counts without end."""
+
+
+class Origin(NamedTuple):
+    """Where a source has read a row.  `place_name` is a word such as "line" or "offset"."""
+
+    partition: str
+    place_name: str
+    place: int | str
+
+
+class DroppedRow(NamedTuple):
+    """A row that a node drops.  It may stand for several `rows`, which are not all kept."""
+
+    serial: int
+    collection: str
+    row: Row
+    reason: str
+    kind: str
+    partition: str | None = None
+    place: int | str | None = None
+    rows: int = 1
+
+    @property
+    def entry(self) -> Row:
+        """The form in which the table `ASIDE` keeps the row."""
+        return self[:-1]
+
+
+class DroppedRows:
+    """Counts and keeps the rows that one node drops."""
+
+    def __init__(self, program: ir.Program, evaluator: Evaluator, logs: Logs) -> None:
+        self.has_tables = any(collection.name == DROP for collection in program.collections)
+        self.origin_of: Callable[[str, Row], Origin | None] = lambda collection, row: None
+        """Returns where a source has read a row that has just arrived."""
+        self.in_memory: deque[DroppedRow] = deque(maxlen=KEPT)
+        """The latest rows of a node without the tables, except those that it has rejected."""
+        self._program, self._evaluator, self._logs = program, evaluator, logs
+        self._counts = Counter[tuple[str, str]]()
+        self._serials = count(1)
+
+    # -- the path
+
+    def add(self, dropped: Sequence[DroppedRow]) -> None:
+        """Count and keep some rows.  A node that `has_tables` needs a tick afterwards."""
+        self.insert(dropped)
+        self.remember(dropped)
+
+    def insert(self, dropped: Sequence[DroppedRow]) -> None:
+        """Put some rows into the next tick, if the node has the tables.  That tick may fail."""
+        for row in _latest(dropped) if self.has_tables else []:
+            try:
+                self._evaluator.insert(DROP, [(row.entry, row.rows)])
+            except RowRefused:  # such as a value that is nested too deeply
+                as_text = row._replace(row=_as_text(row.row), reason=ascii(row.reason))
+                self._evaluator.insert(DROP, [(as_text.entry, row.rows)])
+
+    def remember(self, dropped: Iterable[DroppedRow]) -> None:
+        """Keep some rows in memory, unless the node has the tables."""
+        if self.has_tables or self._program.service:
+            return
+        for row in dropped:
+            self.in_memory.append(row)
+            self._counts[row.collection, row.kind] += row.rows
+
+    def status(self, rejected: Iterable[RejectedRow]) -> list[DroppedStatus]:
+        """Return the counts.  `rejected` are the rows that the node keeps for a replay."""
+        counts: list[Any]
+        if self.has_tables:
+            counts = self._evaluator.contents(DROP_COUNTS)
+        else:
+            keys = ((row.collection, row.kind) for row in rejected if self._is_loss(row))
+            counts = [(*key, rows) for key, rows in (self._counts + Counter(keys)).items()]
+        return [
+            {"collection": collection, "kind": kind, "rows": rows}
+            for collection, kind, rows in sorted(counts)
+            if rows > 0
+        ]
+
+    # -- a tick fails
+
+    def before_retry(
+        self, rejected: Sequence[RejectedRow], skipped: Sequence[SkippedCommands]
+    ) -> None:
+        """Tell the next try of a failed tick what it leaves out.
+
+        Only that tick knows which commands have the skipped ranks, so its rules keep them.
+        """
+        if not self.has_tables:
+            return
+        self.insert([self._of_rejected(row) for row in rejected if self._is_loss(row)])
+        for commands in skipped:
+            if commands.end == ALL and commands.skip == f"{ORDER}.{SKIP}":
+                self._evaluator.insert(POSTPONE, [(commands.start,)])
+            else:
+                blame = commands.skip, commands.start, commands.end, _why_skipped(commands)
+                self._evaluator.insert(BLAME, [blame])
+
+    def after_retry(self, skipped: Sequence[SkippedCommands]) -> None:
+        """Remember the commands that the last tick has skipped."""
+        if not (self.has_tables or self._program.service):
+            self.remember(row for commands in skipped for row in self._of_skipped(commands))
+
+    def replayed(self, rejected: Sequence[RejectedRow]) -> None:
+        """Take back rejected rows, because the next tick tries them again."""
+        if not self.has_tables:
+            return
+        stored: list[Any] = self._evaluator.contents(ASIDE)
+        by_number = {row.number: row for row in rejected if self._is_loss(row)}
+        numbers = {
+            entry[0]: number
+            for number, entry in stored
+            if entry[0] in by_number and is_same_rejection(by_number[entry[0]], entry)
+        }
+        rows = [(n, row.collection, numbers.get(n, 0)) for n, row in by_number.items()]
+        self._evaluator.insert(REPLAYED, rows)
+
+    def _is_loss(self, rejected: RejectedRow) -> bool:
+        """Return whether a rejected row is gone, and is none of the node's own bookkeeping."""
+        name = rejected.collection
+        return not (self._program.service or name in self._logs.repeated or name.startswith(PIPES))
+
+    def _of_rejected(self, rejected: RejectedRow) -> DroppedRow:
+        name, row, reason = rejected.collection, rejected.row, rejected.reason
+        dropped = DroppedRow(rejected.number, name, row, reason, "rejected")
+        if (origin := self.origin_of(name, row)) is None:
+            return dropped
+        reason = f"rejected: {origin.partition}, {origin.place_name} {origin.place}: {reason}"
+        return dropped._replace(reason=reason, partition=origin.partition, place=origin.place)
+
+    def _of_skipped(self, commands: SkippedCommands) -> Iterator[DroppedRow]:
+        scope, reason = commands.skip.removesuffix(SKIP), _why_skipped(commands)
+        if not any(c.name == f"{scope}candidate" for c in self._program.collections):
+            return  # the rules of an early release do not show their commands
+        candidates: list[Any] = self._evaluator.contents(f"{scope}candidate")
+        for rank, slot, command in candidates:
+            if commands.start <= rank < commands.end:
+                serial = next(self._serials)
+                yield DroppedRow(serial, scope + DELIVER, (command,), reason, "skipped", None, slot)
+
+    # -- rows between nodes
+
+    @cached_property
+    def _channels(self) -> dict[str, str]:
+        """The name of each channel, by its name on the wire."""
+        return {c.wire or c.name: c.name for c in self._program.collections if c.kind == "channel"}
+
+    def of_refusals(self, sender: str, refusals: Iterable[Refusal]) -> list[DroppedRow]:
+        """Return the rows of a peer that do not fit this program.  They are kept as texts."""
+        dropped = []
+        for refusal in refusals:
+            name = self._channels.get(refusal.channel, UNKNOWN)
+            # During an upgrade, the replicas of a log may differ in their channels.
+            is_of_log = self._logs.prefixes and name == UNKNOWN
+            if refusal.channel and not (is_of_log or refusal.channel in self._logs.channels):
+                row = () if refusal.row is None else _as_text(refusal.row)
+                reason = f"refused: from {sender}, for {refusal.channel}: {refusal.reason}"
+                reason = _printable(reason)
+                serial = next(self._serials)
+                dropped.append(DroppedRow(serial, name, row, reason, "refused", rows=refusal.rows))
+        return dropped
+
+    def of_undeliverable(self, frame: bytes, why: str) -> list[DroppedRow]:
+        """Return the rows of durable channels in a frame that cannot be sent, as texts."""
+        durable = durable_channels(self._program)
+        reason = _printable(f"undeliverable: {why}")
+        return [
+            DroppedRow(
+                next(self._serials), self._channels[wire], _as_text(row), reason, "undeliverable"
+            )
+            for wire, rows in rows_in_frame(frame).items()
+            if wire in durable
+            for row in rows
+        ]
+
+
+def _latest(dropped: Sequence[DroppedRow]) -> list[DroppedRow]:
+    """Return the last `KEPT` rows.  One earlier row of each collection and kind counts the rest."""
+    earlier: dict[tuple[str, str], DroppedRow] = {}
+    for row in dropped[:-KEPT]:
+        before = earlier.get((row.collection, row.kind))
+        rows = row.rows + before.rows if before else row.rows
+        earlier[row.collection, row.kind] = row._replace(rows=rows)
+    return [*earlier.values(), *dropped[-KEPT:]]
+
+
+def _why_skipped(commands: SkippedCommands) -> str:
+    if commands.end == ALL:
+        return f"skipped: it is in the rest of a round in which {LIMIT} commands have failed"
+    return _printable(f"skipped: {commands.failure or 'it has made a tick fail'}")
+
+
+def _as_text(row: object) -> Row:
+    return (_printable(repr(row)),)
+
+
+def _printable(text: str) -> str:
+    return text[:SHOWN].encode(errors="backslashreplace").decode()
