@@ -21,11 +21,19 @@ from dataclasses import dataclass, replace
 from bloomish.analysis.checking import Checkable, deployed_of
 from bloomish.analysis.coordination.attempt import Request, analysed
 from bloomish.analysis.coordination.commit.doubts import about_votes, diverging_copies
+from bloomish.analysis.coordination.commit.torn import torn_transactions, uncommitted
 from bloomish.analysis.coordination.groups import with_groups
-from bloomish.analysis.coordination.guesses import broken, guesses, in_one_tick, warnings
+from bloomish.analysis.coordination.guesses import (
+    broken,
+    copies_without_rows,
+    guesses,
+    in_one_tick,
+    unvoiced,
+    warnings,
+)
 from bloomish.analysis.coordination.log.order import with_unproved_tables
 from bloomish.analysis.coordination.mechanisms import FORCED, planned
-from bloomish.analysis.coordination.plan import LogKind, Plan, Unproved
+from bloomish.analysis.coordination.plan import LogKind, Plan, Refusal, Unproved
 from bloomish.analysis.coordination.splice import with_marks
 from bloomish.analysis.coordination.streams import with_warnings
 from bloomish.analysis.logic.solver import solver_version
@@ -127,7 +135,15 @@ def coordinated_as(deployed: CompiledCluster, request: Request) -> Coordinated:
     gaps = (one for one in after.verdicts if one.collection in after.only_unproved)
     transactions, insertions = best.transactions, best.insertions
     guessed = () if option else tuple(guesses(transactions, insertions))
+    torn = [*dict.fromkeys(torn_transactions(transactions, insertions))]
+    refusals = [*best.all_refusals(), *dict.fromkeys(broken(transactions, insertions, option))]
+    if not refusals:
+        torn += dict.fromkeys(uncommitted(transactions, insertions))
+    refusals += (Refusal("", t.rule.name, t.rule.span, t.why) for t in torn if t.is_stated)
     broken_by = [
+        *(transaction.why for transaction in torn if not transaction.is_stated),
+        *unvoiced(best.echoing),
+        *copies_without_rows(best.ladder, insertions),
         *best.ladder.gaps(insertions),
         *diverging_copies(best.ladder, insertions),
         *in_one_tick(best.interfering, option),
@@ -135,7 +151,7 @@ def coordinated_as(deployed: CompiledCluster, request: Request) -> Coordinated:
     plan = Plan(
         start.report.name,
         tuple(with_groups(one, start.inference.system) for one in with_warnings(best)),
-        (*best.all_refusals(), *dict.fromkeys(broken(transactions, insertions, option))),
+        tuple(refusals),
         tuple(best.proposals),
         tuple(Unproved(one.collection, one.proof) for one in gaps),
         guesses=(*guessed, *about_votes(transactions, insertions)),

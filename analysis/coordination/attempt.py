@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 
 from bloomish.analysis.coordination.commit.claims import Transactions
 from bloomish.analysis.coordination.kept import Kept
-from bloomish.analysis.coordination.ladder import Ladder
+from bloomish.analysis.coordination.ladder import Ladder, logs_of
 from bloomish.analysis.coordination.plan import (
     Inserted,
     Insertion,
@@ -18,7 +18,7 @@ from bloomish.analysis.coordination.plan import (
 )
 from bloomish.analysis.coordination.splice import without_unused_channels
 from bloomish.analysis.findings import PointKind
-from bloomish.analysis.graph import System
+from bloomish.analysis.graph import System, Unit
 from bloomish.analysis.inference import Inference, infer
 from bloomish.analysis.modes import NONDET
 from bloomish.analysis.result import Point, Report
@@ -29,6 +29,8 @@ from bloomish.notation.cluster import CompiledCluster
 IN_A_STREAM = "its rows wait for their window, so no log can order them"
 LOSSES = (PointKind.SENT_ONCE.value, PointKind.FORGOTTEN.value)
 """Kinds of points at which a crash loses a row."""
+ECHO = "echo"
+"""The kind of a point at which each copy sends the same row."""
 Place = tuple[str, str]
 """A role, and the name of one of its rules."""
 
@@ -100,7 +102,8 @@ class Attempt:
     @classmethod
     def begin(cls, start: Analysed, request: Request) -> Attempt:
         """Return an attempt that has inserted nothing yet."""
-        transactions = Transactions(Ladder(start.inference.system, request.kept))
+        ladder = Ladder(start.inference.system, request.kept, request.log == "contract")
+        transactions = Transactions(ladder)
         new = cls(start, request, start, transactions, given_up={*request.refused})
         for point in start.report.unguarded:
             if (why := request.refused.get(place_of(point))) is not None:
@@ -146,6 +149,21 @@ class Attempt:
         """Return the points that are not flagged, but need their rows one at a time."""
         return [one for one in self.result.agreed if self.ladder.interferes(*place_of(one))]
 
+    @property
+    def echoing(self) -> list[Point]:
+        """Return a point for each rule that needs a log only for one voice."""
+        if not self.ladder.stated.tables:
+            return []
+        system = self.result.inference.system
+        echoes = self.ladder.echoes_without_a_log(logs_of(self.insertions))
+        return [
+            _echo_point(f"V{number}", unit, why)
+            for number, (unit, why) in enumerate(echoes.items(), 1)
+            if system.stated(unit.role, unit.rule.name)
+            if unit.head not in self.transactions.claim.channels
+            if unit.role not in self.transactions.claim.roles
+        ]
+
     def refuse(self, point: Point, why: str) -> None:
         """Insert nothing for a point.  Of several reasons, the plan gives the first."""
         self.refusals.setdefault(place_of(point), Refusal(point.id, point.rule, point.span, why))
@@ -188,6 +206,23 @@ class Attempt:
         return Refusal(point.id, point.rule, point.span, why)
 
 
+def _echo_point(id: str, unit: Unit, why: str) -> Point:
+    return Point(
+        id=id,
+        kind=ECHO,
+        role=unit.role,
+        rule=unit.rule.name,
+        text=unit.rule.span.text,
+        span=unit.rule.span,
+        why=why,
+        inference="",
+        gate=(),
+        source="",
+        entry=(),
+        fixes=(),
+    )
+
+
 def _is_replaced(insertion: Insertion, result: Analysed) -> bool:
     """Return whether a later insertion, such as a log, has taken over a channel."""
     producers = result.inference.system.producers
@@ -199,7 +234,7 @@ def _is_replaced(insertion: Insertion, result: Analysed) -> bool:
 
 
 def _helps(before: Analysed, after: Analysed, points: Sequence[Point]) -> bool:
-    """Return whether an insertion settles one of its points, and adds none.
+    """Return whether an insertion settles one of its points, if it has any, and adds none.
 
     A rule that depends on a point may have a point of its own, which shows only once the first
     point is settled.  Such a point does not count as added.
@@ -220,7 +255,7 @@ def _helps(before: Analysed, after: Analysed, points: Sequence[Point]) -> bool:
         return is_agreed or (*place_of(point), point.kind in LOSSES) in left
 
     return (
-        not all(map(is_left, points))
+        (not all(map(is_left, points)) if points else after is not before)
         and len(flagged - (hidden - known)) <= len(known)
         and _affected(after.report) <= _affected(before.report)
     )

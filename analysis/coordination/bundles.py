@@ -11,6 +11,7 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.analysis.coordination import prices
 from bloomish.analysis.coordination.cut import PACKER
+from bloomish.analysis.coordination.log.effects import REPLY, REPLY_SENDER
 from bloomish.analysis.coordination.log.senders import Entry, as_submitted
 from bloomish.analysis.coordination.plan import Inserted, Insertion, Price
 from bloomish.analysis.coordination.splice import (
@@ -35,6 +36,7 @@ from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program
 
 VOICE, WHOLE_MODULE = "bloomish.programs.log.voice", "bloomish.programs.log.whole"
+SENDER, RECEIVER, REPLY_RECEIVER = f"{VOICE}:Voice", f"{VOICE}:Ear", f"{VOICE}:ReplyReceiver"
 GATE, SIEVE = "bloomish.programs.log.gate", "bloomish.programs.log.sieve"
 ONE_VOICE, WHOLE = "coordination: one voice", "coordination: whole messages"
 BACKLOG = "bloomish.programs.log.backlog"
@@ -51,14 +53,25 @@ STAMPING = {MODULES[False, True][0], MODULES[False, False][0], TO_A_COORDINATOR[
 
 
 def insert_voice(
-    before: CompiledCluster, system: System, speaker: str, reasons: Mapping[str, str]
+    before: CompiledCluster,
+    system: System,
+    speaker: str,
+    reasons: Mapping[str, str],
+    replies: Set[str],
 ) -> Inserted:
-    """Let the replicas of a role speak as one on some channels.  `reasons` says why, for each."""
+    """Let the replicas of a role speak as one on some channels.  `reasons` says why, for each.
+
+    On the channels `replies`, each row returns to the node that has asked for it.
+    """
     path = free_path(before, f"voice_{speaker}")
-    deployed = embed(before, speaker, path, f"{VOICE}:Voice", {}, ONE_VOICE)
-    deployed = _said(deployed, system, speaker, reasons, path, ONE_VOICE)
+    unasked = [channel for channel in reasons if channel not in replies]
+    asked = [channel for channel in reasons if channel in replies]
+    deployed = embed(before, speaker, path, REPLY_SENDER if asked else SENDER, {}, ONE_VOICE)
+    deployed = _said(deployed, system, speaker, unasked, path, ONE_VOICE)
+    deployed = _said(deployed, system, speaker, asked, path, ONE_VOICE, entrance=REPLY)
     for role in _readers(system, reasons):
-        deployed = embed(deployed, role, path, f"{VOICE}:Ear", {"speaker": speaker}, ONE_VOICE)
+        receiver = RECEIVER if role in _readers(system, unasked) else REPLY_RECEIVER
+        deployed = embed(deployed, role, path, receiver, {"speaker": speaker}, ONE_VOICE)
         deployed = _heard(deployed, system, role, reasons, path)
     size = system.sizes[speaker]
     what = f"what the {size} replicas send arrives once, in the order of their log"
@@ -70,6 +83,8 @@ def insert_speech(before: CompiledCluster, system: System, speech: Speech) -> In
     speaker, listener = speech.speaker, speech.listener
     path = free_path(before, f"voice_{speaker}_to_{listener}")
     sending, taking = MODULES[speech.is_in_unison, speech.is_to_a_log]
+    if speech.is_reply and not speech.is_to_a_log:
+        taking = f"{BACKLOG}:StampedReplyReceiver"
     speakers = {} if speech.is_in_unison else {"speaker": speaker}
     deployed = embed(before, speaker, path, sending, {"listener": listener}, ONE_VOICE)
     deployed = embed(deployed, listener, path, taking, speakers, ONE_VOICE)
@@ -210,8 +225,12 @@ def _said(
     path: str,
     origin: str,
     rules: Collection[str] | None = None,
+    entrance: str = "say",
 ) -> CompiledCluster:
-    """Let the rules that send events on some channels derive `say` instead: all, or `rules`."""
+    """Let the rules that send events on some channels derive `entrance` instead.
+
+    This changes all such rules, or only `rules`.
+    """
     program = role_of(deployed, role).program  # unlike in `system`, it may have its order by now
     declared = {one.name: one for one in program.collections}
     labels = {label_of(system.nodes[id].collection) for id in channels}
@@ -219,8 +238,9 @@ def _said(
         is_moved = rule.op == "<~" and label_of(declared[rule.head]) in labels
         if is_moved and (origin == WHOLE or is_ephemeral(program, rule)):
             channel = declared[rule.head]
-            sent = f"{path}.sent_{_flat(channel)}"
-            deployed = _with(deployed, role, templates.Said, path, channel, {"sent": sent}, origin)
+            sent = f"{path}.{REPLY if entrance == REPLY else 'sent'}_{_flat(channel)}"
+            names = {"sent": sent, "say": f"{path}.{entrance}"}
+            deployed = _with(deployed, role, templates.Said, path, channel, names, origin)
             moved = replace(rule, head=sent, op="<=")
             deployed = replace_rules(deployed, role, {rule.name: [moved]})
     return deployed

@@ -101,13 +101,22 @@ class Copies:
                 tables += (t for t in more if t not in tables and self.stated.says(t) != "varies")
         return frozenset(arrivals)
 
-    def misled(self, role: str) -> Iterator[tuple[str, Touch]]:
-        """Yield each table that is stated to vary, with a write to copies which it decides."""
-        for visit in (one for one in self.ways.visits if one.role == role):
-            for read in (touch for touch in visit.touches if touch.how == "decide"):
-                table = self.tables.get(read.unit.head)
-                if table and table.needs_log and self.stated.says(read.table) == "varies":
-                    yield read.table, read
+    def misled(self, role: str) -> Iterator[tuple[str, Unit]]:
+        """Yield each table that is stated to vary, with a rule by which it decides about copies.
+
+        The table may do so through views, and through other tables.
+        """
+        nodes = self.system.nodes
+        copies = {table.id for table in self.tables.values() if table.needs_log}
+        for varying in self.stated.tables:
+            if nodes[varying].role != role or self.stated.says(varying) != "varies":
+                continue
+            derived = self.system.downstream(
+                [varying], lambda unit: unit.op != "<~" and unit.head not in copies
+            )
+            for collection in sorted({varying, *derived}):
+                readers = self.system.readers[collection]
+                yield from ((varying, unit) for unit in readers if unit.head in copies)
 
     def touched(self, role: str, entries: Collection[str]) -> list[Table]:
         """Return the tables that rows of some entries touch at a role."""

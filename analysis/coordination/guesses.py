@@ -10,7 +10,6 @@ from bloomish.analysis.coordination.groups import as_groups
 from bloomish.analysis.coordination.intent import line_text, written
 from bloomish.analysis.coordination.ladder import Ladder, logs_of
 from bloomish.analysis.coordination.plan import Answer, Guess, Insertion, Refusal
-from bloomish.analysis.coordination.ways.ways import Logs
 from bloomish.analysis.graph import System
 from bloomish.analysis.result import Point
 
@@ -88,11 +87,11 @@ def broken(
     """
     ladder, logs = transactions.ladder, logs_of(insertions)
     for role in logs:
-        for table, write in ladder.copies(logs, role).misled(role):
-            rule = write.unit.rule
+        for table, unit in ladder.copies(logs, role).misled(role):
+            rule = unit.rule
             why = (
                 f"{table} is stated to vary, but it decides what {rule.name} writes to the copies "
-                f"of {write.unit.head}, so these would differ: let the message bring that value "
+                f"of {unit.head}, so these would differ: let the message bring that value "
                 'along, or state "copies" for both tables'
             )
             yield Refusal("", rule.name, rule.span, why)
@@ -109,6 +108,12 @@ def broken(
             yield Refusal("", sender.rule.name, sender.rule.span, why)
 
 
+def unvoiced(points: Sequence[Point]) -> Iterator[str]:
+    """Yield a warning for each rule of stated copies that has got no log, and so no one voice."""
+    for point in points:
+        yield f"{point.rule}: {point.why}: give each row an id, and ignore the ids that are known"
+
+
 def in_one_tick(points: Sequence[Point], forced: str) -> Iterator[str]:
     """Yield a warning for each rule that should get its rows one at a time, and does not."""
     cure = "leave out `--with`" if forced else "store the rows in a table with a key"
@@ -119,7 +124,6 @@ def in_one_tick(points: Sequence[Point], forced: str) -> Iterator[str]:
 def warnings(transactions: Transactions, insertions: Sequence[Insertion]) -> Iterator[str]:
     """Yield what the author may not expect of a plan."""
     ladder = transactions.ladder
-    yield from dict.fromkeys(_copies_without_rows(ladder, logs_of(insertions)))
     for commit in (one for one in insertions if one.mechanism == "atomic commit"):
         for role in sorted(transactions.claim.roles):
             listed = (v.arrival for v in ladder.ways.at(role, commit.entries) if v.at.has("each"))
@@ -133,9 +137,10 @@ def warnings(transactions: Transactions, insertions: Sequence[Insertion]) -> Ite
                 )
 
 
-def _copies_without_rows(ladder: Ladder, logs: Logs) -> Iterator[str]:
+def copies_without_rows(ladder: Ladder, insertions: Sequence[Insertion]) -> Iterator[str]:
     """Yield the stated copies that a row changes at one node only.  A log has its own warning."""
     ways, nodes = ladder.ways, ladder.system.nodes
+    logs = logs_of(insertions)
     for visit in ways.visits:
         is_alone = ladder.system.sizes[visit.role] == 1 or nodes[visit.arrival].kind == "periodic"
         for touch in visit.writes() if not (is_alone or visit.role in logs) else ():

@@ -18,7 +18,10 @@ class Kept:
     """The labels of the collections whose rows go through these logs and queues."""
     parts: frozenset[str] = frozenset()
     """The labels of the collections whose rows are parts of transactions."""
+    unvoted: frozenset[str] = frozenset()
+    """The labels of the channels that carry parts in the new plan, but not in the stored one.  A
+    sender may still have such a row on its disk, so the node goes on taking them."""
 
     def __str__(self) -> str:
-        parts = (self.logs.items(), self.queues.items(), self.commands, self.parts)
+        parts = (self.logs.items(), self.queues.items(), self.commands, self.parts, self.unvoted)
         return repr([sorted(part) for part in parts])

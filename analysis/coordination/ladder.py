@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from itertools import chain, combinations
+from itertools import chain, combinations, product
 from typing import Literal as OneOf
 
 from bloomish.analysis.coordination.copies import Copies
@@ -32,15 +32,17 @@ from bloomish.analysis.coordination.voices import (
     from_replicas,
     has_the_same_senders,
     in_unison,
+    is_only_shown,
     misses_replicas,
     reasons_by_rule,
     reasons_for_one_voice,
+    reply_channels,
     why_once,
 )
 from bloomish.analysis.coordination.ways.terms import SEVERAL, exclude
 from bloomish.analysis.coordination.ways.visits import Visit
 from bloomish.analysis.coordination.ways.ways import Logs, Ways
-from bloomish.analysis.graph import System, reach
+from bloomish.analysis.graph import System, Unit, reach
 from bloomish.analysis.result import Point
 
 Rung = OneOf["once", "fifo"]
@@ -67,8 +69,9 @@ def logs_of(insertions: Iterable[Insertion]) -> dict[str, frozenset[str]]:
 class Ladder:
     """Says what a deployment needs, given the logs that it already has."""
 
-    def __init__(self, system: System, kept: Kept | None = None) -> None:
+    def __init__(self, system: System, kept: Kept | None = None, is_explored: bool = False) -> None:
         self.system, self.kept = system, kept or Kept()
+        self._is_explored = is_explored
         self.stated = Stated(system)
         self.carried: dict[str, tuple[str, ...]] = {}
         """For the label of each inserted channel: the user's channels whose rows it carries."""
@@ -123,10 +126,14 @@ class Ladder:
         copies = self.copies(logs)
         spoken = [
             visit
-            for visit in in_unison(copies.ways, role)
+            for visit in self._counted(copies.ways, in_unison(copies.ways, role))
             if visit.arrival not in parts and not self._is_read_behind_a_log(copies, visit)
         ]
         return reasons_for_one_voice(copies.ways, spoken)
+
+    def replies(self, role: str, logs: Logs) -> set[str]:
+        """Return the channels on which the replicas of a role only reply."""
+        return reply_channels(from_replicas(self.copies(logs).ways, role))
 
     def speeches(self, logs: Logs, parts: Collection[str]) -> Iterator[Speech]:
         """Yield what one of these logs sends to another, and what only some of its replicas send.
@@ -139,7 +146,7 @@ class Ladder:
             for is_in_unison in (True, False):
                 spoken = in_unison(ways, speaker) if is_in_unison else self._by_some(ways, speaker)
                 groups: dict[tuple[str, bool], list[Visit]] = {}
-                for visit in (one for one in spoken if one.arrival not in parts):
+                for visit in (v for v in self._counted(ways, spoken) if v.arrival not in parts):
                     is_kept = label_of(nodes[visit.arrival].collection) in self.kept.commands
                     is_to_a_log = ways.is_logged(visit)
                     is_heard = not (is_in_unison or self._is_read_behind_a_log(copies, visit))
@@ -148,7 +155,8 @@ class Ladder:
                         groups.setdefault((visit.role, is_to_a_log), []).append(visit)
                 for (listener, is_to_a_log), visits in groups.items():
                     if rules := reasons_by_rule(ways, visits):
-                        yield Speech(speaker, listener, rules, is_in_unison, is_to_a_log)
+                        is_reply = all(visit.is_reply for visit in visits)
+                        yield Speech(speaker, listener, rules, is_in_unison, is_to_a_log, is_reply)
 
     def echoed(self, role: str, logs: Logs, channels: Collection[str]) -> list[str]:
         """Return those channels on which several replicas of a role send one row for one command.
@@ -162,6 +170,34 @@ class Ladder:
             return []
         spoken = (visit for visit in from_replicas(ways, role) if visit.arrival in channels)
         return [*dict.fromkeys(v.arrival for v in spoken if not self._has_one_sender(v, role))]
+
+    def _counted(self, ways: Ways, spoken: Sequence[Visit]) -> list[Visit]:
+        """Return those of the replicas' messages whose copies may matter.
+
+        An exploration compares sets of rows, so it cannot tell how often a reply is shown.  One
+        voice for such a reply would only multiply its states.
+        """
+        if not self._is_explored:
+            return [*spoken]
+        return [visit for visit in spoken if not (visit.is_reply and is_only_shown(ways, visit))]
+
+    def echoes_without_a_log(self, logs: Logs) -> dict[Unit, str]:
+        """Return the rules by which stated copies without a log each change another role's table.
+
+        Their own tables may need no order.  But only a log can give them one voice.
+        """
+        ways = self.copies(logs).ways
+        found: dict[Unit, str] = {}
+        for visit in ways.visits:
+            if not visit.sender or visit.is_signed or visit.is_repeated or visit.table:
+                continue
+            role = visit.sender.role
+            tables = {t.table for c in visit.causes if c.at.kind == "every" for t in c.touches}
+            has_copies = any(self.stated.says(table) == "copies" for table in tables)
+            if has_copies and role != visit.role and role not in logs:
+                if not is_only_shown(ways, visit):
+                    found[visit.sender] = f"each copy sends it, and {why_once(ways, visit)}"
+        return found
 
     def _by_some(self, ways: Ways, role: str) -> list[Visit]:
         """Return the messages on channels that are not in unison, if two replicas may send one."""
@@ -196,6 +232,7 @@ class Ladder:
         taken = {entry for one in insertions if one.mechanism in replacing for entry in one.entries}
         orders = ("local order", "consensus", "atomic commit")
         decided = {entry for one in insertions if one.mechanism in orders for entry in one.entries}
+        voiced = {e for one in insertions if one.mechanism == "one voice" for e in one.entries}
         lossy, nodes = {(one.role, one.rule) for one in losses}, self.system.nodes
         needs: dict[str, Need] = {}
 
@@ -228,6 +265,8 @@ class Ladder:
             elif ways.is_logged(visit):
                 if rung := self.into_log(visit.role, visit.arrival, logs):
                     climb(visit, rung, "")
+            elif visit.shown and any(hop.arrival in voiced for hop in _back(ways, visit, taken)):
+                climb(visit, "fifo", f"{min(visit.shown)} shows its rows in the order of a log")
             elif visit.shown and has_order and not visit.is_reply:
                 climb(visit, "fifo", f"{min(visit.shown)} shows its rows in the order of a queue")
             elif visit.sender and (visit.sender.role, visit.sender.rule.name) in lossy:
@@ -289,12 +328,16 @@ class Ladder:
                         f"rows of {visit.arrival} come by different nodes of {relay}, so they may "
                         f"overtake each other: let the key of the row choose the node of {relay}"
                     )
+        committed = {entry for entry, name in by_entry.items() if name == "atomic commit"}
+        yield from _two_routes(ways, committed)
 
     def _echoes(self, ways: Ways, role: str, voiced: Collection[str]) -> Iterator[str]:
         """Warn of rows that count once for each replica of a role."""
-        for visit in (*from_replicas(ways, role), *among_replicas(ways, role, self.ways)):
+        to_others = self._counted(ways, from_replicas(ways, role))
+        for visit in (*to_others, *among_replicas(ways, role, self.ways)):
             matters = changes_again(ways, visit) or (
-                any(map(misses_replicas, visit.causes)) and why_once(ways, visit)
+                (visit.role != role or any(map(misses_replicas, visit.causes)))
+                and why_once(ways, visit)
             )
             if matters and visit.arrival not in voiced and not self._has_one_sender(visit, role):
                 yield (
@@ -382,3 +425,43 @@ def _crossing(ways: Ways, visit: Visit) -> str:
                     if relay.at.by_key(write.key).has("column", "stored", *SEVERAL):
                         return relay.role
     return ""
+
+
+def _two_routes(ways: Ways, committed: Collection[str]) -> Iterator[str]:
+    """Warn if writes that one node has ordered reach a table through different relays.
+
+    FIFO channels keep the order of one route.  They cannot order two routes.
+    """
+    for table, touches in ways.touches.items():
+        writes = [
+            (visit, touch)
+            for visit, touch in touches
+            if touch.writes and not visit.is_repeated and visit.arrival not in committed
+        ]
+        for (first, write), (second, other) in combinations(writes, 2):
+            is_blind = any(t.is_blind or t.how == "delete" for t in (write, other))
+            if is_blind and write.clashes(other) and (orderer := _fork(first, second)):
+                yield (
+                    f"{first.arrival} and {second.arrival} come from {orderer} on different "
+                    f"routes, so they may overtake each other in {table}: send both through the "
+                    "same nodes"
+                )
+
+
+def _fork(first: Visit, second: Visit) -> str:
+    """Return a role that orders two rows and then sends them through different roles, or ""."""
+    for mine, theirs in product(first.way[:-1], second.way[:-1]):
+        is_shared = mine.role == theirs.role != first.role
+        is_ordered = any(
+            touch.writes and other.writes and touch.clashes(other)
+            for touch, other in product(mine.touches, theirs.touches)
+        )
+        if is_shared and is_ordered and _relays(mine, first) != _relays(theirs, second):
+            return mine.role
+    return ""
+
+
+def _relays(start: Visit, end: Visit) -> set[str]:
+    """Return the other roles that a row passes between two visits of its way."""
+    way = end.way
+    return {hop.role for hop in way[way.index(start) :]} - {start.role, end.role}

@@ -176,6 +176,15 @@ MECHANISMS = (
         option="2pc",
     ),
     Record(
+        "atomic commit",
+        points.for_stated_commits,
+        points.with_stated_commits,
+        prices.commit,
+        proof="proofs.promises",
+        judge="ledger",
+        is_once=True,
+    ),
+    Record(
         "delivery",
         for_guarantees,
         with_guarantees,

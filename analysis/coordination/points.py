@@ -12,23 +12,26 @@ The mechanism depends on what the rule asks:
   sends messages to several nodes, and a node may refuse its message: atomic commit.
 - Does a rule pass on only the first of several messages?  An order, even if all replicas agree
   without one: two messages of one tick would both be the first.
+- Does each of several stated copies send a row that must count once?  A log, for its one voice.
 - Do two messages meet in one tick?  Nothing is inserted: the author must say how long one waits
   for the other.
 """
 
 from __future__ import annotations
 
-from collections.abc import Set
+from collections.abc import Sequence, Set
 
 from bloomish.analysis.coordination.attempt import LOSSES, Attempt, place_of
 from bloomish.analysis.coordination.commit.commit import insert_transactions
 from bloomish.analysis.coordination.commit.spoken import with_one_submitter
+from bloomish.analysis.coordination.commit.torn import uncommitted
 from bloomish.analysis.coordination.cut import is_private, placement
 from bloomish.analysis.coordination.delivery import insert_deliveries
 from bloomish.analysis.coordination.ladder import logs_of
 from bloomish.analysis.coordination.log.order import LogOptions, by_role
 from bloomish.analysis.coordination.log.turn import insert_orders
 from bloomish.analysis.coordination.meeting import kept_apart, only_by_chance
+from bloomish.analysis.coordination.plan import Inserted
 from bloomish.analysis.coordination.seal.reads import would_wait_for_ever
 from bloomish.analysis.coordination.seal.seal import insert_seals, sealable, too_fine
 from bloomish.analysis.findings import PointKind
@@ -193,7 +196,11 @@ def for_orders(attempt: Attempt) -> list[Point]:
         return attempt.open if forced in ("local order", "consensus") else []
     points = [
         *attempt.open,
-        *(p for p in attempt.interfering if place_of(p) not in attempt.given_up),
+        *(
+            p
+            for p in (*attempt.interfering, *attempt.echoing)
+            if place_of(p) not in attempt.given_up
+        ),
     ]
     return [point for point in points if not attempt.transactions.needed_by(point)]
 
@@ -238,10 +245,26 @@ def for_commits(attempt: Attempt) -> list[Point]:
 
 
 def with_commits(attempt: Attempt) -> Attempt:
-    now, request, points = attempt.result, attempt.request, for_commits(attempt)
+    points = for_commits(attempt)
+    attempt.take(_commit_for(attempt, points), points)
+    return attempt
+
+
+def for_stated_commits(attempt: Attempt) -> bool:
+    """Return whether a stated transaction needs a commit, although no rule depends on an order."""
+    if attempt.request.mechanism not in (None, "atomic commit") or attempt.unguarded:
+        return False
+    return any(uncommitted(attempt.transactions, attempt.insertions))
+
+
+def with_stated_commits(attempt: Attempt) -> Attempt:
+    attempt.take(_commit_for(attempt, ()), ())
+    return attempt
+
+
+def _commit_for(attempt: Attempt, points: Sequence[Point]) -> Inserted:
+    now, request = attempt.result, attempt.request
     step = insert_transactions(
         now.deployed, now.inference, points, attempt.transactions, request.log, request.proved
     )
-    step = with_one_submitter(step, now.inference, attempt.ladder, attempt.insertions)
-    attempt.take(step, points)
-    return attempt
+    return with_one_submitter(step, now.inference, attempt.ladder, attempt.insertions)

@@ -10,6 +10,7 @@ from bloomish.analysis.coordination.ways.terms import Term
 from bloomish.analysis.coordination.ways.visits import Visit
 from bloomish.analysis.coordination.ways.ways import Ways
 from bloomish.analysis.graph import reach
+from bloomish.checks.ephemeral import is_volatile
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,6 +24,8 @@ class Speech:
     is_in_unison: bool
     """Whether all replicas send the same rows."""
     is_to_a_log: bool
+    is_reply: bool
+    """Whether each of these rows returns to the node that has asked for it."""
 
 
 def from_replicas(ways: Ways, role: str) -> list[Visit]:
@@ -86,15 +89,49 @@ def reasons_by_rule(ways: Ways, spoken: Sequence[Visit]) -> dict[str, str]:
 
 
 def why_once(ways: Ways, first: Visit) -> str:
-    """Return what goes wrong if a row arrives twice, or late; or "" if nothing does."""
-    for visit in reach([first], lambda one: [v for v in one.effects if not v.is_repeated]):
-        for touch in ways.clashes(visit):
-            # A client that waits for a reply takes the first one, and ignores the others.
-            if touch.how == "replace" or (touch.writes and not first.is_reply):
-                return f"{touch.unit.rule.name} writes {touch.table} in the order of arrival"
-        if visit.shown and not visit.is_reply:
+    """Return what goes wrong if a row arrives twice, or late; or "" if nothing does.
+
+    A copy does no harm only if it adds the same rows again, to tables that nothing else changes.
+    """
+    for visit in _caused_by(first):
+        if why := _why_it_writes_again(ways, visit):
+            return why
+        if visit.shown:
             return f"{min(visit.shown)} shows each row that arrives"
     return ""
+
+
+def is_only_shown(ways: Ways, message: Visit) -> bool:
+    """Return whether the copies of a row change no table."""
+    return not any(_why_it_writes_again(ways, visit) for visit in _caused_by(message))
+
+
+def _caused_by(first: Visit) -> list[Visit]:
+    """Return a visit, and those of the rows that are sent once because of it."""
+    return reach([first], lambda visit: [sent for sent in visit.effects if not sent.is_repeated])
+
+
+def _why_it_writes_again(ways: Ways, visit: Visit) -> str:
+    """Return how a late copy of a row may change a table, or send another row; or ""."""
+    for touch in ways.clashes(visit):
+        if touch.writes:
+            return f"{touch.unit.rule.name} writes {touch.table} in the order of arrival"
+    for unit in ways.system.units:
+        if unit.role == visit.role and unit.rule.name in visit.rules and is_volatile(unit.rule):
+            if any(use.node in ways.known.events for use in unit.positives):
+                return f"{unit.rule.name} reads the clock or chance for each row that arrives"
+    for touch in visit.touches:
+        is_changed = any(other.writes for _, other in ways.touches[touch.table])
+        is_event = any(use.node in ways.known.events for use in touch.unit.positives)
+        if is_changed and is_event and not touch.writes:
+            return f"{touch.unit.rule.name} reads {touch.table} for each row that arrives"
+    return ""
+
+
+def reply_channels(spoken: Sequence[Visit]) -> set[str]:
+    """Return the channels of these visits whose rows all return to the node that has asked."""
+    unasked = {visit.arrival for visit in spoken if not visit.is_reply}
+    return {visit.arrival for visit in spoken} - unasked
 
 
 def changes_again(ways: Ways, visit: Visit) -> bool:
@@ -104,7 +141,7 @@ def changes_again(ways: Ways, visit: Visit) -> bool:
     """
     added = (touch.table for touch in visit.writes() if touch.how != "delete")
     is_deleted = any(one.how == "delete" for table in added for _, one in ways.touches[table])
-    return any(one.how == "replace" for one in visit.touches) or (is_deleted and not visit.is_reply)
+    return is_deleted or any(one.how == "replace" for one in visit.touches)
 
 
 def has_the_same_senders(ways: Ways, role: str, table: str) -> bool:

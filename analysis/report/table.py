@@ -5,6 +5,7 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Iterator, Sequence
 from itertools import islice
+from pathlib import Path
 
 from bloomish.analysis.findings import PointKind
 from bloomish.analysis.report.fields import WIDTH, field, judged
@@ -34,7 +35,7 @@ def rows(report: Report, every: bool, explained: bool) -> Iterator[str]:
         single = list(report.verdicts)
     else:
         protocols = _protocols(report)
-        single = [one for one in report.verdicts if one.word != "protocol" and not one.protocol]
+        single = [one for one in report.verdicts if not (_is_folded(one) or one.protocol)]
     inner = {} if explained else _inner(report)
     names = (*protocols, *inner, *(verdict.collection for verdict in single))
     wide = max(map(len, names), default=0)
@@ -47,7 +48,7 @@ def rows(report: Report, every: bool, explained: bool) -> Iterator[str]:
         yield f"{name:<{wide}}  {FLAGGED:<18}  {text}{_ids(inside, every)}"
     for name, inside in protocols.items():
         guards = ", ".join(dict.fromkeys(g for v in inside for p in v.points for g in p.guards))
-        text = f"{counted(len(inside), 'collection')}, guarded by {guards}"
+        text = f"{counted(len(inside), 'collection')}, guarded by {guards or 'the log'}"
         text = textwrap.shorten(text, WIDTH - wide - 22, placeholder=" ...")
         yield f"{name:<{wide}}  {'protocol':<18}  {text}"
 
@@ -68,11 +69,17 @@ def by_word(report: Report) -> Iterator[str]:
         )
 
 
+def _is_folded(verdict: Verdict) -> bool:
+    """Return whether a verdict is on a protocol's own collection, or on the outbox of one voice."""
+    is_voice = Path(verdict.span.file).match("programs/log/voice.py")
+    return verdict.word == "protocol" or (is_voice and verdict.word == "ordered")
+
+
 def _protocols(report: Report) -> dict[str, list[Verdict]]:
     """Return the collections of each protocol, by the role or the embedded module that runs it."""
     protocols: dict[str, list[Verdict]] = {}
     for verdict in report.verdicts:
-        if verdict.word == "protocol":
+        if _is_folded(verdict):
             module = verdict.collection.rpartition(".")[0]
             protocols.setdefault(module or report.name, []).append(verdict)
     return protocols

@@ -106,3 +106,7 @@ class NotingEar(SievingEar):
     """Gives each row to `take` once, and notes the gaps."""
 
     backlog = use(Noting)
+
+
+class StampedReplyReceiver(NotingEar):
+    """The same, at a node that gets only replies.  That node may return with an empty disk."""

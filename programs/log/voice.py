@@ -11,6 +11,8 @@ it three times, nor take a slow replica's old message after a fast one's new mes
   That message is a command of the log, so all replicas forget the same rows.
 - An outbox holds at most `LIMIT` messages.  Beyond that, the oldest is dropped.  The receiver then
   goes on with the oldest message that is left, and notes the gap.
+- A reply is never dropped, because a client that is down asks for no more replies.  So a client
+  that gets only replies can have no gap, and may return with an empty disk.
 """
 
 from bloomish import (
@@ -38,6 +40,7 @@ class Voice(Speech):
     """Sends each row of `say`. These rules, and `heard`, must be behind one log."""
 
     say = scratch(to=Address, row=Any)
+    unlimited = scratch(to=Address)                 # the message of this tick drops no older one
     limit = const(messages=int)
 
     next = table(to=Key(Address), number=int, durable=True)
@@ -62,10 +65,21 @@ class Voice(Speech):
 
     outbox(node, first, rows) <- (
         numbered(node, number, _) & limit(most) & (first == number - most)
-        & outbox(node, first, rows)
+        & outbox(node, first, rows) & notin(unlimited(node))
     )
-    oldest(node, number - most + 1) <+ numbered(node, number, _) & limit(most) & (number >= most)
+    oldest(node, number - most + 1) <+ (
+        numbered(node, number, _) & limit(most) & (number >= most) & notin(unlimited(node))
+    )
     Speech.dropped(node, first) <~ oldest(node, first)
+
+
+class ReplySender(Voice):
+    """Also sends each row of `reply`, however many messages wait for its receiver."""
+
+    reply = scratch(to=Address, row=Any)
+
+    Voice.say(node, row) <= reply(node, row)
+    Voice.unlimited(node) <= reply(node, _)
 
 
 class Ear(Speech):
@@ -82,6 +96,7 @@ class Ear(Speech):
     owed = table(yes=bool)
     beat = periodic(0.5)
     accept_gaps = input(yes=bool)                           # the operator's word
+    only_replies = const(yes=bool)                          # see `ReplyReceiver`
 
     cursor <= [(0,)]
 
@@ -97,6 +112,7 @@ class Ear(Speech):
     floor(first) <+ Speech.dropped(_, first)
     missed(number, first) <+ (
         floor(first) & cursor(number) & (number < first) & notin(early(number, _))
+        & notin(only_replies(_))
     )
     cursor(first) <+ missed(_, first)
     missed(number, first) <- accept_gaps(_) & missed(number, first)
@@ -105,3 +121,17 @@ class Ear(Speech):
     owed(True) <+ take(_, _)
     owed(True) <- beat(_) & owed(True)
     Speech.heard(node, here, number) <~ beat(_) & owed(_) & cursor(number) & speakers(node)
+
+
+class ReplyReceiver(Ear):
+    """An ear that gets only replies.
+
+    The replicas forget a reply only when this node has acknowledged it.  So if a message is gone,
+    this node has taken it with an earlier disk, and goes on with the next one.
+    """
+
+    Ear.only_replies <= [(True,)]
+
+    Ear.cursor(first) <+ (
+        Ear.floor(first) & Ear.cursor(number) & (number < first) & notin(Ear.early(number, _))
+    )

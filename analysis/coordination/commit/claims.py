@@ -14,8 +14,8 @@ A reply is no part.  Neither is one row that goes to several copies, because a l
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from dataclasses import dataclass
-from functools import cached_property
+from dataclasses import dataclass, replace
+from functools import cached_property, partial
 from itertools import combinations
 
 import networkx as nx
@@ -57,6 +57,10 @@ class Group:
     """Why the answer is what it is, if the author has not given one."""
     records: tuple[str, ...] = ()
     """The channels of the parts that a whole role only records."""
+
+    @property
+    def is_stated(self) -> bool:
+        return not self.guessed
 
     @property
     def collections(self) -> list[str]:
@@ -104,38 +108,67 @@ class Transactions:
         for line in stated.together:
             parts = tuple(visit for visit in sent if visit.arrival in line)
             at_home = cause.arrival in line and any(cause.writes()) and not self._is_part(cause)
-            if parts and (at_home or _reach_several(parts)):
+            if parts and (at_home or _are_several(parts)):
                 yield Group(cause, parts, at_home, True)
         named = {name for line in stated.together for name in line}
         rest = [one for one in sent if one.arrival not in named and not one.is_reply]
-        if group := self._guess(cause, rest):
-            lines = (line for line in stated.apart if not line.isdisjoint(group.collections))
-            free = {name for line in lines for name in line}
-            rest = [one for one in rest if one.arrival not in free]
-            if group := self._guess(cause, rest) if free else group:
+        may_be_at_home = True
+        while group := self._guess(cause, rest, may_be_at_home):
+            separated = self._separated(group)
+            if not separated:
                 yield group
+                return
+            if group.at_home and separated == {part.arrival for part in group.parts}:
+                if len(separated) > 1:
+                    why = f"the messages are stated to be apart, and {group.guessed}"
+                    yield replace(group, is_transaction=False, guessed=why)
+            may_be_at_home &= not (group.at_home and cause.arrival in separated)
+            rest = [visit for visit in rest if visit.arrival not in separated]
+
+    def _separated(self, group: Group) -> set[str]:
+        """Return the collections that must leave a guessed group, because of a line with "apart".
+
+        Such a line separates only what it names.  If it leaves some of the group out, the named
+        collection that matters most may still belong together with these.
+        """
+        for line in self.ladder.stated.apart:
+            named = [name for name in group.collections if name in line]
+            has_all_parts = all(part.arrival in line for part in group.parts)
+            if named and (len(line) == 1 or len(named) == len(group.collections)):
+                return set(named)
+            if len(named) > 1 and has_all_parts:
+                return set(named)
+            if len(named) > 1:
+                return set(named) - {max(named, key=partial(self._weight, group))}
+        return set()
+
+    def _weight(self, group: Group, collection: str) -> tuple[bool, bool]:
+        """Return whether a collection of a group may be refused, and whether it changes state."""
+        parts = [part for part in group.parts if part.arrival == collection]
+        return any(map(self.may_refuse, parts)), any(map(self._changes_state, parts))
 
     def _only_listens(self, visit: Visit, sent: Sequence[Visit]) -> bool:
         """Return whether a whole role only records a message that another role acts on."""
         others = [one for one in sent if one.arrival == visit.arrival and one.role != visit.role]
         if not (visit.is_for_all and others):
             return False
-        return not self._acts(visit) and any(map(self._acts, others))
+        return not self.acts(visit) and any(map(self.acts, others))
 
-    def _acts(self, visit: Visit) -> bool:
-        return self._may_refuse(visit) or self._changes_state(visit)
+    def acts(self, visit: Visit) -> bool:
+        """Return whether a node does more with a message than to record it, or to pass it on."""
+        return self.may_refuse(visit) or self._changes_state(visit)
 
     def _is_part(self, visit: Visit) -> bool:
         """Return whether a row is itself one of several messages of a stated transaction."""
         named = {name for line in self.ladder.stated.together for name in line}
         siblings = (one for cause in visit.causes for one in cause.effects)
-        return _reach_several([one for one in siblings if one.arrival in named])
+        return _are_several([one for one in siblings if one.arrival in named])
 
-    def _guess(self, cause: Visit, sent: Sequence[Visit]) -> Group | None:
+    def _guess(self, cause: Visit, sent: Sequence[Visit], may_be_at_home: bool) -> Group | None:
         """Return the guess for the messages of one row, or None if the question does not arise."""
-        refusing = [visit for visit in sent if self._may_refuse(visit)]
+        refusing = [visit for visit in sent if self.may_refuse(visit)]
         weighty = [one for one in sent if one in refusing or self._changes_state(one)]
-        if weighty and self._is_refused_at_home(cause, weighty):
+        if weighty and may_be_at_home and self._is_refused_at_home(cause, weighty):
             why = f"{cause.role} may refuse {cause.arrival}, but sends {weighty[0].arrival} anyway"
             return Group(cause, tuple(weighty), True, True, why)
         # A row that a whole role only records, as an auditor does, asks for no transaction.
@@ -168,20 +201,20 @@ class Transactions:
         is_same = (first.arrival, first.row[1:]) == (second.arrival, second.row[1:])
         return is_same and any(self.ladder.ways.at_two_nodes(first, t) for t in first.writes())
 
-    def _effects(self, visit: Visit) -> tuple[Effects, str]:
+    def effects(self, visit: Visit) -> tuple[Effects, str]:
         """Return the effects of an arrival, with the name that its role has for it."""
         program = self.system.program(visit.role)
         names = (one.name for one in program.collections)
         name = next(one for one in names if self.system.id(visit.role, one) == visit.arrival)
         return Effects(program, frozenset({name})), name
 
-    def _may_refuse(self, visit: Visit) -> bool:
-        effects, name = self._effects(visit)
+    def may_refuse(self, visit: Visit) -> bool:
+        effects, name = self.effects(visit)
         return any(effects.is_guarded(rule) for rule in effects.by_entry(name))
 
     def _changes_state(self, visit: Visit) -> bool:
         """Return whether a message changes state that other messages depend on."""
-        program, (_, name) = self.system.program(visit.role), self._effects(visit)
+        program, (_, name) = self.system.program(visit.role), self.effects(visit)
         channels = (one.name for one in program.collections if one.kind == "channel")
         effects = Effects(program, frozenset(channels))
         rules = effects.by_entry(name)
@@ -191,13 +224,13 @@ class Transactions:
         """Return whether a node may refuse a row's local effect, but sends its messages anyway."""
         if self.system.nodes[cause.arrival].kind == "periodic" or cause.at.kind == "every":
             return False
-        effects, _ = self._effects(cause)
+        effects, _ = self.effects(cause)
         is_broadcast = any(one.at.kind == "every" for one in sent)
         rules = (one.sender.rule for one in sent if one.sender)
         is_checked = any(one.table for one in sent) or any(map(effects.is_guarded, rules))
         if is_broadcast or is_checked:
             return False
-        return self._may_refuse(cause) and all(map(self._changes_state, sent))
+        return self.may_refuse(cause) and all(map(self._changes_state, sent))
 
     def why_not_together(self, system: System) -> str:
         """Return why the rules of `system` cannot send a transaction in one piece, or ""."""
@@ -216,6 +249,16 @@ class Transactions:
                     "let all these rules begin with the same collection"
                 )
         return ""
+
+    def can_fail(self, group: Group) -> bool:
+        """Return whether a part of a group may lack its effect, although it has arrived."""
+        visits = [*group.parts, group.cause] if group.at_home else group.parts
+        for visit in visits:
+            effects, name = self.effects(visit)
+            rules = effects.by_entry(name)
+            if rules and not any(map(effects.is_certain, rules)):
+                return True
+        return False
 
     def needed_by(self, point: Point) -> bool:
         """Return whether a point of order lies in a transaction, or depends on one."""
@@ -283,9 +326,15 @@ class Transactions:
         return self.claim.home | home
 
 
-def _reach_several(visits: Sequence[Visit]) -> bool:
-    """Return whether one row may make some of these visits at different nodes."""
-    return any(visit.at.is_several for visit in visits) or any(_apart(visits))
+def _are_several(visits: Sequence[Visit]) -> bool:
+    """Return whether one row may cause several of these messages, for one node or for several."""
+    if any(term.is_several for visit in visits for term in visit.row):
+        return True
+    return any(
+        (first.role, first.arrival, first.row) != (second.role, second.arrival, second.row)
+        and not exclude(first.tests, second.tests)
+        for first, second in combinations(visits, 2)
+    )
 
 
 def _apart(visits: Iterable[Visit]) -> Iterator[tuple[Visit, Visit]]:

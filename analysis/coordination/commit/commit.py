@@ -106,7 +106,8 @@ def insert_transactions(
         return _refused(original, points, why)
     while True:  # repeat until no rule reads both committed and uncommitted rows
         home = transactions.at_home(system, entries)
-        work = _Work(before, system, sorted(entries), home, log == "contract")
+        unvoted = transactions.ladder.kept.unvoted
+        work = _Work(before, system, sorted(entries), home, log == "contract", unvoted)
         if work.refused:
             return _refused(original, points, work.refused)
         if meddling := work.meddling - entries:
@@ -145,6 +146,8 @@ class _Work:
     """The triggers that are submitted by their receiver, not by their sender."""
     remembering: bool
     """Whether participants keep the record of each delivered part for ever."""
+    unvoted: frozenset[str]
+    """The labels of the channels on which rows may still arrive: see `Kept.unvoted`."""
 
     def __post_init__(self) -> None:
         self.path = free_path(self.before, "commit")
@@ -357,6 +360,7 @@ class _Work:
             entry.name: entry
             for entry in (self._at(role) if role in self.participants else ())
             if self._is_submitted(role, self.system.id(role, entry.name))
+            or label_of(entry) in self.unvoted
         }
         for fan_out in self.fan_outs:
             if fan_out.role == role:

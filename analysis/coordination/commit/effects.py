@@ -134,11 +134,15 @@ class Effects:
             if all(map(self.is_guarded, rules)):
                 others = (one for name in by_table if name != table for one in by_table[name])
                 for other in others:
-                    if not any(self._guards(rule) <= self._guards(other) for rule in rules):
+                    if all(self.may_hold_without(other, rule) for rule in rules):
                         yield rules[0], other
                         break
             elif certain and not self._takes_any_key(rules):
                 yield rules[0], certain[0]
+
+    def may_hold_without(self, rule: ir.Rule, guarded: ir.Rule) -> bool:
+        """Return whether a rule lacks some guard of another rule."""
+        return not self._guards(guarded) <= self._guards(rule)
 
     def _takes_any_key(self, rules: Sequence[ir.Rule]) -> bool:
         """Return whether one of a table's rules holds for every message.

@@ -22,6 +22,9 @@ from bloomish.checks.types import RuleChecker
 COMMAND = ir.Var("command")
 """The variable that stands for the command in the expressions of its keys."""
 NONE: frozenset[str] = frozenset()
+REPLY_SENDER, REPLY = "bloomish.programs.log.voice:ReplySender", "reply"
+"""The module that sends the replies of replicas with one voice, and its collection for them.  The
+name of the view that replaces a channel of replies begins with `REPLY`, too."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,18 +87,27 @@ class Effects:
     def boxes(self) -> frozenset[str]:
         """The collections where rules hand rows to a protocol, such as the log.
 
-        Handing a row over counts as sending a message.
+        Handing a row over counts as sending a message.  So does a reply with one voice: all
+        replicas have the same rounds, so they give the replies of a round the same number.
         """
         program = self.system.program(self.role)
         scopes = [guard.scope for guard in program.guards if guard.scope]
+        replies = tuple(f"{path}.{REPLY}" for path in self._reply_senders)
         own = (f"{self.path}.submit", f"{self.path}.keep")
         return frozenset(
             self.system.id(self.role, c.name)
             for c in program.collections
             if c.name in own
+            or c.name.startswith(replies)
             or not within(c.name, self.path)
             and any(within(c.name, scope) for scope in scopes)
         )
+
+    @cached_property
+    def _reply_senders(self) -> list[str]:
+        """The paths of the modules that send replies with one voice."""
+        modules = self.system.program(self.role).modules
+        return [module.path for module in modules if module.source == REPLY_SENDER]
 
     def _follow(self) -> None:
         """Extend `kinds` to the collections that are derived from commands in the same tick."""
@@ -129,6 +141,8 @@ class Effects:
             return True
         if any(use.atom.collection.startswith(f"{self.path}.") for use in unit.uses):
             return False  # the rules for snapshots, and the log itself
+        if any(within(unit.rule.head, path) for path in self._reply_senders):
+            return False  # the rules that number and repeat the replies
         if unit.head in self.boxes and not within(unit.rule.head, self.path):
             return False  # a view that is handed to another protocol
         modes = {self.modes[use.node] for use in unit.uses}

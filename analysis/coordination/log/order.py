@@ -321,11 +321,25 @@ class _Ordering:
         read = (id for id in ids if any(unit.role == self.role for unit in system.readers[id]))
         return dict.fromkeys(read, "the stored data has it in this order")
 
+    def _key(self, entries: Sequence[str]) -> Shard:
+        """Return the columns within which the order of these entries matters.
+
+        For a single log, only the user's rules count: one voice numbers the rows of all keys.
+        """
+        system = self.inference.system
+        original = self.options.ladder.system
+        written = self.goals[0].head
+        if self.options.shards == 1 and written in original.nodes:
+            meant = self.options.ladder.meant(system, entries)
+            entries = [entry for entry in meant if entry in original.nodes]
+            system = original
+        return key_of(system, self.role, entries, written, _shared_gate(self.points))
+
     def _tried(self, entries: tuple[str, ...], agrees: bool, wait: bool = False) -> _Trial:
         """Insert a trial log for these entries, and analyse the result."""
         system, role, options = self.inference.system, self.role, self.options
         agreed = agreement(self.inference, role, entries) if agrees else Agreement()
-        key = key_of(system, role, entries, self.goals[0].head, _shared_gate(self.points))
+        key = self._key(entries)
         meant = options.ladder.meant(system, entries)
         layout, is_log = options.copies(role).layout(role, meant), options.wants_log(role, meant)
         log = log_for(system.sizes[role], options.kind) if is_log else QUEUES

@@ -51,6 +51,8 @@ def insert_orders(
         mine, _ = roles[role]
         if role in logs and options.forced is None:
             turns.log(role, mine)
+        elif role in logs:
+            turns.with_one_voice(role, partial(turns.order, role, mine), beside_logs=logs)
         else:
             turns.order(role, mine)
     done = turns.done.real  # the plan shows a speech after its logs
@@ -90,21 +92,36 @@ class _Turns:
 
     def log(self, role: str, points: Sequence[Point]) -> None:
         """Insert a log, with one voice for what its replicas send."""
-        system, options = self._inference.system, self.options
         beside = self._beside_the_log(role)
         mine = [point for point in points if point.role != role or point.rule not in beside]
+        self.with_one_voice(role, partial(self.order, role, mine or points, beside))
+        if mine and (rest := [point for point in points if point not in mine]):
+            self.order(role, rest, {point.rule for point in mine})
+
+    def with_one_voice(
+        self, role: str, insert_log: Callable[[], bool], beside_logs: Collection[str] = ()
+    ) -> None:
+        """Give one voice to what the replicas of a role send, and then insert their log.
+
+        The rows for the roles `beside_logs` stay as they are, because these roles get a log, too.
+        """
+        system, options = self._inference.system, self.options
         logs = {**options.logs, role: options.copies(role).logged(role)}
         # Several logs have no common order, and so cannot number their messages.
         has_one_log = system.sizes[role] > 1 and options.shards == 1
-        voiced = options.ladder.voiced(role, logs, self._parts) if has_one_log else {}
-        voiced = {id: why for id, why in voiced.items() if system.producers.get(id)}
-        if voiced:
-            voice = partial(insert_voice, system=system, speaker=role, reasons=voiced)
-            self._prepared(voice, lambda: self.order(role, mine or points, beside))
-        else:
-            self.order(role, mine or points, beside)
-        if mine and (rest := [point for point in points if point not in mine]):
-            self.order(role, rest, {point.rule for point in mine})
+        wanted = options.ladder.voiced(role, logs, self._parts) if has_one_log else {}
+        voiced = {
+            channel: why
+            for channel, why in wanted.items()
+            if system.producers.get(channel)
+            if not any(unit.role in beside_logs for unit in system.readers[channel])
+        }
+        if not voiced:
+            insert_log()
+            return
+        replies = options.ladder.replies(role, logs)
+        voice = partial(insert_voice, system=system, speaker=role, reasons=voiced, replies=replies)
+        self._prepared(voice, insert_log)
 
     def _beside_the_log(self, role: str) -> set[str]:
         """Return the rules that stay out of a role's log, because they use tables that vary."""

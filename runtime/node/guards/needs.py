@@ -34,6 +34,11 @@ REMEMBERING = {
     ),
 }
 """The queues, windows and commits.  They give wrong results if a node forgets its tables."""
+REPLY_RECEIVERS = {
+    "bloomish.programs.log.voice:ReplyReceiver",
+    "bloomish.programs.log.backlog:StampedReplyReceiver",
+}
+"""The ears that get only replies.  A client that loses its disk loses their effects, too."""
 AWAITED = {
     f"{STREAMS}:Frontier": "producers",
     f"{STREAMS}:Rounds": "peers",
@@ -49,7 +54,9 @@ def needs_its_disk(program: ir.Program) -> bool:
     """Return whether a program has no log, but a queue, a commit or a window."""
     sources = {one.source for one in program.modules} | {one.source for one in program.classes}
     # Only the guards name the protocols that a module embeds in its turn.
-    sources |= {one.rpartition(":")[0] for guard in program.guards for one in guard.span.protocols}
+    exempt = {module.path for module in program.modules if module.source in REPLY_RECEIVERS}
+    guards = [guard for guard in program.guards if guard.scope not in exempt]
+    sources |= {name.rpartition(":")[0] for guard in guards for name in guard.span.protocols}
     return not log_prefixes(program) and not REMEMBERING.isdisjoint(sources)
 
 

@@ -7,7 +7,8 @@ author's word, and the program is planned again with them.  If even that plan la
 the node goes on with the program in its store, for as long as the user's rules are the same.
 
 If the new plan only adds coordination, no data is lost.  So all nodes use the new plan, including
-nodes without a store.
+nodes without a store.  If a channel becomes a part of transactions, senders may still have rows of
+that channel on their disks.  So the receiver still takes these, each as a transaction of its own.
 """
 
 from __future__ import annotations
@@ -60,8 +61,10 @@ def with_kept_plan(
                 "one node's data to a new cluster, with `bloomish data export` and `import`",
                 name,
             )
+        if _unvoted(saved, newest.program):
+            return planned_like(saved, newest.program, file, name) or newest
         return newest
-    version = None if is_refused else planned_like(saved, file, name)
+    version = None if is_refused else planned_like(saved, newest.program, file, name)
     remark = KEPT.format(", ".join(sorted(gone)) or "its plan is refused now")
     cure = (
         "a node that you add with an empty disk needs the same plan: start all nodes `--with paxos`"
@@ -90,9 +93,13 @@ def _with_logs_of_format_2(newest: Version, file: ClusterFile, path: Path) -> Ve
     return version_of(role.program, role.externals)
 
 
-def planned_like(saved: ir.Program, file: ClusterFile, name: str) -> Version | None:
+def planned_like(
+    saved: ir.Program, newest: ir.Program, file: ClusterFile, name: str
+) -> Version | None:
     """Plan a node's program with the coordination of `saved`.  Return None if some is lost."""
-    kept = kept_in(saved, name)
+    kept = replace(kept_in(saved, name), unvoted=_unvoted(saved, newest))
+    if not kept.logs:
+        kept = replace(kept, commands=kept.commands - _commit_texts(newest))
     # A store may have a log inside one of the user's modules, where no plan can put it.
     modules = {
         one.path for program in load(file.spec.text).programs for one in program.program.modules
@@ -121,14 +128,26 @@ def kept_in(program: ir.Program, node: str) -> Kept:
 def _gone(saved: ir.Program, program: ir.Program) -> set[str]:
     """Return the stored modules, commands and parts of transactions that a program lacks.
 
-    A queue may give way to a log, because the senders of a queue have no store that could keep it.
+    A queue may give way to a log or a commit, because the senders of a queue have no store that
+    could keep it.
     """
     modules = _modules(saved) - _modules(program) - _queues(saved)
     before, after = _commands(saved), _commands(program)
     if _queues(saved) - _queues(program):
         modules |= _queues(saved) if _queues(program) else set()
         before, after = ({one.removesuffix("@") for one in own} for own in (before, after))
+        after |= _commit_texts(program)
     return modules or (before - after) | (_parts(saved) - _parts(program))
+
+
+def _unvoted(saved: ir.Program, program: ir.Program) -> frozenset[str]:
+    """Return the channels that a stored program reads, and a new one takes only as parts."""
+    return frozenset((_read_channels(saved) - _read_channels(program)) & _parts(program))
+
+
+def _read_channels(program: ir.Program) -> set[str]:
+    read = {atom.collection for rule in program.rules for atom in atoms_of(rule)}
+    return {c.wire for c in program.collections if c.kind == "channel" and c.name in read}
 
 
 def _modules(program: ir.Program) -> set[str]:
@@ -161,8 +180,12 @@ def _commands(program: ir.Program) -> set[str]:
 
 def _parts(program: ir.Program) -> set[str]:
     """Return the channels whose rows a program sends, or takes, as parts of transactions."""
-    texts = {text for rule in program.rules if rule.origin == COMMIT for text in _texts(rule)}
-    return {text for text in texts if "." in text}
+    return {text for text in _commit_texts(program) if "." in text}
+
+
+def _commit_texts(program: ir.Program) -> set[str]:
+    """Return the texts in the rules of an inserted commit.  The labels of parts are among them."""
+    return {text for rule in program.rules if rule.origin == COMMIT for text in _texts(rule)}
 
 
 def _texts(rule: ir.Rule) -> set[str]:

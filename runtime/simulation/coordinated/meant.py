@@ -7,7 +7,7 @@
 | copies differ | at rest, two nodes hold different rows for a key of a table stated as `copies` |
 
 Rows that a timer or a standing rule repeats are exempt.  What the replicas behind a log send for
-one command counts as one message, unless it is a reply.  The rules of a `protocol` are not judged.
+one command counts as one message, unless it is signed.  The rules of a `protocol` are not judged.
 """
 
 from __future__ import annotations
@@ -91,13 +91,12 @@ class Meaning:
                 *(before.hops if before else ()),
                 Hop(sender, time if overwriting & {*causes} else None),
             )
-            is_reply = any(hop.node == message.receiver for hop in hops) or len(causes) != 1
             is_repeated = (
                 message.wire in shadow.role.repeating
                 or not causes
                 or any(known[one].is_repeated for one in causes if one in known)
             )
-            is_own = is_reply or message.wire in shadow.role.signed
+            is_own = len(causes) != 1 or message.wire in shadow.role.signed
             # Two rows of one tick start two transactions, even if these have an equal part.
             for number in range(max(1, len(causes)) if message.wire in self._voted else 1):
                 sending = node if is_own else sender, time, number

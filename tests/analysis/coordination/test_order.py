@@ -153,7 +153,8 @@ def collections(made: Coordinated, role: str) -> dict[str, ir.Collection]:
 
 def test_a_replicated_register_gets_one_log_where_its_writes_come_in() -> None:
     made = register_with_a_log()
-    (insertion,) = made.plan.insertions
+    insertion, voice = made.plan.insertions
+    assert (voice.mechanism, voice.entries) == ("one voice", ("Register.written",))
     assert insertion.mechanism == "consensus"
     assert insertion.role == "replica"
     assert insertion.entries == ("Register.write",)
@@ -239,10 +240,8 @@ def test_the_plan_does_not_depend_on_the_hash_seed() -> None:
 
 def test_a_broadcast_is_submitted_once_for_all() -> None:
     made = register_with_a_log()
-    (sent,) = (r for r in rules(made, "sender").values() if r.head == "order.submit")
-    (command,) = sent.args
-    assert isinstance(command, ir.TupleExpr)
-    assert command.items[0] == ir.Const("Register.write")
+    submitting = [r for r in rules(made, "sender").values() if r.head == "order.submit"]
+    (sent,) = (r for r in submitting if r.args[0].items[0] == ir.Const("Register.write"))
     assert [p.collection for p in sent.body if isinstance(p, ir.Atom)] == ["order.sent_write"]
     (rule,) = (r for r in rules(made, "sender").values() if r.head == "order.sent_write")
     assert [p.collection for p in rule.body if isinstance(p, ir.Atom)] == ["put"]
@@ -722,9 +721,9 @@ def test_the_result_is_an_ordinary_program_file(target: str, shards: int, tmp_pa
 
 def test_the_report_has_a_line_for_what_was_inserted() -> None:
     text = render(register_with_a_log().after)
-    assert "replica.register   ordered  " in text
-    assert "\nreplica.order      protocol  " in text
-    assert "order.free" not in text
+    assert "replica.register       ordered  " in text
+    assert "\nreplica.order          protocol  " in text
+    assert "order.free" not in text and "outbox" not in text
 
 
 @pytest.mark.slow
@@ -737,7 +736,7 @@ def test_an_invariant_over_a_log_is_not_broken_by_merging() -> None:
 
 def test_inserted_rules_say_where_they_come_from() -> None:
     made = register_with_a_log()
-    (insertion,) = made.plan.insertions
+    insertion, _ = made.plan.insertions
     known = rules(made, "replica") | rules(made, "sender")
     assert all(known[name].origin == "coordination: order" for name in insertion.inserted)
     assert known["register_1"].origin == ""

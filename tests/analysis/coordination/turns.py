@@ -19,6 +19,7 @@ from tests.analysis.mutants import some_value
 
 NODE = "node-0"
 PATH = "order"
+VOICE = "voice_"
 TOUCHED = f"{PATH}.touched"
 
 
@@ -132,7 +133,7 @@ def applied(role: Ordered, given: Sequence[Row]) -> Result:
             failures += 1
             tick = recover(node, RejectedRows(), failure, 0.0, ticks, skips).tick
         events.update((name, row) for name, rows in tick.events.items() for row in rows)
-        sent.update(one for one in node.sends() if not one[1].startswith(PATH))
+        sent.update(one for one in node.sends() if not one[1].startswith((PATH, VOICE)))
         if not tick.again:
             break
         if ticks > 50 * len(given) + 50:
@@ -140,6 +141,11 @@ def applied(role: Ordered, given: Sequence[Row]) -> Result:
     tables = {
         c.name: node.contents(c.name)
         for c in role.program.collections
-        if c.kind == "table" and not c.name.startswith(f"{PATH}.")
+        if c.kind == "table" and not c.name.startswith((f"{PATH}.", VOICE))
     }
+    # One voice numbers the ticks, so only the rows in its outbox can be compared.
+    for outbox in role.program.collections:
+        if outbox.name.startswith(VOICE) and outbox.name.endswith(".outbox"):
+            messages = node.contents(outbox.name)
+            sent.update((to, outbox.name, row) for to, _, rows in messages for row in rows)
     return Result(ticks, failures, tables, events, sent)

@@ -1,0 +1,146 @@
+"""A cluster that release 0.8.0 has stored gains the repairs of its plan in place."""
+
+import subprocess
+import sys
+from contextlib import ExitStack, contextmanager
+from functools import partial
+
+import pytest
+
+from bloomish import connect
+from tests.operations.cashbook import until
+from tests.releases.record import check_out
+from tests.runtime.operate.edits.sites import site_of
+
+HEADER = """
+from bloomish import *
+from bloomish import _
+client, held, key, node, number = variables("client held key node number")
+"""
+REPLIES = """
+class Wire(Program):
+    claim = channel(to=Address, client=Address, key=int, number=int)
+    granted = channel(to=Address, key=int)
+    news = channel(to=Address, key=int)
+
+class Registry(Wire):
+    watchers = roster("watcher")
+    owners = table(key=Key(int), number=int, durable=True)
+    assume("copies", owners)
+    owners(key, number) <+ Wire.claim(_, _, key, number) & notin(owners(key, _))
+    Wire.granted(client, key) <~ Wire.claim(_, client, key, _) & notin(owners(key, _))
+    {news}
+
+class Watcher(Wire):
+    counted = table(one=Key(int), number=int, durable=True)
+    counted <= [(0, 0)]
+    counted(0, number + 1) <+- Wire.news(_, _) & counted(0, number)
+
+class Client(Wire):
+    registries = roster("registry")
+    want = input(key=int, number=int)
+    bills = table(key=int, at=float, durable=True)
+    Wire.claim(node, here, key, number) <~ want(key, number) & registries(node)
+    bills(key, now()) <+ Wire.granted(_, key)
+
+cluster = Cluster(registry=Registry * 2, watcher=Watcher, client=Client)
+"""
+NEWS = "Wire.news(node, key) <~ Wire.claim(_, _, key, _) & watchers(node)"
+TRANSFERS = """
+class Wire(Program):
+    debit = channel(to=Address, number=int)
+    credit = channel(to=Address, number=int)
+
+class Bank(Wire):
+    balance = table(key=Key(str), number=int, durable=True)
+    balance <= [("a", 10), ("b", 0)]
+    balance("a", held - number) <+- Wire.debit(_, number) & balance("a", held) & (held >= number)
+    balance("b", held + number) <+- Wire.credit(_, number) & balance("b", held)
+
+class Teller(Wire):
+    banks = roster("bank")
+    transfer = input(number=int)
+    Wire.debit(node, number) <~ transfer(number) & banks(node)
+    Wire.credit(node, number) <~ transfer(number) & banks(node)
+    assume("together", Wire.debit, Wire.credit)
+
+cluster = Cluster(bank=Bank, teller=Teller)
+"""
+
+
+@pytest.fixture(scope="module")
+def released(tmp_path_factory):
+    try:
+        return check_out("78deb7d6", tmp_path_factory.mktemp("released"))
+    except (OSError, subprocess.CalledProcessError):
+        pytest.skip("this copy has no git history, from which the release is taken")
+
+
+@contextmanager
+def site_with(folder, source, *names):
+    path = folder / f"{folder.name}.py"
+    path.write_text(HEADER + source)
+    with site_of(folder, str(path), *names, settings="coordinate = true", begins=False) as site:
+        yield site
+
+
+@contextmanager
+def released_nodes(site, environment, *names):
+    """Run nodes of the release as processes, and yield a connection to each."""
+    command = [sys.executable, "-m", "bloomish", "node", f"--cluster={site.file}"]
+    processes = [
+        subprocess.Popen([*command, name, f"--data={name}"], cwd=site.folder, env=environment)
+        for name in names
+    ]
+    try:
+        with ExitStack() as stack:
+            openings = {name: connect(name, cluster=site.file, timeout=120) for name in names}
+            yield {name: stack.enter_context(opening) for name, opening in openings.items()}
+    finally:
+        for process in processes:
+            process.terminate()
+            process.wait()
+
+
+def runs_the_newest_version(replica):
+    logs = replica.status()["logs"]  # none while the replica switches
+    return [log["version"] == log["newest"] for log in logs] == [True]
+
+
+@pytest.mark.slow
+@pytest.mark.sample("beside another voice")
+@pytest.mark.parametrize("news", ["", NEWS], ids=["alone", "beside another voice"])
+def test_a_reply_counts_once_after_the_update(news, released, tmp_path):
+    names = ("registry-0", "registry-1", "watcher-0", "client-0")
+    with site_with(tmp_path, REPLIES.format(news=news), *names) as site:
+        with released_nodes(site, released, *names) as nodes:
+            nodes["client-0"].insert("want", [(1, 0)])
+            until(lambda: nodes["client-0"].contents("bills"))
+        site.start(*names)
+        for name in names[:2]:
+            until(partial(runs_the_newest_version, site.nodes[name]))
+        site.nodes["client-0"].insert("want", [(1, 1), (2, 0)])
+        site.nodes["client-0"].decided()
+        site.nodes["client-0"].insert("want", [(3, 0)])
+        until(lambda: 3 in dict(site.rows("bills", "client-0")))
+        assert sorted(key for key, _ in site.rows("bills", "client-0") if key > 1) == [2, 3]
+        until(lambda: site.rows("counted", "watcher-0") == [(0, 4 if news else 0)])
+        assert "keeps the coordination" not in site.run("status")[1]
+
+
+@pytest.mark.slow
+def test_a_commit_replaces_the_queue_of_one_node(released, tmp_path):
+    names = ("bank-0", "teller-0")
+    with site_with(tmp_path, TRANSFERS, *names) as site:
+        with released_nodes(site, released, *names) as nodes:
+            nodes["teller-0"].insert("transfer", [(1,)])
+            until(lambda: nodes["bank-0"].contents("balance") == [("a", 9), ("b", 1)])
+        with released_nodes(site, released, "teller-0") as nodes:
+            nodes["teller-0"].insert("transfer", [(2,)])  # these rows wait on the teller's disk
+        site.start("bank-0")
+        site.stop("bank-0")
+        site.start(*names)
+        site.nodes["teller-0"].insert("transfer", [(50,)])
+        site.nodes["teller-0"].insert("transfer", [(4,)])
+        until(lambda: site.rows("balance", "bank-0") == [("a", 3), ("b", 7)], seconds=30)
+        assert "keeps the coordination" not in site.run("status")[1]
