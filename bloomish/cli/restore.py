@@ -181,8 +181,9 @@ def restore(
                 )
         except StoreError as fault:
             raise BloomishError(str(fault)) from fault
-        for warning in warnings:
-            print_warning(warning)
+        finally:  # missing files may explain an error, too
+            for warning in warnings:
+                print_warning(warning)
         deliver(identity)
     if not isinstance(source, Path):
         click.echo(f"the stores have {source.text}")

@@ -126,6 +126,15 @@ def test_a_lone_store_of_an_earlier_release_is_restored_with_a_warning(disks, co
     assert "latest acknowledged commits are missing" in said.err and "n-0.1.journal" in said.err
 
 
+def test_missing_files_are_named_if_nothing_is_left_without_them(disks, command):
+    with site_of(Path.cwd(), str(disks / "kept_notes.py"), "n-0") as site:
+        site.nodes["n-0"].ask("note", "new", timeout=60)
+        rescue(Path("n-0"))
+    as_of_an_earlier_release("n-0.sqlite")
+    status, said = command("restore n-0.sqlite --data new")
+    assert status == 2 and "n-0.1.journal" in said.err
+
+
 def test_an_export_does_not_make_a_part_of_a_store_look_complete(disks, command):
     rescue(disks / "killed")
     status, said = command("data export n-0.sqlite")
