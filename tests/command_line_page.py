@@ -33,6 +33,11 @@ A long command shows its progress on standard error, and says if it runs on the 
 evaluator. A file or a pipe gets one line every ten seconds. `BLOOMISH_PROGRESS_SECONDS` changes
 that time, and `inf` turns these lines off.
 
+If a command writes to a symbolic link, the link stays, and the file that it leads to is written.
+On a full disk, an earlier file keeps its content, and the error names the file. Files that belong
+together, such as those of an export, are then all left as they were. Only the trace of a running
+node grows in place: the node says that records are lost, and goes on.
+
 Every command ends with one of these statuses:
 
 | status | meaning |
