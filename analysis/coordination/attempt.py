@@ -102,7 +102,7 @@ class Attempt:
     @classmethod
     def begin(cls, start: Analysed, request: Request) -> Attempt:
         """Return an attempt that has inserted nothing yet."""
-        ladder = Ladder(start.inference.system, request.kept, request.log == "contract")
+        ladder = Ladder(start.inference.system, request.kept, request.log != "paxos")
         transactions = Transactions(ladder)
         new = cls(start, request, start, transactions, given_up={*request.refused})
         for point in start.report.unguarded:

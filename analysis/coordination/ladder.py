@@ -174,8 +174,8 @@ class Ladder:
     def _counted(self, ways: Ways, spoken: Sequence[Visit]) -> list[Visit]:
         """Return those of the replicas' messages whose copies may matter.
 
-        An exploration compares sets of rows, so it cannot tell how often a reply is shown.  One
-        voice for such a reply would only multiply its states.
+        `explore` and `ldfi` compare sets of rows, so they cannot tell how often a reply is shown.
+        One voice for such a reply would only multiply their states.
         """
         if not self._is_explored:
             return [*spoken]

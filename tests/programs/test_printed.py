@@ -22,14 +22,17 @@ LINES = {
     "bank": 185,
     "cart:destructive": 110,
     "concatenation": 75,
-    "first_come_lock": 130,
+    "first_come_lock": 320,
     "garbage": 90,
     "promotion": 110,
-    "register": 110,
-    "user_names": 95,
+    "register": 300,
+    "user_names": 275,
     "word_count": 80,
 }
-"""The maximum number of lines, including the comments of the program."""
+"""The maximum number of lines, including the comments of the program.
+
+The log changes the rules of one voice, so a program with replies has these written out.
+"""
 
 every = pytest.mark.parametrize("application", APPLICATIONS, ids=lambda one: one.name)
 
@@ -91,7 +94,13 @@ def test_modules_are_imported_and_classes_keep_their_names() -> None:
     assert '    order = use(Replicated, replica="registry")\n' in text
     assert 'class Names(Program):\n    """' in text
     names = [line for line in text.splitlines() if line.startswith("class ")]
-    assert names == ["class Names(Program):", "class Registry(Names):", "class Client(Names):"]
+    # Only the client has the FIFO channel on which it hands each reply to itself.
+    assert names == [
+        "class Names(Program):",
+        "class Registry(Names):",
+        "class Names_2(Program):",
+        "class Client(Names_2):",
+    ]
 
 
 @pytest.mark.slow

@@ -19,6 +19,7 @@ from bloomish.analysis.coordination.cut import placement, sharing_an_order
 from bloomish.analysis.coordination.ladder import logs_of
 from bloomish.analysis.coordination.log.order import LogOptions, Ordered, by_role, insert_order
 from bloomish.analysis.coordination.plan import Inserted
+from bloomish.analysis.coordination.splice import without_unused_channels
 from bloomish.analysis.coordination.ways.ways import Logs
 from bloomish.analysis.graph import System
 from bloomish.analysis.inference import Inference, infer
@@ -169,7 +170,8 @@ class _Turns:
         if order():
             now = self.done.real
             insertions = (*now.insertions, *changed.insertions)
-            self.done = replace(self.done, real=replace(now, insertions=insertions))
+            deployed = without_unused_channels(changed.deployed, now.deployed)
+            self.done = replace(self.done, real=Inserted(deployed, insertions, now.refusals))
             return True
         self.done = replace(done, real=replace(done.real, refusals=self.done.real.refusals))
         self._unordered, self._inference = unordered, inference

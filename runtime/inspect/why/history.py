@@ -24,6 +24,9 @@ from bloomish.runtime.trace.layout import UP
 from bloomish.runtime.trace.tables import ROWS
 from bloomish.runtime.trace.trace import EventRecord, Receive, Record, Rows, TickRecord
 
+ONE_VOICE = "coordination: one voice"
+"""The origin of the rules by which replicas speak with one voice."""
+
 DEEPEST = 8
 """A view that `<+` fills is computed backwards for up to this many ticks.  Beyond that, it is
 computed from the start."""
@@ -112,12 +115,15 @@ class Timeline:
 
     @cached_property
     def entrances(self) -> list[str]:
-        """The collections into which the user's rules put the commands for a protocol."""
+        """The collections into which the user's rules put the commands for a protocol.
+
+        Those of one voice have the receiver of a row in a first column.
+        """
         rules, protocols = self.rules.program.rules, self.rules.protocols
         read = {one.collection for r in rules if r.head in protocols for one in atoms_of(r)}
-        return sorted(
-            name for name in read - protocols.keys() if len(self.rules.anything(name)) == 1
-        )
+        single = {name for name in read - protocols.keys() if len(self.rules.anything(name)) == 1}
+        voices = {r.head for r in rules if r.origin == ONE_VOICE and r.head.endswith(".say")}
+        return sorted(single | voices)
 
 
 class _Table:
@@ -276,7 +282,8 @@ class Tick(State):
             for node in self.timeline.history.nodes.values():
                 for tick in reversed(node.ticks if node.entrances else ()):
                     for name in node.entrances if tick.record.time <= self.record.time else ():
-                        yield from ((tick, name, one) for one in tick.rows(name, (command,)))
+                        pattern = (self.node, command)[-len(node.rules.anything(name)) :]
+                        yield from ((tick, name, one) for one in tick.rows(name, pattern))
 
     def origin(self, name: str, row: Row) -> str:
         kind = self.rules.kind(name)
