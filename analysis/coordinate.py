@@ -19,7 +19,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from bloomish.analysis.checking import Checkable, deployed_of
-from bloomish.analysis.coordination.attempt import Request, analysed
+from bloomish.analysis.coordination.attempt import Analysed, Attempt, Request, analysed
 from bloomish.analysis.coordination.commit.doubts import about_votes, diverging_copies
 from bloomish.analysis.coordination.commit.torn import torn_transactions, uncommitted
 from bloomish.analysis.coordination.groups import with_groups
@@ -28,10 +28,13 @@ from bloomish.analysis.coordination.guesses import (
     copies_without_rows,
     guesses,
     in_one_tick,
+    rivals_by_role,
+    split_decisions,
     unvoiced,
     warnings,
 )
 from bloomish.analysis.coordination.log.order import with_unproved_tables
+from bloomish.analysis.coordination.lookups import impatient_lookups
 from bloomish.analysis.coordination.mechanisms import FORCED, planned
 from bloomish.analysis.coordination.plan import LogKind, Plan, Refusal, Unproved
 from bloomish.analysis.coordination.splice import with_marks
@@ -129,6 +132,18 @@ def coordinated_as(deployed: CompiledCluster, request: Request) -> Coordinated:
             "  help: pip install z3-solver"
         )
     best = planned(start, request)
+    found = _finished(start, best)
+    if not found.runs and (rivals := rivals_by_role(best.ladder).keys() - request.kept.own_timers):
+        # A guess must not refuse a program.  Without it, the plan warns.
+        kept = replace(request.kept, own_timers=request.kept.own_timers | rivals)
+        without_guess = _finished(start, planned(start, replace(request, kept=kept)))
+        return without_guess if without_guess.runs else found
+    return found
+
+
+def _finished(start: Analysed, best: Attempt) -> Coordinated:
+    """Return the result of the planner, with its guesses, warnings and refusals."""
+    request = best.request
     option = next((key for key, name in FORCED.items() if name == request.mechanism), "")
     best.result = replace(best.result, report=best.result.whole)
     after = best.result.report
@@ -146,6 +161,8 @@ def coordinated_as(deployed: CompiledCluster, request: Request) -> Coordinated:
         *copies_without_rows(best.ladder, insertions),
         *best.ladder.gaps(insertions),
         *diverging_copies(best.ladder, insertions),
+        *split_decisions(best.ladder, insertions),
+        *impatient_lookups(best),
         *in_one_tick(best.interfering, option),
     ]
     plan = Plan(

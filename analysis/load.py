@@ -53,9 +53,35 @@ def with_earlier_windows(spec: TargetSpec) -> Target | None:
     return _for_a_store(spec, "earlier windows", earlier_windows=True)
 
 
+def without_waiting_lookups(spec: TargetSpec) -> Target | None:
+    """Load a target with the waits that release 0.8 gave it.  Return None if it refused it."""
+    return _for_a_store(spec, "lookups do not wait", lookups_wait=False)
+
+
 def with_kept(spec: TargetSpec, kept: Kept) -> Target | None:
     """Load a target with the coordination that a store has.  Return None if no plan has it."""
     return _for_a_store(spec, str(kept), kept=kept)
+
+
+def guessed_rivals(spec: TargetSpec) -> dict[str, str]:
+    """Return the tables that get a log only because each node's timer decides them, by role."""
+    plain = load(spec.text)
+    if plain.cluster is None or any(one.program.service for one in plain.programs):
+        return {}
+    deployment = plain.cluster.deployment
+    several = (role.program for role in deployment.roles if role.size > 1)
+    if not any(one.kind == "periodic" for program in several for one in program.collections):
+        return {}
+
+    def find() -> dict[str, str]:
+        # The analysis takes half a second to import, and most processes of nodes do not need it.
+        from bloomish.analysis.coordination.guesses import rivals_by_role
+        from bloomish.analysis.coordination.ladder import Ladder
+        from bloomish.analysis.graph import System
+
+        return rivals_by_role(Ladder(System(deployment)))
+
+    return dict(remembered_data(f"rivals\n{to_json(deployment)}", find))
 
 
 def _for_a_store(spec: TargetSpec, key: str, **stored: Any) -> Target | None:

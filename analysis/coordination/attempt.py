@@ -53,6 +53,8 @@ class Request:
     """Whether waits for windows, rounds or rest may still be inserted."""
     earlier_windows: bool = False
     """Whether a stream gets the windows and the order that release 0.7 gave it."""
+    lookups_wait: bool = True
+    """Whether a lookup for a final output gets the order of time.  Release 0.8 gave it none."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,6 +9,8 @@ agree is the author's intent.  Without a line, the guess is yes, except in these
   make them differ.
 - The author reconciles the nodes: each stores its own rows first, and peers merge them, or keep the
   greater one.
+
+A table may also have copies if each node decides it by its own timer: see `rivals.py`.
 """
 
 from __future__ import annotations
@@ -21,6 +23,7 @@ from typing import Literal as OneOf
 
 from bloomish import ir
 from bloomish.analysis.coordination.intent import Stated
+from bloomish.analysis.coordination.rivals import Rivalry, rivalry_for
 from bloomish.analysis.coordination.ways.terms import Term
 from bloomish.analysis.coordination.ways.visits import Touch, Visit
 from bloomish.analysis.coordination.ways.ways import Ways
@@ -33,6 +36,7 @@ Stop = tuple[str, Term]
 Write = tuple[Visit, Touch]
 REPLICAS = ("replicas", "replicas and shards")
 """The layouts that need a log."""
+RECONCILED = "your own rules reconcile the nodes"
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +65,13 @@ class Table:
     guess: OneOf["copies", "varies"]
     reason: str
     stated: str
+    rivalry: Rivalry | None = None
+    """How several nodes decide the table by their own timers, if nothing else makes it copies."""
+
+    @property
+    def has_guessed_rivals(self) -> bool:
+        """Whether only the timers, and no line of the author, say that the nodes should agree."""
+        return self.rivalry is not None and not (self.stated or self.rivalry.why_varies)
 
     @property
     def has_copies(self) -> bool:
@@ -72,10 +83,14 @@ class Table:
 
 
 class Copies:
-    """Answers for each table whether its nodes must agree on one order."""
+    """Answers for each table whether its nodes must agree on one order.
 
-    def __init__(self, ways: Ways, stated: Stated) -> None:
+    At the roles `own_timers`, no table is guessed to have copies only because timers decide it.
+    """
+
+    def __init__(self, ways: Ways, stated: Stated, own_timers: Collection[str] = ()) -> None:
         self.ways, self.system, self.stated = ways, ways.system, stated
+        self._own_timers = own_timers
         invariants = (id for id, node in self.system.nodes.items() if node.kind == "invariant")
         self._watched = {table for id in invariants for table in ways.known.tables_behind(id)}
         volatile = (u.head for u in self.system.units if is_volatile(u.rule) and u.op != "<~")
@@ -181,6 +196,13 @@ class Copies:
         )
         why_not = "no row reaches two nodes" if not shared else ""
         why_not = why_not or ("" if is_timed else self._why_no_copies(id, shared, lead))
+        reason = why_not or spread
+        rivalry = None
+        if why_not and why_not != RECONCILED:
+            rivalry = rivalry_for(self.ways, self.stated, id)
+        if rivalry:
+            reason = rivalry.why_varies or rivalry.why
+            why_not = reason if role in self._own_timers else rivalry.why_varies
         return Table(
             id,
             role,
@@ -188,8 +210,9 @@ class Copies:
             lead.role if lead else "",
             can_follow,
             "varies" if why_not else "copies",
-            why_not or spread,
+            reason,
             self.stated.says(id),
+            rivalry,
         )
 
     def _is_timed(self, writes: Sequence[Write]) -> bool:
@@ -204,7 +227,7 @@ class Copies:
         if not self._is_contested(id, shared):
             return "the nodes only merge what they share, or each answers for itself"
         if id not in self._watched and self._is_reconciled(shared):
-            return "your own rules reconcile the nodes"
+            return RECONCILED
         if lead is not None and not self._is_client(lead, shared):
             first = "the log" if self.ways.is_logged(lead) else "one node"
             return f"all writes to a key pass {first} of {lead.role}, whose order is kept"

@@ -24,10 +24,12 @@ def guesses(transactions: Transactions, insertions: Sequence[Insertion]) -> Iter
         copies = ladder.copies(logs, role)
         entries = [e for one in insertions if one.role == role and one.layout for e in one.entries]
         tables = copies.touched(role, entries)
-        tables = [one for one in tables if one.spread and not (one.stated or one.can_follow)]
+        tables = [one for one in tables if one.spread or one.rivalry]
+        tables = [one for one in tables if not (one.stated or one.can_follow)]
         logged = copies.touched(role, logs.get(role, ()))
         if found := [one for one in tables if one in logged and one.guess == "copies"]:
-            yield _about_tables(system, role, found, "copies", found[0].reason)
+            reason = next((one for one in found if one.rivalry), found[0]).reason
+            yield _about_tables(system, role, found, "copies", reason)
         if found := [one for one in tables if one in logged and one.guess == "varies"]:
             why = "rules use them together with copies"
             yield _about_tables(system, role, found, "copies", why)
@@ -119,6 +121,41 @@ def in_one_tick(points: Sequence[Point], forced: str) -> Iterator[str]:
     cure = "leave out `--with`" if forced else "store the rows in a table with a key"
     for point in points:
         yield f"two rows that reach {point.rule} in one tick do not see each other: {cure}"
+
+
+def rivals_by_role(ladder: Ladder) -> dict[str, str]:
+    """Return the tables that are guessed to have copies only because timers decide them.
+
+    The tables of each role are listed as the author would write them in a line.
+    """
+    system = ladder.system
+    names: dict[str, list[str]] = {}
+    for table in ladder.copies({}).tables.values():
+        if table.has_guessed_rivals:
+            name = written(system.program(table.role), system.nodes[table.id].collection)
+            names.setdefault(table.role, []).append(name)
+    return {role: ", ".join(tables) for role, tables in names.items()}
+
+
+def split_decisions(ladder: Ladder, insertions: Sequence[Insertion]) -> Iterator[str]:
+    """Yield a warning for each decision of timers that does not reach its receivers as one."""
+    logs = logs_of(insertions)
+    for role, tables in rivals_by_role(ladder).items():
+        if role not in logs and role in ladder.kept.own_timers:
+            yield (
+                f"each node of {role} decides {tables} by its own timer, and no log can be "
+                f'inserted, so they may differ: write `assume("varies", {tables})` if they may, or '
+                f'`assume("copies", {tables})` to see what prevents the log'
+            )
+    for role in logs:
+        for table in ladder.copies(logs, role).tables.values():
+            if table.role == role and table.has_copies and table.rivalry:
+                for message, write in table.rivalry.signed_overwrites():
+                    yield (
+                        f"each replica of {role} signs {message.arrival} with `here`, so a slow "
+                        f"replica's old row may overwrite a newer one in {write.table}: leave out "
+                        "`here`, or put the sender into the key of that table"
+                    )
 
 
 def warnings(transactions: Transactions, insertions: Sequence[Insertion]) -> Iterator[str]:

@@ -21,7 +21,9 @@ class Kept:
     unvoted: frozenset[str] = frozenset()
     """The labels of the channels that carry parts in the new plan, but not in the stored one.  A
     sender may still have such a row on its disk, so the node goes on taking them."""
+    own_timers: frozenset[str] = frozenset()
+    """The roles whose nodes go on deciding by their own timers, unless the author states copies."""
 
     def __str__(self) -> str:
         parts = (self.logs.items(), self.queues.items(), self.commands, self.parts, self.unvoted)
-        return repr([sorted(part) for part in parts])
+        return repr([sorted(part) for part in (*parts, self.own_timers)])

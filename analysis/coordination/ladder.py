@@ -86,7 +86,7 @@ class Ladder:
         """Return which tables are copies, if the roles other than `at` have these logs."""
         others = {role: frozenset(logs[role]) for role in logs if role != at}
         if (key := frozenset(others.items())) not in self._copies:
-            self._copies[key] = Copies(Ways(self.system, others), self.stated)
+            self._copies[key] = Copies(Ways(self.system, others), self.stated, self.kept.own_timers)
         return self._copies[key]
 
     def meant(self, system: System, entries: Iterable[str]) -> list[str]:

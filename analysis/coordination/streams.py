@@ -17,6 +17,7 @@ from functools import partial
 from bloomish import ir
 from bloomish.analysis.coordination import prices
 from bloomish.analysis.coordination.attempt import Analysed, Attempt, Request, analysed
+from bloomish.analysis.coordination.lookups import final_lookups
 from bloomish.analysis.coordination.plan import Insertion, Proposal, Refusal
 from bloomish.analysis.coordination.rewrite import rewritten
 from bloomish.analysis.coordination.splice import new_rules
@@ -120,8 +121,17 @@ def with_windows(empty: Attempt, search: Search) -> Attempt:
         return min(attempts, key=_left)
 
     flagged = {(one.role, one.rule) for one in start.report.unguarded}
-    roles = [] if is_narrow or request.mechanism else _needing_order(flow, stream, flagged)
+    may_order = not (is_narrow or request.mechanism)
+    racing = _needing_order(flow, stream, flagged) if may_order else []
+    lookups = final_lookups(flow) if may_order and request.lookups_wait else ()
+    looking_up = (lookup.unit.role for lookup in lookups if lookup.event in stream)
+    roles = [*dict.fromkeys((*racing, *looking_up))]
     best = best_with(roles)
+    if best.result.whole.status and roles != racing:
+        # A missing row must not get a program refused.  Without the wait, the plan warns.
+        impatient = replace(empty, request=replace(request, lookups_wait=False))
+        if _left(earlier := with_windows(impatient, search)) < _left(best):
+            return earlier
     if best.result.whole.status and len(unordered) < len(roles):
         if _left(plain := best_with(())) < _left(best) and not _finals(plain.result, FLAGGED):
             left = "; ".join(f"{one.rule}: {one.why}" for one in best.all_refusals())
@@ -305,12 +315,13 @@ def _queue(start: Analysed, waiting: Waiting, queue: Queue) -> Insertion:
     keys = keys_of(flow, queue)
     arriving = (name for name in queue.entries if not name.role and name not in queue.timers)
     pairs = sum(_pairs(start.inference.system, flow, channel) for channel in arriving)
+    lookups = [one.unit.rule.name for one in final_lookups(flow) if one.unit in queue.rules]
     is_alone = not waiting.waits and queue == waiting.queues[-1]
     return Insertion(
         "time order",
         role,
         tuple(one.id for one in points),
-        tuple(dict.fromkeys(one.rule for one in points)),
+        tuple(dict.fromkeys([one.rule for one in points] or lookups)),
         tuple(flow.ids[name] for name in queue.entries),
         tuple(dict.fromkeys(one.columns[keys[one.name]].name for one in entries if keys)),
         f"each row waits for the watermark, and is delivered by its time: {', then '.join(times)}",

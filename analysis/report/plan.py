@@ -75,6 +75,7 @@ def _lines(coordinated: Coordinated) -> Iterator[str]:
         yield from (*_guess(guess), "")
     yield from (f"warning: {warning}" for warning in _warnings(coordinated))
     gaps = {gap.collection for gap in plan.not_proved}
+    gaps |= _incomplete_finals(coordinated)
     free = [
         verdict
         for verdict in coordinated.before.verdicts
@@ -83,7 +84,7 @@ def _lines(coordinated: Coordinated) -> Iterator[str]:
     for word in dict.fromkeys(verdict.word for verdict in free):
         names = ", ".join(verdict.collection for verdict in free if verdict.word == word)
         yield from _wrapped(f"needs nothing ({word}): {names}", "  ")
-    if not (plan.insertions or plan.refusals or plan.proposals):
+    if not (plan.insertions or plan.refusals or plan.proposals or plan.breaks_a_guarantee):
         yield f"{plan.name}: nothing to coordinate"
         return
     if free:
@@ -115,6 +116,22 @@ def _lines(coordinated: Coordinated) -> Iterator[str]:
     yield _summary(coordinated)
 
 
+def _incomplete_finals(coordinated: Coordinated) -> set[str]:
+    """Return the final outputs that may lack a row without coordination."""
+    finals = {
+        (role.name, collection.name)
+        for role in coordinated.deployed.deployment.roles
+        for collection in role.program.collections
+        if collection.final
+    }
+    return {
+        verdict.collection
+        for verdict in coordinated.before.verdicts
+        if verdict.word == "snapshot"
+        and (verdict.role, verdict.collection.removeprefix(f"{verdict.role}.")) in finals
+    }
+
+
 def _guess(guess: Guess) -> Iterator[str]:
     yield from _wrapped(f"guess: {guess.question} Write one line into class {guess.program}.", "  ")
     for answer in filter(None, (guess.taken, guess.between, guess.other)):
@@ -144,6 +161,8 @@ def _is_only_unproved(insertion: Insertion, before: Report) -> bool:
         if any(point.rule in insertion.rules for point in verdict.points)
     ]
     has_race = any(verdict.counterexample for verdict in affected or before.verdicts)
+    if insertion.mechanism == "time order" and not insertion.points:
+        return False  # a lookup that misses a row is no race, but needs the order all the same
     return bool(insertion.rules) and before.searched is not None and not has_race
 
 

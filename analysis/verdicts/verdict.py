@@ -392,8 +392,10 @@ class Judge:
         )
 
     def _final_anyway(self) -> Iterator[str]:
-        """Yield a warning for each output of events that is declared final."""
+        """Yield a warning for each output of events that is declared final, and misses no row."""
         for id, node in self.system.nodes.items():
+            if self.inference.modes[id] is PART:
+                continue  # `coordinate` lets its lookups wait
             if node.collection.final and not node.collection.sink and id not in self.system.views:
                 yield f"`final=True` has no effect on {id}: it hands over events, which are final"
 

@@ -143,11 +143,12 @@ def _version_for(file: ClusterFile, node: str, lines: Iterable[str]) -> Version:
 
     An export may have the tables of a log that a new cluster would not get.  The node keeps it.
     """
-    version = node_program(file, node)[1]
     if not file.spec.coordinate or file.spec.mechanism:
-        return version
+        return node_program(file, node)[1]
     records = (value for _, value, _ in json_records(enumerate(lines, 1)))
-    tables = {str(one.get("table")) for one in records if isinstance(one, dict) and "row" in one}
+    named = {(str(one.get("table")), "row" in one) for one in records if isinstance(one, dict)}
+    tables = {table for table, has_rows in named if has_rows}
+    version = node_program(file, node, exported={table for table, _ in named})[1]
     if lacking := tables - {one.name for one in (*version.program.collections, *TABLES)}:
         with suppress(CannotBeCoordinated):
             with_log = replace(file, spec=replace(file.spec, mechanism="paxos"))

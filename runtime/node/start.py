@@ -16,7 +16,7 @@ import threading
 import time
 import traceback
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence, Set
 from contextlib import AbstractContextManager, closing, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -62,6 +62,7 @@ from bloomish.runtime.node.group.seeds import require_no_group, seed_of
 from bloomish.runtime.node.guards.greetings import Greetings, Needs
 from bloomish.runtime.node.guards.needs import fixed_rosters, needs_its_disk
 from bloomish.runtime.node.guards.rosters import check_rosters
+from bloomish.runtime.node.kept_timers import TimerPlan, plan_for_export, plan_for_store
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.pipes.rules import with_pipes
 from bloomish.runtime.node.refuted import unrefuted
@@ -280,19 +281,31 @@ _shared_rules = once_per_program(rules_of_node)
 """Cached, so that the nodes of one process get the same rules, and therefore share one plan."""
 
 
-def node_program(file: ClusterFile, name: str, data: Path | None = None) -> tuple[Roles, Version]:
+def node_program(
+    file: ClusterFile, name: str, data: Path | None = None, exported: Set[str] = frozenset()
+) -> tuple[Roles, Version]:
     """Load all roles, and the program of one node.  `data` is the folder of its store.
 
-    For a member of a group, the program is the keeper.
+    For a member of a group, the program is the keeper.  `exported` names the tables of an export
+    that is to become the node's store.
     """
     refusal = None
     try:
         target = unrefuted(load_target(file.spec))
     except CannotBeCoordinated as error:  # an earlier release may have found a plan
         target, refusal = load(file.spec.text), error
-    declared = roles(target, tuple(file.nodes))
+    try:
+        if data is not None and refusal is None:
+            timers = plan_for_store(target, file, name, data)
+        elif exported and refusal is None:
+            timers = plan_for_export(target, file, name, exported)
+        else:
+            timers = TimerPlan(target)
+    except StoreError as fault:
+        raise BloomishError(str(fault)) from fault
+    declared = roles(timers.target, tuple(file.nodes))
     role = declared.of(declared.node_of(name))
-    newest = version_of(role.program, role.externals)
+    newest = replace(version_of(role.program, role.externals), remark=timers.remark)
     for one in declared.roles:
         require_replicable(one)
     if role.groups:
@@ -301,7 +314,7 @@ def node_program(file: ClusterFile, name: str, data: Path | None = None) -> tupl
         return declared, keeper_of(hosted_version(declared, role))
     try:
         version = with_kept_windows(newest, file, name, data)
-        version = with_kept_plan(version, file, name, data, refusal is not None)
+        version = with_kept_plan(version, file, name, data, refusal is not None, timers.own_timers)
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
     if refusal is not None and version is newest:

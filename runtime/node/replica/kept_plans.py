@@ -40,11 +40,17 @@ KEPT = "keeps the coordination that its data was written with ({}), unlike a new
 
 
 def with_kept_plan(
-    newest: Version, file: ClusterFile, name: str, data: Path | None, is_refused: bool = False
+    newest: Version,
+    file: ClusterFile,
+    name: str,
+    data: Path | None,
+    is_refused: bool = False,
+    own_timers: frozenset[str] = frozenset(),
 ) -> Version:
     """Return a version with the stored coordination if `newest` drops some of it.
 
     Otherwise return `newest`.  If its plan `is_refused`, `newest` has no coordination at all.
+    For `own_timers`, see `Kept`.
     """
     if data is None or not file.spec.coordinate or (file.spec.mechanism and not is_refused):
         return newest
@@ -52,7 +58,7 @@ def with_kept_plan(
     saved = saved_program(path)
     if saved is None:
         return _with_logs_of_format_2(newest, file, path) if is_format_2(path) else newest
-    gone = _gone(saved, newest.program)
+    gone = dropped_coordination(saved, newest.program)
     if not (gone or is_refused):
         if kept_in(newest.program, name).logs and not kept_in(saved, name).logs:
             log.warning(
@@ -62,9 +68,9 @@ def with_kept_plan(
                 name,
             )
         if _unvoted(saved, newest.program):
-            return planned_like(saved, newest.program, file, name) or newest
+            return planned_like(saved, newest.program, file, name, own_timers) or newest
         return newest
-    version = None if is_refused else planned_like(saved, newest.program, file, name)
+    version = None if is_refused else planned_like(saved, newest.program, file, name, own_timers)
     remark = KEPT.format(", ".join(sorted(gone)) or "its plan is refused now")
     cure = (
         "a node that you add with an empty disk needs the same plan: start all nodes `--with paxos`"
@@ -94,10 +100,10 @@ def _with_logs_of_format_2(newest: Version, file: ClusterFile, path: Path) -> Ve
 
 
 def planned_like(
-    saved: ir.Program, newest: ir.Program, file: ClusterFile, name: str
+    saved: ir.Program, newest: ir.Program, file: ClusterFile, name: str, own_timers: frozenset[str]
 ) -> Version | None:
     """Plan a node's program with the coordination of `saved`.  Return None if some is lost."""
-    kept = replace(kept_in(saved, name), unvoted=_unvoted(saved, newest))
+    kept = replace(kept_in(saved, name), unvoted=_unvoted(saved, newest), own_timers=own_timers)
     if not kept.logs:
         kept = replace(kept, commands=kept.commands - _commit_texts(newest))
     # A store may have a log inside one of the user's modules, where no plan can put it.
@@ -108,30 +114,45 @@ def planned_like(
     if target is None:
         return None
     role = roles(target, tuple(file.nodes)).of(name)
-    return None if _gone(saved, role.program) else version_of(role.program, role.externals)
+    return (
+        None
+        if dropped_coordination(saved, role.program)
+        else version_of(role.program, role.externals)
+    )
 
 
 def kept_in(program: ir.Program, node: str) -> Kept:
     """Return the logs, queues and commits that were inserted into the program of a node."""
-    paths = {rule.head.partition(".")[0] for rule in program.rules if rule.origin == ORDER}
-    logs = {
+    queues = {role_name(node): path for path in _queues(program) & _inserted_paths(program)}
+    commands = frozenset(label.removesuffix("@") for label in _commands(program))
+    return Kept(_logs(program), queues, commands, frozenset(_parts(program)))
+
+
+def _inserted_paths(program: ir.Program) -> set[str]:
+    return {rule.head.partition(".")[0] for rule in program.rules if rule.origin == ORDER}
+
+
+def _logs(program: ir.Program) -> dict[str, str]:
+    """Return the path of each inserted log that a program keeps or submits to, by its role."""
+    paths = _inserted_paths(program)
+    return {
         one.role: re.sub(r"_\d+$", "", path)  # the shards of a log are numbered
         for one in program.collections
         for path in (one.name.partition(".")[0],)
         if one.kind == "roster" and path in paths and one.name.endswith(f".{FOUNDERS}")
     }
-    queues = {role_name(node): path for path in _queues(program) & paths}
-    commands = frozenset(label.removesuffix("@") for label in _commands(program))
-    return Kept(logs, queues, commands, frozenset(_parts(program)))
 
 
-def _gone(saved: ir.Program, program: ir.Program) -> set[str]:
+def dropped_coordination(saved: ir.Program, program: ir.Program) -> set[str]:
     """Return the stored modules, commands and parts of transactions that a program lacks.
 
     A queue may give way to a log or a commit, because the senders of a queue have no store that
     could keep it.
     """
     modules = _modules(saved) - _modules(program) - _queues(saved)
+    # The log of another role may have taken the path of a stored log.
+    owners = {path: role for role, path in _logs(program).items()}
+    modules |= {path for role, path in _logs(saved).items() if owners.get(path, role) != role}
     before, after = _commands(saved), _commands(program)
     if _queues(saved) - _queues(program):
         modules |= _queues(saved) if _queues(program) else set()

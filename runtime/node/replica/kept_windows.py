@@ -3,6 +3,9 @@
 Release 0.7 took a rule's first window, such as the day, where a new cluster takes the hour.  The
 store records the last window that was emitted, so the node cannot change to another one.  It goes
 on with its windows, and still gets all corrections to how they are computed.
+
+Release 0.8 let no lookup wait that could only miss a row.  A cluster without any waits gains these
+waits in place.  One with other waits cannot, because its nodes have stored how far they have come.
 """
 
 from __future__ import annotations
@@ -11,7 +14,7 @@ import logging
 from dataclasses import replace
 from pathlib import Path
 
-from bloomish.analysis.load import with_earlier_windows
+from bloomish.analysis.load import with_earlier_windows, without_waiting_lookups
 from bloomish.checks.watermarks import watermarks
 from bloomish.ir.waits import inserted_paths
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -25,10 +28,14 @@ KEPT = (
     "keeps the windows and the order that its data was written with; a new cluster would take a "
     "shorter window, take rows in the order of time, or wait for rest"
 )
+KEPT_LOOKUPS = (
+    "keeps the waits that its data was written with, so a final output may lack a row; a new "
+    "cluster would let each lookup wait for the watermark"
+)
 
 
 def with_kept_windows(newest: Version, file: ClusterFile, name: str, data: Path | None) -> Version:
-    """Return the program with the windows of release 0.7, if only these fit the node's store."""
+    """Return the program with the waits of an earlier release, if only these fit the store."""
     if data is None or not file.spec.coordinate:
         return newest
     if not (inserted_paths(newest.program) or watermarks(newest.program)):
@@ -36,10 +43,19 @@ def with_kept_windows(newest: Version, file: ClusterFile, name: str, data: Path 
     saved = saved_program(data / f"{name}.sqlite")
     if saved is None or has_same_windows(saved, newest.program):
         return newest
-    if (target := with_earlier_windows(file.spec)) is None:
-        return newest
-    role = roles(target, tuple(file.nodes)).of(name)
-    if not has_same_windows(saved, role.program):
-        return newest  # `open_version` reports what does not fit
-    log.warning("%s %s", name, KEPT)
-    return replace(version_of(role.program, role.externals), remark=KEPT)
+    for load_earlier, remark in (
+        (without_waiting_lookups, KEPT_LOOKUPS),
+        (with_earlier_windows, KEPT),
+    ):
+        if (target := load_earlier(file.spec)) is None:
+            continue
+        declared = roles(target, tuple(file.nodes))
+        role = declared.of(name)
+        if not has_same_windows(saved, role.program):
+            continue
+        has_waits = any(inserted_paths(other.program) for other in declared.roles)
+        if load_earlier is without_waiting_lookups and not has_waits:
+            return newest
+        log.warning("%s %s", name, remark)
+        return replace(version_of(role.program, role.externals), remark=remark)
+    return newest  # `open_version` reports what does not fit

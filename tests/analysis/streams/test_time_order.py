@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from bloomish import check, coordinate, simulate
+from bloomish import Program, check, coordinate, input, output, simulate, table, variables
 from bloomish.analysis.report.plan import render
 from bloomish.cli.show import printed
 from bloomish.runtime.store.windows import changed_windows
@@ -95,9 +95,21 @@ def records(events):
             yield number, total, time
 
 
+def offered(events):
+    offers = set()
+    for number, key, value, time in in_order(events):
+        if number % 3 == 0:
+            offers.add((key, value))
+        else:
+            yield from ((number, price, time) for item, price in offers if item == key)
+
+
+OFFERS = "offers = table(key=int, value=int); offers(k, v) <= Wire.updated(_, _, k, v, _); "
+OFFERED = OFFERS + "result(i, v, t) <= Wire.sent(_, i, k, _, t) & offers(k, v)"
 SENT_ON = "Wire.onward(to, i, k, n, t) <~ reports(to) & "
 PROGRAMS = {
     priced: (PRICES + "result(i, v, t) <= Wire.sent(_, i, k, _, t) & prices(k, v)", ""),
+    offered: (OFFERED, ""),
     totals: (TOTALS + "result(i, n, t) <= new(i, _, n, t)", ""),
     skipping: (TOTALS + "result(i, n + 0 // (i % 10 - 4), t) <= new(i, _, n, t)", ""),
     sessions: (
@@ -195,6 +207,81 @@ def test_the_plan_says_why_rows_cannot_have_the_order_of_time(name, tmp_path):
     made = coordinate(written(tmp_path, LATEST + rules))
     assert "time order" not in {one.mechanism for one in made.plan.insertions}
     assert why in " ".join(render(made).split())
+
+
+@pytest.mark.slow
+def test_a_lookup_waits_for_the_final_output_of_a_later_role(tmp_path):
+    shard = OFFERS + SENT_ON + "Wire.sent(_, i, k, _, t) & offers(k, n)"
+    path = program(tmp_path, shard, "result(i, n, t) <= Wire.onward(_, i, _, n, t)")
+
+    @simulate(path, coordinate=True, seeds=1, faults="none")
+    def attempt(run):
+        for event in ((1, 0, 0, 20), (3, 0, 7, 10), (6, 0, 8, 30)):  # the lookup arrives first
+            run.insert("source-0", "event", event)
+            run.go(0.5)
+        for source in ("source-0", "source-1"):
+            run.insert(source, "watermark", (100,))
+        run.quiet()
+        assert run.outputs("report-0", "result") == [(1, 7, 20)]
+
+    attempt()
+
+
+LOOKUP = "result(i, v, t) <= Wire.sent(_, i, k, _, t) & offers(k, v)"
+TIMELESS = "offer = input(key=int, value=int); offers = table(key={key}, value=int); "
+IMPATIENT = {
+    "a table without a time": (TIMELESS.format(key="int") + "offers <= offer; " + LOOKUP, ""),
+    "an overwritten table without a time": (
+        TIMELESS.format(key="Key(int)") + "offers <+- offer; " + LOOKUP,
+        "",
+    ),
+    "a request without a time": (
+        OFFERS + "ask = input(key=int); result(k, v, 0) <= ask(k) & offers(k, v)",
+        "",
+    ),
+    "a forced mechanism": (OFFERED, "fifo"),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("rules", "mechanism"), IMPATIENT.values(), ids=IMPATIENT)
+def test_a_final_output_that_cannot_wait_for_a_lookup_has_status_1(rules, mechanism, tmp_path):
+    made = coordinate(program(tmp_path, rules), mechanism)
+    assert made.runs and made.status == 1
+    assert made.plan.warnings[0].startswith("shard.result is final, but result_1 looks up offers")
+    assert "(snapshot): shard.result" not in render(made)
+
+
+def test_without_a_stream_the_cure_for_a_lookup_is_to_store_the_request():
+    k, v = variables("k v")
+
+    class Offers(Program):
+        offer = input(key=int, value=int)
+        ask = input(key=int)
+        offers = table(key=int, value=int)
+        result = output(key=int, value=int, final=True)
+        offers(k, v) <= offer(k, v)
+
+    class Asking(Offers):
+        Offers.result(k, v) <= Offers.ask(k) & Offers.offers(k, v)
+
+    class Storing(Offers):
+        asked = table(key=int)
+        asked(k) <= Offers.ask(k)
+        Offers.result(k, v) <= asked(k) & Offers.offers(k, v)
+
+    made = coordinate(Asking)
+    assert made.status == 1 and "store the rows of ask in a table" in made.plan.warnings[0]
+    assert coordinate(Storing).status == 0
+
+
+@pytest.mark.slow
+def test_a_lookup_for_an_output_that_is_not_final_does_not_wait(tmp_path):
+    rules = OFFERS + "seen = output(id=int, value=int); "
+    made = coordinate(
+        program(tmp_path, rules + "seen(i, v) <= Wire.sent(_, i, k, _, _) & offers(k, v)")
+    )
+    assert made.status == 0 and not made.plan.insertions
 
 
 @pytest.mark.slow
