@@ -9,26 +9,8 @@ Source: Helland, "Idempotence Is Not a Medical Condition" (CACM 2012), for jobs 
 """
 
 from bloomish import (
-    Any,
-    Cluster,
-    Default,
-    Key,
-    Max,
-    Program,
-    Service,
-    _,
-    count,
-    either,
-    min_,
-    notin,
-    now,
-    operation,
-    query,
-    scratch,
-    sum_,
-    table,
-    timer,
-    variables,
+    Any, Cluster, Default, Key, Max, Program, Service, _, count, either, min_, notin, now,
+    operation, query, scratch, sum_, table, timer, variables,
 )
 from bloomish.programs.state.clock import rounded_up
 from bloomish.programs.state.replication import replicate
@@ -46,26 +28,22 @@ UNCOUNTED = -1
 
 class Queues(Service):
     jobs = table(queue=Key(str), number=Key(int), job=Any, failed=Default(int, 0))
-    head = table(queue=Key(str), number=Max(int))  # of the next job for a worker
-    tail = table(queue=Key(str), number=Max(int))  # of the next new job
+    head = table(queue=Key(str), number=Max(int))               # of the next job for a worker
+    tail = table(queue=Key(str), number=Max(int))               # of the next new job
     delayed = table(deadline=Key(float), name=Key(Any), queue=str, job=Any)
     given = table(queue=Key(str), worker=Key(str), number=int)
     workers = table(
-        queue=Key(str),
-        worker=Key(str),
-        renewal=str,
-        ttl=float,
-        most=Default(int, UNCOUNTED),
+        queue=Key(str), worker=Key(str), renewal=str, ttl=float, most=Default(int, UNCOUNTED),
         since=Default(float, 0.0),
     )
     put = operation(queue=str, job=Any)
     put_later = operation(queue=str, job=Any, delay=float)
     take = operation(queue=str, worker=str, ttl=float)
-    fetch = operation(queue=str, worker=str, ttl=float, most=int, wait=bool)  # most=0: no limit
-    done = operation(queue=str, worker=str, number=int).returns(in_time=bool)  # number=0: not done
+    fetch = operation(queue=str, worker=str, ttl=float, most=int, wait=bool)    # most=0: no limit
+    done = operation(queue=str, worker=str, number=int).returns(in_time=bool)   # number=0: not done
     release = timer(deadline=float, name=Any)
     expire = timer(renewal=str)
-    taken = query(call=str).returns(number=int, job=Any)  # by the id of the last call
+    taken = query(call=str).returns(number=int, job=Any)        # by the id of the last call
     fetched = query(call=str).returns(number=int, job=Any, attempt=int)
     measure = query(queue=str).returns(waiting=int, running=int, delayed=int)
 
@@ -77,16 +55,16 @@ class Queues(Service):
     new(queue, job, 0) <= put(queue, job)
     numbered(queue, number, job, failed) <= new(queue, job, failed) & tail(queue, number)
     numbered(queue, 1, job, failed) <= new(queue, job, failed) & notin(tail(queue, _))
-    jobs < +numbered
-    head(queue, 1) < +numbered(queue, 1, _, _)
-    tail(queue, number + 1) < +numbered(queue, number, _, _)
+    jobs <+ numbered
+    head(queue, 1) <+ numbered(queue, 1, _, _)
+    tail(queue, number + 1) <+ numbered(queue, number, _, _)
 
-    delayed(rounded_up(time), (time, call), queue, job) < +-(
+    delayed(rounded_up(time), (time, call), queue, job) <+- (
         put_later(queue, job, delay) & put_later.id(call) & (time == now() + delay)
     )
     release.due(deadline, name) <= delayed(deadline, name, _, _) & (deadline <= now())
     new(queue, job, 0) <= release(deadline, name) & delayed(deadline, name, queue, job)
-    delayed(deadline, name, queue, job) < -(
+    delayed(deadline, name, queue, job) <- (
         release(deadline, name) & delayed(deadline, name, queue, job)
     )
 
@@ -109,13 +87,13 @@ class Queues(Service):
     asking(queue, worker, call, ttl, most, now()) <= (
         fetch(queue, worker, ttl, most, _) & fetch.id(call)
     )
-    workers < +-asking
+    workers <+- asking
     next(queue, worker, number) <= numbered(queue, number, _, _) & idle(queue, worker)
     next(queue, worker, number) <= (
         asking(queue=queue, worker=worker) & notin(given(queue, worker, _)) & free(queue, number)
     )
-    given < +next
-    head(queue, number + 1) < +next(queue, _, number)
+    given <+ next
+    head(queue, number + 1) <+ next(queue, _, number)
     taken.answer(number, job) <= taken(call) & leased & (most == UNCOUNTED) & its_job
     fetched.answer(number, job, failed + 1) <= (
         fetched(call) & leased & (most != UNCOUNTED) & its_job
@@ -135,9 +113,9 @@ class Queues(Service):
     new(queue + DEAD, job, 0) <= lost(queue, job, failed, most) & (most >= 1) & (failed >= most)
     ended(queue, worker) <= done(queue, worker, _)
     ended(queue, worker) <= expire(call) & leased
-    jobs(queue, number, job, failed) < -ended(queue, worker) & its_job
-    given(queue, worker, number) < -ended(queue, worker) & given(queue, worker, number)
-    leased < -ended(queue, worker) & leased
+    jobs(queue, number, job, failed) <- ended(queue, worker) & its_job
+    given(queue, worker, number) <- ended(queue, worker) & given(queue, worker, number)
+    leased <- ended(queue, worker) & leased
 
     # --- how many jobs there are
 

@@ -5,20 +5,7 @@ a commit with the deletion of the rows that it was computed from.
 """
 
 from bloomish import (
-    Any,
-    Key,
-    Program,
-    _,
-    count,
-    field,
-    index,
-    input,
-    max_,
-    notin,
-    scratch,
-    sum_,
-    table,
-    variables,
+    Any, Key, Program, _, count, field, index, input, max_, notin, scratch, sum_, table, variables,
 )
 
 entry, identity, last, more, name, number, old, rank, row, state, version = variables(
@@ -39,7 +26,7 @@ class Counting(Program):
 
     before(number) <= total(_, number)
     before(0) <= notin(total(_, _))
-    total(0, number + more) < +-before(number) & added(more)
+    total(0, number + more) <+- before(number) & added(more)
 
 
 class Sources(Counting):
@@ -52,7 +39,7 @@ class Sources(Counting):
     idle = table(partition=str, records=int, durable=True)
 
     positions <= moved
-    positions(name, old, state) < -(
+    positions(name, old, state) <- (
         moved(name, version, _) & positions(name, old, state) & (old < version)
     )
     idle <= declare_idle
@@ -70,10 +57,8 @@ class Sources(Counting):
     aside(number + rank + 1, entry) <= (
         ranked(rank, entry) & Counting.before(number) & Counting.added(more) & (rank >= more - KEPT)
     )
-    aside(old) < -(
-        Counting.added(more)
-        & Counting.before(number)
-        & aside(old, _)
+    aside(old) <- (
+        Counting.added(more) & Counting.before(number) & aside(old, _)
         & (old <= number + more - KEPT)
     )
 
@@ -100,8 +85,8 @@ class Dropping(Program):
     changes(entry, field(entry, 1, str), field(entry, 4, str), more) <= dropped(entry, more)
     changes(serial, name, "rejected", -1) <= replayed(serial, name, _)
     in_tick(name, kind, sum_(more)) <= changes(_, name, kind, more)
-    counts(name, kind, more) < +in_tick(name, kind, more) & notin(counts(name, kind, _))
-    counts(name, kind, old + more) < +-in_tick(name, kind, more) & counts(name, kind, old)
+    counts(name, kind, more) <+ in_tick(name, kind, more) & notin(counts(name, kind, _))
+    counts(name, kind, old + more) <+- in_tick(name, kind, more) & counts(name, kind, old)
 
 
 class Outbox(Counting):
@@ -129,5 +114,5 @@ class Outbox(Counting):
     )
 
     newest(max_(number)) <= acknowledge(number)
-    acknowledged(0, last, identity) < +-newest(last) & waiting(last, identity, _)
-    waiting(number) < -newest(last) & waiting(number, _, _) & (number <= last)
+    acknowledged(0, last, identity) <+- newest(last) & waiting(last, identity, _)
+    waiting(number) <- newest(last) & waiting(number, _, _) & (number <= last)

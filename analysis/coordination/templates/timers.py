@@ -26,11 +26,11 @@ class Proposing(Firings):
 
     counted(done) <= Firings.count(_, done)
     counted(0) <= lead(_) & notin(Firings.count(_, _))
-    reached(0, done) < +counted(done) & notin(reached(_, _))
+    reached(0, done) <+ counted(done) & notin(reached(_, _))
     next(least(greatest(number + 1, done), done + firings)) <= (
         timer(_) & reached(_, number) & counted(done) & lead(firings)
     )
-    reached(0, number) < +-next(number)
+    reached(0, number) <+- next(number)
     Firings.proposed(number) <= next(number) & counted(done) & (number > done)
 
 
@@ -42,4 +42,4 @@ class Firing(Firings):
 
     fired(1) <= delivered(_) & notin(Firings.count(_, _))
     fired(done + 1) <= delivered(number) & Firings.count(_, done) & (number > done)
-    Firings.count(0, number) < +-fired(number)
+    Firings.count(0, number) <+- fired(number)

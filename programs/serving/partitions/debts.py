@@ -13,25 +13,8 @@ Otherwise one group's wrong clock would fire the timers of all groups.
 """
 
 from bloomish import (
-    Address,
-    Any,
-    Key,
-    Max,
-    Program,
-    _,
-    as_record,
-    channel,
-    collect,
-    each,
-    here,
-    index,
-    least,
-    min_,
-    notin,
-    now,
-    scratch,
-    table,
-    variables,
+    Address, Any, Key, Max, Program, _, as_record, channel, collect, each, here, index, least, min_,
+    notin, now, scratch, table, variables,
 )
 from bloomish.programs.log.port import LogPort, RelayPort
 from bloomish.programs.serving.core.catalog import Catalog
@@ -74,14 +57,14 @@ class DebtRules(Catalog, Clocks, Contacts, Debts, Rounds, RelayPort):
     # --- in the base
 
     # An unpaid debt. When it was made, all debts with numbers below `low` had already been paid.
-    open_debt = known_as(
-        "debts", table(group=Key(int), number=Key(int), low=int, command=Command, durable=True)
-    )
+    open_debt = known_as("debts", table(
+        group=Key(int), number=Key(int), low=int, command=Command, durable=True
+    ))
     # Each new debt, with its rank among this round's debts to the same group.
     ranked_debt = scratch(rank=int, group=int, kind=str, body=Any)
     # The numbers of the open debts, and the next free number.
     unpaid_number = scratch(group=int, number=int)
-    oldest_debt = scratch(group=int, number=int)  # the least unpaid number
+    oldest_debt = scratch(group=int, number=int)        # the least unpaid number
     # Each new debt, with its final number.
     numbered_debt = scratch(group=int, number=int, low=int, command=Command)
     logged_payment = scratch(payment=Payment)  # the payments that this round's commands report
@@ -95,20 +78,16 @@ class DebtRules(Catalog, Clocks, Contacts, Debts, Rounds, RelayPort):
     unpaid_number(other, number) <= Debts.next_debt(other, number)
     oldest_debt(other, min_(number)) <= unpaid_number(other, number)
     numbered_debt(other, number + rank, low, Command(kind, name, session, time, body)) <= (
-        ranked_debt(rank, other, kind, body)
-        & Debts.next_debt(other, number)
-        & oldest_debt(other, low)
-        & Catalog.version(name)
-        & Contacts.own_group(me)
-        & Contacts.group_role(me, session)
-        & Rounds.round_time(time)
+        ranked_debt(rank, other, kind, body) & Debts.next_debt(other, number)
+        & oldest_debt(other, low) & Catalog.version(name) & Contacts.own_group(me)
+        & Contacts.group_role(me, session) & Rounds.round_time(time)
     )
-    open_debt < +numbered_debt
-    Debts.next_debt(other, number + 1) < +numbered_debt(other, number, _, _)
+    open_debt <+ numbered_debt
+    Debts.next_debt(other, number + 1) <+ numbered_debt(other, number, _, _)
     logged_payment(as_record(entry, Payment)) <= (
         Rounds.round_command(command, _) & (command.kind == PAID) & each(entry, command.body)
     )
-    open_debt(payment.group, payment.number, low, command) < -(
+    open_debt(payment.group, payment.number, low, command) <- (
         logged_payment(payment) & open_debt(payment.group, payment.number, low, command)
     )
 
@@ -116,56 +95,49 @@ class DebtRules(Catalog, Clocks, Contacts, Debts, Rounds, RelayPort):
     # --- to all nodes of that group
 
     # A node asks another group to log a debt.
-    debt_message = sent_as(
-        "Debts.debt", channel(to=Address, node=Address, number=int, low=int, command=Command)
-    )
+    debt_message = sent_as("Debts.debt", channel(
+        to=Address, node=Address, number=int, low=int, command=Command
+    ))
     # The other group confirms that its log has the debt.
     receipt = sent_as("Debts.receipt", channel(to=Address, group=int, number=int))
     # This replica has got a receipt for this debt, but the base still lists the debt as open.
     known_receipt = table(group=int, number=int)
-    repetition = scratch(yes=bool)  # this tick sends old debts again
-    last_mark = table(group=Key(int), number=int)  # `next_debt` at the last repetition
+    repetition = scratch(yes=bool)                  # this tick sends old debts again
+    last_mark = table(group=Key(int), number=int)   # `next_debt` at the last repetition
     # The debts that this tick sends again.
     overdue_debt = scratch(group=int, number=int, low=int, command=Command)
 
-    debt_message(node, here, number, low, command) < ~(
-        numbered_debt(other, number, low, command)
-        & LogPort.leader(here)
+    debt_message(node, here, number, low, command) <~ (
+        numbered_debt(other, number, low, command) & LogPort.leader(here)
         & Contacts.contact(other, node)
     )
     repetition(True) <= LogPort.beat(number) & (number % LEADER_BEATS == 0) & LogPort.leader(here)
     repetition(True) <= LogPort.beat(number) & (number % FOLLOWER_BEATS == 0)
-    last_mark(other, number) < +-repetition(_) & Debts.next_debt(other, number)
+    last_mark(other, number) <+- repetition(_) & Debts.next_debt(other, number)
     overdue_debt(other, number, low, command) <= (
-        repetition(_)
-        & last_mark(other, mark)
-        & oldest_debt(other, first)
-        & (first < mark)
-        & open_debt(other, number, low, command)
-        & (number < mark)
-        & (number < first + WINDOW)
+        repetition(_) & last_mark(other, mark) & oldest_debt(other, first) & (first < mark)
+        & open_debt(other, number, low, command) & (number < mark) & (number < first + WINDOW)
         & notin(known_receipt(other, number))
     )
-    debt_message(node, here, number, low, command) < ~(
+    debt_message(node, here, number, low, command) <~ (
         overdue_debt(other, number, low, command) & Contacts.foreign_node(other, node)
     )
     Contacts.missed_node(node) <= overdue_debt(other, _, _, _) & Contacts.contact(other, node)
 
     # --- the receipts of a beat share one command
 
-    new_receipt = table(group=int, number=int)  # receipts since the last beat
-    payment_list = scratch(payments=Any)  # this beat reports these `Payment`s
+    new_receipt = table(group=int, number=int)      # receipts since the last beat
+    payment_list = scratch(payments=Any)            # this beat reports these `Payment`s
 
-    known_receipt(other, number) < +receipt(_, other, number) & open_debt(other, number, _, _)
-    known_receipt(other, number) < -(
+    known_receipt(other, number) <+ receipt(_, other, number) & open_debt(other, number, _, _)
+    known_receipt(other, number) <- (
         known_receipt(other, number) & notin(open_debt(other, number, _, _))
     )
-    new_receipt(other, number) < +(
-        receipt(_, other, number)
-        & open_debt(other, number, _, _)
+    new_receipt(other, number) <+ (
+        receipt(_, other, number) & open_debt(other, number, _, _)
         & notin(known_receipt(other, number))
     )
-    new_receipt(other, number) < -LogPort.beat(_) & new_receipt(other, number)
+    new_receipt(other, number) <- LogPort.beat(_) & new_receipt(other, number)
     payment_list(collect(Payment(other, number))) <= LogPort.beat(_) & new_receipt(other, number)
     LogPort.new_command(Command(PAID, name, me, 0.0, payments)) <= (
         payment_list(payments) & Catalog.version(name) & LogPort.sender(me)
@@ -178,9 +150,9 @@ class DebtRules(Catalog, Clocks, Contacts, Debts, Rounds, RelayPort):
     # --- debt
 
     # A follower passes a debt on to its leader.
-    passed_debt = sent_as(
-        "Debts.passed_debt", channel(to=Address, number=int, low=int, command=Command)
-    )
+    passed_debt = sent_as("Debts.passed_debt", channel(
+        to=Address, number=int, low=int, command=Command
+    ))
     # A debt that arrives from the other group, or from a follower.
     arriving_debt = scratch(number=int, low=int, command=Command)
     # An arriving debt that this leader logs, with the latest time that the debt may carry.
@@ -192,33 +164,28 @@ class DebtRules(Catalog, Clocks, Contacts, Debts, Rounds, RelayPort):
 
     arriving_debt(number, low, command) <= debt_message(_, _, number, low, command)
     arriving_debt(number, low, command) <= passed_debt(_, number, low, command)
-    owed_receipt(command.sender, number, node) < +debt_message(_, node, number, _, command)
+    owed_receipt(command.sender, number, node) <+ debt_message(_, node, number, _, command)
     RelayPort.wanted_number(command.sender, number) <= arriving_debt(number, _, command)
     RelayPort.wanted_number(session, number) <= LogPort.beat(_) & owed_receipt(session, number, _)
 
     RelayPort.relayed_sender(session) <= Contacts.group_role(_, session)
     entering_debt(number, low, command, now() + offset + LARGEST_LEAD) <= (
-        arriving_debt(number, low, command)
-        & LogPort.leader(here)
+        arriving_debt(number, low, command) & LogPort.leader(here)
         & notin(RelayPort.logged_number(command.sender, number))
-        & Clocks.trusted_clock(offset, until)
-        & (now() <= until)
+        & Clocks.trusted_clock(offset, until) & (now() <= until)
     )
     RelayPort.relayed_command(command.sender, number, low, entry) <= (
-        entering_debt(number, low, command, until)
-        & (time == least(command.clock, until))
+        entering_debt(number, low, command, until) & (time == least(command.clock, until))
         & (entry == Command(command.kind, command.version, command.sender, time, command.body))
     )
-    passed_debt(leader, number, low, command) < ~(
-        debt_message(_, _, number, low, command)
-        & LogPort.leader(leader)
-        & (leader != here)
+    passed_debt(leader, number, low, command) <~ (
+        debt_message(_, _, number, low, command) & LogPort.leader(leader) & (leader != here)
         & notin(RelayPort.logged_number(command.sender, number))
     )
 
     due_receipt(session, number, node) <= (
         RelayPort.logged_number(session, number) & owed_receipt(session, number, node)
     )
-    receipt(node, me, number) < ~due_receipt(_, number, node) & Contacts.own_group(me)
-    owed_receipt < -due_receipt
+    receipt(node, me, number) <~ due_receipt(_, number, node) & Contacts.own_group(me)
+    owed_receipt <- due_receipt
     Contacts.answered_node(node) <= due_receipt(_, _, node)

@@ -5,24 +5,8 @@ Source: Shapiro et al., "A comprehensive study of Convergent and Commutative Rep
 """
 
 from bloomish import (
-    Address,
-    Cluster,
-    Key,
-    Program,
-    _,
-    channel,
-    converged,
-    ghost,
-    here,
-    input,
-    notin,
-    output,
-    roster,
-    scratch,
-    sum_,
-    table,
-    use,
-    variables,
+    Address, Cluster, Key, Program, _, channel, converged, ghost, here, input, notin, output,
+    roster, scratch, sum_, table, use, variables,
 )
 from bloomish.programs.book.lib.diary import Diary
 
@@ -43,7 +27,7 @@ class Phone(Program):
     changes(item, (here, request), 1) <= add(request, item)
     changes(item, (here, request), -1) <= remove(request, item)
     changes(item, tag, change) <= tell(_, item, tag, change)
-    tell(phone, item, tag, change) < ~changes(item, tag, change) & phones(phone)
+    tell(phone, item, tag, change) <~ changes(item, tag, change) & phones(phone)
     total(item, sum_(change)) <= changes(item, _, change)
     items(item) <= total(item, count) & (count > 0)
 
