@@ -58,11 +58,15 @@ class Api(Application):
         if not 0 < timeout <= LONGEST:
             raise BloomishError(f"`timeout` is {timeout}; it must be above 0, and at most 60")
         super().__init__()
-        self._link, self._guard, self._reads_only = link, guard, reads_only
-        self._timeout, self._max_body = timeout, max_body
+        self._link = link
+        self._guard = guard
+        self._reads_only = reads_only
+        self._timeout = timeout
+        self._max_body = max_body
         self._collections: Mapping[str, CollectionInfo] = {}
         self._calls: dict[str, Call] = {}
-        self._error_details, self._watches = error_details, OpenWatches()
+        self._error_details = error_details
+        self._watches = OpenWatches()
         self._discretion: Discretion | None = None
         self._serve: ASGIApp = super().__call__
         if guard.origins:
@@ -91,7 +95,8 @@ class Api(Application):
         await self._serve(scope, receive, send)
 
     async def _reply(self, scope: Scope, receive: Receive) -> Reply:
-        root, path = scope.get("root_path", ""), path_below_root(scope)
+        root = scope.get("root_path", "")
+        path = path_below_root(scope)
         name, _, rest = path.partition("/")
         request = StrictRequest({**scope, "path_params": {"name": name}}, receive, self._max_body)
         if path == SHARED and request.method == "POST":

@@ -32,7 +32,8 @@ class Application(ABC):
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if is_head := scope["method"] == "HEAD":
-            scope, send = {**scope, "method": "GET"}, partial(_without_body, send)
+            scope = {**scope, "method": "GET"}
+            send = partial(_without_body, send)
         try:
             reply = await self._reply(scope, receive)
             if not isinstance(reply, Response):

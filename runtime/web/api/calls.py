@@ -103,19 +103,22 @@ class Call:
 
     def __init__(self, name: str, collections: Mapping[str, CollectionInfo]) -> None:
         signature = Signature(name, collections)
-        self.name, self.is_query = name, signature.is_query
+        self.name = name
+        self.is_query = signature.is_query
         self.parameters = {
             one.name: Parameter(one.name, one.type, one.default) for one in signature.parameters
         }
         self._present_name = signature.present_name
-        self.returns, self.cursor_option = signature.returns, signature.cursor_option
+        self.returns = signature.returns
+        self.cursor_option = signature.cursor_option
         self.limit_option = signature.limit_option
 
     def arguments(self, given: object) -> list[object]:
         """Return the arguments that a JSON object names, or raise Problem."""
         if not isinstance(given, dict):
             raise self._bad("the body is not a JSON object")
-        count, given = len(given), {self._present_name(name): one for name, one in given.items()}
+        count = len(given)
+        given = {self._present_name(name): one for name, one in given.items()}
         if len(given) < count:
             raise self._bad("an argument is given under its name and under its former one")
         if unknown := sorted(given.keys() - self.parameters.keys()):
@@ -151,7 +154,8 @@ class Call:
 
     def answer(self, ok: Ok[Any]) -> dict[str, object]:
         """Return an answer as JSON."""
-        names, types = self.returns.keys(), self.returns.values()
+        names = self.returns.keys()
+        types = self.returns.values()
         rows = [dict(zip(names, map(json_value, row, types), strict=True)) for row in ok.rows]
         if self.cursor_option:
             return {"rows": rows, "cursor": ok.cursor}

@@ -57,7 +57,8 @@ def asgi(
     from bloomish.runtime.web.api.guard import Guard
     from bloomish.runtime.web.api.link import link_to
 
-    link, guard = link_to(service, data), Guard(authorize, caller, origins)
+    link = link_to(service, data)
+    guard = Guard(authorize, caller, origins)
     return Api(link, guard, timeout, max_body, error_details=error_details)
 
 

@@ -59,7 +59,8 @@ class _Body:
     """The body of an event stream.  The HTTP status is sent together with the first event."""
 
     def __init__(self, send: Send) -> None:
-        self._send, self._turn = send, asyncio.Lock()
+        self._send = send
+        self._turn = asyncio.Lock()
         self.begun = False
 
     async def write(self, body: bytes, more: bool = True) -> None:
@@ -95,7 +96,9 @@ class Streams:
         """
         if len(self._open) >= STREAMS:
             raise Problem("unavailable", f"{STREAMS:,} streams are open already")
-        body, ending, has_left = _Body(send), asyncio.Event(), False
+        body = _Body(send)
+        ending = asyncio.Event()
+        has_left = False
 
         async def emit(one: bytes) -> None:
             await body.write(one)

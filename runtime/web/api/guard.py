@@ -70,7 +70,8 @@ class Guard:
                 "`authorize` is not a function",
                 cure="pass one that takes a request, and returns True or False",
             )
-        self._authorize, self._identify = authorize, caller
+        self._authorize = authorize
+        self._identify = caller
         self.origins = checked_origins(origins)
         self.names_callers = caller is not None
 
@@ -79,7 +80,8 @@ class Guard:
 
         Raise Problem if the request is not authorized.
         """
-        authorize, identify = self._authorize, self._identify
+        authorize = self._authorize
+        identify = self._identify
         if authorize is None and identify is None and (outside := _why_outside(request)):
             raise Problem(
                 "forbidden",

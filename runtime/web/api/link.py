@@ -34,7 +34,8 @@ class Link:
         if self._holding is None or self._holding.done() or self._holding.get_loop() is not loop:
             self._opened = loop.create_future()
             self._holding = loop.create_task(self._hold(self._opened))
-        holding, node = self._holding, await asyncio.shield(self._opened)
+        holding = self._holding
+        node = await asyncio.shield(self._opened)
         if node.closed and not holding.cancelling():
             holding.cancel()  # after a restore of the cluster, only a new connection works
         return node

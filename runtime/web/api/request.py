@@ -51,7 +51,8 @@ class StrictRequest(Request):
             return
         announced = self.headers.get("content-length", "")
         self._check_size(int(announced[:20]) if announced.isdecimal() else 0)
-        size, parts = 0, super().stream()
+        size = 0
+        parts = super().stream()
         try:
             while (part := await asyncio.wait_for(anext(parts, None), PATIENCE)) is not None:
                 size += len(part)

@@ -57,13 +57,15 @@ class WebServer:
                 "listen on 127.0.0.1",
             )
         _check_certificate(option, certificate, key)
-        self._certificate, self._key = certificate, key
+        self._certificate = certificate
+        self._key = key
         self.authorize = None if authorize is None else _function(f"{option}-authorize", authorize)
         self.caller = None if caller is None else _function(f"{option}-caller", caller)
         self.console = None if console is None else _function("--web-authorize", console)
         """The function that admits the users of the console, if it differs from the function for
         the API."""
-        self.origins, self.error_details = checked_origins(origins), error_details
+        self.origins = checked_origins(origins)
+        self.error_details = error_details
         self._listener = _listen(host, int(of_earlier_version("port") or found[2]), option)
         self.port = int(same_at_each_reload("port", str(self._listener.getsockname()[1])))
         where = host_port_text((host, self.port))

@@ -18,8 +18,10 @@ from bloomish.runtime.web.api.request import StrictRequest
 
 WATCHES = 1_000
 """How many watches share one stream."""
-OF_A_CALLER, OF_ALL = 2_000, 30_000
-"""How many watches an API serves at once: for one caller, and in total."""
+OF_A_CALLER = 2_000
+"""How many watches an API serves at once for one caller."""
+OF_ALL = 30_000
+"""How many watches an API serves at once in total."""
 UNSENT = 8
 """How many watches of one stream may run their query, or wait to send its answer, at once."""
 
@@ -28,7 +30,8 @@ class OpenWatches:
     """Counts the watches of an API, so that one caller cannot use up the limit of all callers."""
 
     def __init__(self) -> None:
-        self._of, self._all = Counter[str | None](), 0
+        self._of = Counter[str | None]()
+        self._all = 0
 
     @contextmanager
     def one_more(self, caller: str | None) -> Iterator[None]:
@@ -56,7 +59,8 @@ class Outlet:
     """
 
     def __init__(self, emit: Emit) -> None:
-        self.emit, self.turns = emit, asyncio.Semaphore(UNSENT)
+        self.emit = emit
+        self.turns = asyncio.Semaphore(UNSENT)
 
 
 class Watch:
@@ -71,8 +75,12 @@ class Watch:
         timeout: float,
         label: dict[str, int],
     ) -> None:
-        self._calls, self._call, self._arguments = node.calls, call, arguments
-        self._options, self._timeout, self._label = options, timeout, label
+        self._calls = node.calls
+        self._call = call
+        self._arguments = arguments
+        self._options = options
+        self._timeout = timeout
+        self._label = label
         self._digest = b""
 
     async def run(self, outlet: Outlet) -> None:
@@ -105,7 +113,8 @@ async def parts_of(request: StrictRequest) -> list[StrictRequest]:
 def _part(request: StrictRequest, watch: object) -> StrictRequest:
     match watch:
         case {"query": str(name), **rest} if name.isidentifier():
-            arguments, latest = rest.pop("arguments", {}), rest.pop("latest", False)
+            arguments = rest.pop("arguments", {})
+            latest = rest.pop("latest", False)
             if isinstance(arguments, dict) and isinstance(latest, bool) and not rest:
                 return request.part(name, "watch", "latest=true" * latest, arguments)
     raise _malformed()

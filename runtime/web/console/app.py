@@ -76,8 +76,11 @@ class Console(Application):
         guard: ConsoleGuard,
     ) -> None:
         super().__init__()
-        self._api_of, self._writes, self._guard = api_of, writes, guard
-        self.monitor, self._reader = Monitor(file, guard.notice), Reader(file, guard.notice)
+        self._api_of = api_of
+        self._writes = writes
+        self._guard = guard
+        self.monitor = Monitor(file, guard.notice)
+        self._reader = Reader(file, guard.notice)
         self._checker = Checker()
 
     def end_streams(self) -> None:
@@ -139,7 +142,8 @@ class Console(Application):
                 return Response(picture, 200, _PICTURE, "text/html")
             case "rows":
                 filters = {k[6:]: text for k, text in given.items() if k.startswith("where.")}
-                table, start = given.get("table", ""), int(_number(given, "start"))
+                table = given.get("table", "")
+                start = int(_number(given, "start"))
                 return json_response(await self._reader.page(node, table, filters, start))
             case "why":
                 return json_response(await self._reader.why(node, given.get("row", "")))
@@ -163,7 +167,9 @@ class Console(Application):
 
         async def role(name: str, groups: list[str]) -> dict[str, Any] | None:
             nodes = [node for node in statuses if role_name(node) in groups]
-            for node in (one for one in nodes if not isinstance(statuses[one], str)):
+            for node in nodes:
+                if isinstance(statuses[node], str):
+                    continue
                 try:
                     async with self._reader.source(node) as source:
                         program = described(source, traffic_in(statuses[node]))

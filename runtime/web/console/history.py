@@ -14,8 +14,10 @@ from bloomish.runtime.node.status.latencies import BOUNDS
 from bloomish.runtime.node.status.traffic import LEASE
 from bloomish.runtime.operate.cluster.statuses import state_of
 
-KEPT, RECENT = 600.0, 60.0
-"""Charts show the last `KEPT` seconds, and tables sum up the last `RECENT` ones."""
+KEPT = 600.0
+"""Charts show this many seconds of the past."""
+RECENT = 60.0
+"""Tables sum up this many seconds of the past."""
 CHANGES = 20
 """How many changes of nodes are kept."""
 ALL = ""
@@ -94,14 +96,16 @@ class History:
             for text in _changes(before, status):
                 self.changes.appendleft({"time": time, "node": name, "text": text})
             if new := traffic_in(status):
-                old, self._counts[name] = self._counts.get(name), new
+                old = self._counts.get(name)
+                self._counts[name] = new
                 if old and old["id"] == new["id"]:
                     interval.add(name, roles[role_name(name)], old, new)
         if 0 < interval.seconds < LEASE:  # after a longer pause, the nodes have stopped counting
             self._intervals.append(interval)
         while self._intervals and self._intervals[0].end < time - KEPT:
             self._intervals.popleft()
-        self._time, self._statuses = time, statuses
+        self._time = time
+        self._statuses = statuses
 
     def after(self, time: float) -> list[Interval]:
         """Return the intervals that have ended after a time."""

@@ -21,7 +21,8 @@ class Monitor:
     """The statuses of a cluster, and their history."""
 
     def __init__(self, file: Callable[[], ClusterFile], notice: Notice = lambda _: None) -> None:
-        self.file, self._notice = file, notice
+        self.file = file
+        self._notice = notice
         self._history = History()
         self._turn = asyncio.Lock()
         self._looked: tuple[ClusterFile, Statuses] | None = None
@@ -31,10 +32,12 @@ class Monitor:
         """Return the cluster file and the statuses.  Raise BloomishError if that file is bad."""
         async with self._turn:
             if self._looked is None or time.monotonic() - self._ended > PAUSE:
-                file, began = self.file(), time.time()
+                file = self.file()
+                began = time.time()
                 statuses = await statuses_of(file, traffic=True, notice=self._notice)
                 self._history.add(began, statuses)
-                self._looked, self._ended = (file, statuses), time.monotonic()
+                self._looked = (file, statuses)
+                self._ended = time.monotonic()
             return self._looked
 
     async def last(self) -> tuple[ClusterFile, Statuses]:

@@ -38,7 +38,9 @@ def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
     """Return the findings, nodes, groups, escrow rights and frontiers, and the tasks and timers."""
     found = [*health(statuses).findings, *_failed_calls(recent)]
     found.sort(key=lambda one: bool(one.node))  # what concerns a whole group comes first
-    services, hosted, places = led_services(statuses), hosted_nodes(statuses), dict(file.nodes)
+    services = led_services(statuses)
+    hosted = hosted_nodes(statuses)
+    places = dict(file.nodes)
     statuses = dict(statuses)
     for node, primary in primaries(statuses).items():  # each is listed after the members
         places[node] = places[primary]
@@ -85,7 +87,8 @@ def _finding(finding: Finding) -> Json:
 
 
 def _node(name: str, status: Status, recent: Interval) -> Json:
-    logs, free = status["logs"], status["disk_free_bytes"]
+    logs = status["logs"]
+    free = status["disk_free_bytes"]
     behind = max((log["behind"] for log in logs), default=None)
     clock = status["clock"].get("ahead_of_client") if "clock" in status else None
     traffic = traffic_in(status)
@@ -122,7 +125,8 @@ def _node(name: str, status: Status, recent: Interval) -> Json:
 
 def _groups(statuses: Statuses) -> Iterator[Json]:
     """Yield each log with its members, and with its locks as its leader knows them."""
-    logs, services = logs_in(statuses), led_services(statuses)
+    logs = logs_in(statuses)
+    services = led_services(statuses)
     for (role, path), states in logs.items():
         members = members_in(states)
         leader = next((name for name, log in states.items() if log["leads"]), None)

@@ -27,8 +27,10 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.cluster.statuses import Notice
 from bloomish.targets.load import load
 
-ROWS, CHARACTERS = 50, 200
-"""How much of a table and of a cell is shown at once."""
+ROWS = 50
+"""How many rows of a table are shown at once."""
+CHARACTERS = 200
+"""How many characters of a cell are shown at once."""
 PATIENCE = 5.0
 """Seconds that a node may take to answer, and that a view may take to be computed."""
 EXPLAINING = 30.0
@@ -39,7 +41,8 @@ class Reader:
     """Keeps a connection to each node that somebody has read."""
 
     def __init__(self, file: Callable[[], ClusterFile], notice: Notice) -> None:
-        self._file, self._notice = file, notice
+        self._file = file
+        self._notice = notice
         self._sources: dict[str, Source] = {}
         self._turns: dict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._loaded_for: dict[str, tuple[object, ...]] = {}

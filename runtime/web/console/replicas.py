@@ -10,7 +10,8 @@ from bloomish.runtime.evaluate.selection import Selection
 from bloomish.runtime.web.api.events import Emit, event
 from bloomish.runtime.web.console.reader import Reader, cells_of
 
-ROWS, PAUSE = 100, 0.3
+ROWS = 100
+PAUSE = 0.3
 
 
 async def send_changes(reader: Reader, replicas: Sequence[str], emit: Emit) -> None:

@@ -18,10 +18,12 @@ Json = dict[str, Any]
 def described(source: Source, traffic: TrafficStatus | None) -> Json:
     """Return the program of a running node.  Its `traffic` has the classes of its operations."""
     assert source.remote is not None
-    program, service = source.program, source.program.service
+    program = source.program
+    service = source.program.service
     hidden = () if service else ephemeral_collections(program)
     calls = calls_of(source.remote.collections) if service else {}
     tables = [one for one in source.listed() if one.name not in hidden and one.kind != "roster"]
+    operations = service.operations if service else ()
     return {
         "program": program.name,
         "is_service": service is not None,
@@ -30,7 +32,7 @@ def described(source: Source, traffic: TrafficStatus | None) -> Json:
         "operations": [
             {"name": one.name, "kind": one.kind, "doc": source.collections[one.name].doc}
             | {"class": _class_of(one, traffic), "parameters": _parameters(calls.get(one.name))}
-            for one in (service.operations if service else ())
+            for one in operations
         ],
     }
 

@@ -33,7 +33,8 @@ class _Site:
     """Consoles and APIs by path.  At a path that has both, the console gets `/` and `/-/...`."""
 
     def __init__(self, server: WebServer, guard: ConsoleGuard) -> None:
-        self._server, self._guard = server, guard
+        self._server = server
+        self._guard = guard
         self.consoles: dict[str, Console] = {}
         self.apis: dict[str, Api] = {}
         self._links: list[Link] = []
@@ -53,7 +54,8 @@ class _Site:
         roots = (one for one in (*self.consoles, *self.apis) if path.startswith(f"{one}/"))
         root = max(roots, key=len, default="")
         is_console = path.removeprefix(root).strip("/").partition("/")[0] in ("", "-")
-        console, api = self.consoles.get(root), self.apis.get(root)
+        console = self.consoles.get(root)
+        api = self.apis.get(root)
         app: Application | None = (console or api) if is_console else (api or console)
         assert app is not None
         await app({**scope, "root_path": root}, receive, send)
@@ -82,7 +84,8 @@ async def console_and_apis(
     nodes.
     """
     guard = ConsoleGuard(server.console, server.authorize, server.port)
-    site, services = _Site(server, guard), service_roles(cluster.roles)
+    site = _Site(server, guard)
+    services = service_roles(cluster.roles)
     if server.caller is not None or any(map(_reads_caller, services)):
         guard.expect_callers()
 
@@ -128,7 +131,8 @@ async def console_of_file(
 ) -> AsyncIterator[None]:
     """Serve the console of a cluster file, and follow the changes of that file."""
     guard = ConsoleGuard(server.authorize, None, server.port)
-    site, read = _Site(server, guard), partial(ClusterFile.read, path)
+    site = _Site(server, guard)
+    read = partial(ClusterFile.read, path)
 
     def connection(role: str) -> connect:
         file = read()
