@@ -14,8 +14,10 @@ from bloomish.programs.serving.records import BLANK_KEY, KEY_MARK
 
 TEST_KEY = KEY_MARK + "0" * 64
 """The key in `sim` and `torture`, whose judge computes each secret, too."""
-_MARK, _BLANK = KEY_MARK.encode(), BLANK_KEY.encode()
-_HEX_MARK, _HEX_BLANK = _MARK.hex().encode(), _BLANK.hex().encode()
+_MARK = KEY_MARK.encode()
+_BLANK = BLANK_KEY.encode()
+_HEX_MARK = _MARK.hex().encode()
+_HEX_BLANK = _BLANK.hex().encode()
 _KEY = re.compile(rb"%b[0-9a-f]{1,64}|%b(?:3[0-9]|6[1-6]){1,64}" % (_MARK, _HEX_MARK))
 
 
@@ -35,5 +37,6 @@ def blank_keys_in(record: logging.LogRecord) -> bool:
     """Blank the keys in a record of a log.  This is a filter that passes every record."""
     text = record.getMessage().encode(errors="backslashreplace")
     if (blanked := without_keys(text)) != text:
-        record.msg, record.args = blanked.decode(), ()
+        record.msg = blanked.decode()
+        record.args = ()
     return True

@@ -156,7 +156,8 @@ def _add_tick(
     moments: Mapping[float, int],
     frames: Mapping[str, _Frame],
 ) -> None:
-    node, moment = nodes[record.node], moments[record.time]
+    node = nodes[record.node]
+    moment = moments[record.time]
     for receive in record.receives:
         if receive.id in frames:
             frames[receive.id].arrivals.append((node, record.time))
@@ -242,7 +243,8 @@ def _add_changes(
     for record in sorted(records, key=lambda record: record.time):
         if not record.node:
             continue
-        moment, node = moments[record.time], nodes[record.node]
+        moment = moments[record.time]
+        node = nodes[record.node]
         if isinstance(record, EventRecord):
             if record.what in UP:
                 diagram.changes.append([moment, node, -1, [], []])
@@ -255,7 +257,8 @@ def _add_changes(
             removed = numbers(record.removed.get(name, ()))
             collection = collections.setdefault(name, len(collections))
             diagram.changes.append([moment, node, collection, added, removed])
-    diagram.collections, diagram.rows = list(collections), list(rows)
+    diagram.collections = list(collections)
+    diagram.rows = list(rows)
 
 
 def _add_findings(
