@@ -60,7 +60,8 @@ def read_marker(path: Path) -> CommitId | None:
 
 def _parse_slot(slot: bytes) -> CommitId | None:
     """Return the commit in a slot, or None if the slot is damaged."""
-    body, rest = slot[: _SLOT.size], slot[_SLOT.size :]
+    body = slot[: _SLOT.size]
+    rest = slot[_SLOT.size :]
     if len(body) < _SLOT.size or _slot_checksum(body) != rest[:_SLOT_CHECKSUM_BYTES]:
         return None
     magic, number, checksum = _SLOT.unpack(body)

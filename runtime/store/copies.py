@@ -43,8 +43,10 @@ class StoreCopy:
     def __init__(
         self, path: Path, database: int, sizes: Sequence[int], closed: Callable[[StoreCopy], None]
     ) -> None:
-        self.sizes, self.is_open = sizes, True
-        self._database, self._closed = database, closed
+        self.sizes = sizes
+        self.is_open = True
+        self._database = database
+        self._closed = closed
         self._rest = tempfile.TemporaryFile(dir=path.parent)  # noqa: SIM115
         try:
             for ending, size in zip(ENDINGS[1:], sizes[1:], strict=True):
@@ -58,7 +60,8 @@ class StoreCopy:
 
     def piece(self, number: int) -> bytes:
         """Return a piece of the concatenated files, or b"" after the last piece."""
-        start, first = number * PIECE, self.sizes[0]
+        start = number * PIECE
+        first = self.sizes[0]
         end = min(start + PIECE, sum(self.sizes))
         head = _read(self._database, start, min(end, first))
         return head + _read(self._rest.fileno(), max(start, first) - first, end - first)

@@ -57,10 +57,10 @@ PARAMETERS = 999
 SOME = 16
 """Rows that are left over after the full statements are inserted in statements of this many rows.
 """
-HEAVY, GLANCE = 1 << 20, 0.001
-"""If the write-ahead log has more than HEAVY bytes, another thread commits it.  Each step then
-waits GLANCE seconds for that thread.
-"""
+HEAVY = 1 << 20
+"""If the write-ahead log has more than this many bytes, another thread commits it."""
+GLANCE = 0.001
+"""Seconds for which each step then waits for that thread."""
 PAGE_SIZE = 8192
 """The bytes of a page in a new file.  A row of more than a quarter page takes a further page for
 itself, so smaller pages waste disk space.  Larger ones make each move from the journal write more.
@@ -77,8 +77,10 @@ PROGRAM.
 """
 RELEASE = "release"
 """The name under which META holds the version of bloomish that opened the file last."""
-CLOSED, YES, NO = "closed", "yes", "no"
-"""Under the name CLOSED, META says whether the store was closed with all commits in this file."""
+# Under the name CLOSED, META says whether the store was closed with all commits in this file.
+CLOSED = "closed"
+YES = "yes"
+NO = "no"
 _META = quoted(META)
 _META_SCHEMA = f"CREATE TABLE {_META} (name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID"
 SET_META = f"INSERT OR REPLACE INTO {_META} VALUES (?, ?)"
@@ -126,7 +128,8 @@ def insert_rows(
     rows, but for that SQLite would save each page in a temporary file.
     """
     width = len(rows[0]) if rows else 1
-    most, one = max(PARAMETERS // width, 1), f"({', '.join('?' * width)})"
+    most = max(PARAMETERS // width, 1)
+    one = f"({', '.join('?' * width)})"
     values = [*chain.from_iterable(rows)]
     for size in (most, min(SOME, most), 1):  # SQLite must prepare a statement for each size
         step = size * width
@@ -314,7 +317,8 @@ class Database:
         try:
             cursor = db.execute(table.select)
             while rows := cursor.fetchmany(MANY):
-                found, count = found + table.digest_read(rows), count + len(rows)
+                found = found + table.digest_read(rows)
+                count = count + len(rows)
                 yield table.from_sql(rows) if wanted else []
                 progress(count)
         except sqlite3.Error as fault:
@@ -511,7 +515,8 @@ class Database:
             raise self._error(fault) from fault
 
     def _rows(self, table: StoredTable, reader: PageReader) -> Iterator[Row]:
-        digest, found = self._digests[table.name], self._found.pop(table.name, None)
+        digest = self._digests[table.name]
+        found = self._found.pop(table.name, None)
         if found is None or found[0] != digest:
             found = self._digest_of_pages(self._db, reader, table)
         if found is None or found[0] != digest:

@@ -38,7 +38,10 @@ class StoreDamaged(StoreError):
 
     def __init__(self, path: Path, problem: str, table: str = "", cure: str = REPLACE) -> None:
         super().__init__(path, problem, table, cure)
-        self.path, self.problem, self.table, self.cure = path, problem, table, cure
+        self.path = path
+        self.problem = problem
+        self.table = table
+        self.cure = cure
         self.what = (
             f"{_place(path, table)}: {problem}; the file is damaged, or bloomish did not write it"
         )

@@ -39,7 +39,10 @@ from bloomish.runtime.store.tables import DIGESTS, SqlRow, quoted, stored_table
 
 log = logging.getLogger("bloomish.store")
 
-ANY, BOOL, INT, STR = ir.Plain("Any"), ir.Plain("bool"), ir.Plain("int"), ir.Plain("str")
+ANY = ir.Plain("Any")
+BOOL = ir.Plain("bool")
+INT = ir.Plain("int")
+STR = ir.Plain("str")
 PLAIN = {"INTEGER": INT, "REAL": ir.Plain("float"), "TEXT": STR, "BLOB": ir.Plain("bytes")}
 PAXOS = ("promised", "vote", "log", "applied", "current", "floor")
 SEQUENCER = ("free", "seen", "lows", "unstored", "log", "applied")
@@ -148,11 +151,14 @@ def _converted(number: int, stored: Sequence[_Table], program: ir.Program | None
 def _declared_types(program: ir.Program | None) -> dict[tuple[str, str], ir.Type]:
     """Return the type of each durable column, under its present and its former names."""
     found = {}
-    for table in program.collections if program is not None else ():
+    if program is None:
+        return found
+    for table in program.collections:
         path, dot, _ = table.name.rpartition(".")
-        for column in table.columns if table.durable else ():
-            for name in {table.name, f"{path}{dot}{table.was}"}:
-                found[name, column.name] = found[name, column.was] = column.type
+        if table.durable:
+            for column in table.columns:
+                for name in {table.name, f"{path}{dot}{table.was}"}:
+                    found[name, column.name] = found[name, column.was] = column.type
     return found
 
 
@@ -183,7 +189,8 @@ def _typed(
     table: _Table, declared: Mapping[tuple[str, str], ir.Type]
 ) -> tuple[ir.Collection, list[Row]]:
     """Return a table with the types under which its rows match their digest, and the rows."""
-    types, maybe_bools = [], []
+    types = []
+    maybe_bools = []
     for place, (name, sql_type) in enumerate(table.columns):
         values = [row[place] for row in table.rows]
         type_ = declared.get((table.name, name))

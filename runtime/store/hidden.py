@@ -130,7 +130,9 @@ class _Switch:
 
     def __init__(self, old: ir.Program, new: ir.Program, tables: Tables, values: Values) -> None:
         assert new.service is not None and new.service.source is not None
-        self._old, self._tables, self._values = old, tables, values
+        self._old = old
+        self._tables = tables
+        self._values = values
         self._key_size = Written(new.service.source).key_size
         self._taken: set[str] = set()
         """The visible tables of the old version that the moves have taken."""
@@ -171,7 +173,8 @@ class _Switch:
         self._new_cells[part.shape.name] = cells
 
     def _hide_table(self, move: HideTable) -> None:
-        stored, part = move.stored, move.part
+        stored = move.stored
+        part = move.part
         columns = stored.columns + (part.shape.columns if part else ())
         key_size = sum(column.key for column in stored.columns) or len(columns)
         cells = _hidden_rows(stored.name, self._whole_rows(stored, part), key_size, ())
@@ -184,7 +187,8 @@ class _Switch:
 
     def _fill(self, layout: Layout, whole_rows: Iterable[Row]) -> None:
         """Make the target table of a layout, and hide the columns that the target lacks."""
-        target, rows = layout.target, _converted(layout, whole_rows, self._values)
+        target = layout.target
+        rows = _converted(layout, whole_rows, self._values)
         if layout.unused:
             old_values = self._values.with_lattices(self._old.lattices)
             hiding = tuple(_in_form(layout.columns[at], old_values) for at in layout.unused)
@@ -194,12 +198,14 @@ class _Switch:
 
     def result(self, before: Parts) -> tuple[ir.Program, Tables]:
         """Return the old program and its rows after the moves.  `before` was hidden until now."""
-        old, tables = self._old, self._tables
+        old = self._old
+        tables = self._tables
         shapes = {one.name: one for one in old.collections if one.name not in self._taken}
         result = {name: rows for name, rows in tables.items() if name not in self._taken}
         for name, (shape, rows) in self._visible.items():
             require(name not in result, "a moved table replaces no other table", name)
-            shapes[name], result[name] = shape, rows
+            shapes[name] = shape
+            result[name] = rows
         result[HIDDEN_SHAPES] = [(name, part.text) for name, part in self._parts.items()]
         if self._new_cells or self._parts.keys() != before.keys():
             unchanged = self._parts.keys() - self._new_cells
@@ -222,7 +228,8 @@ def _in_form(column: ir.Column, values: Values) -> ir.Column:
 
 def _restored_rows(part: HiddenPart, hidden: Iterable[Row]) -> LazyRows:
     """Return the rows of a hidden table."""
-    name, width = part.shape.name, len(part.shape.columns)
+    name = part.shape.name
+    width = len(part.shape.columns)
 
     def steps() -> Iterator[list[Row]]:
         stored: list[Any] = [row for row in hidden if row[0] == name]
@@ -247,12 +254,14 @@ def _revealed(
     def steps() -> Iterator[list[Row]]:
         stored: list[Any] = [row for row in hidden if row[0] == table.name]
         key_of = row_key(table)
-        find, usual = {key_of(key): variants for _, key, variants, _ in stored}.get, (defaults,)
+        find = {key_of(key): variants for _, key, variants, _ in stored}.get
+        usual = (defaults,)
         for step in steps_of(rows):
             yield [row + cells for row in step for cells in find(key_of(row), usual)]
 
     # The engine needs both tables unchanged, and in one evaluator.
-    source, visible = _in_memory(hidden), _in_memory(rows)
+    source = _in_memory(hidden)
+    visible = _in_memory(rows)
     if source is None or visible is None or visible.evaluator is not source.evaluator:
         return LazyRows(steps)
     width = len(table.columns) + len(defaults)
@@ -276,7 +285,8 @@ def _converted(layout: Layout, rows: Iterable[Row], values: Values) -> Iterable[
         return replace(column, name=str(name), was="")
 
     # `converted` matches columns by name, so each column is named after its old place.
-    target, old = layout.target, [named(one, place) for place, one in enumerate(layout.columns)]
+    target = layout.target
+    old = [named(one, place) for place, one in enumerate(layout.columns)]
     wanted = (
         named(column, f"new {column.name}" if place is None else place)
         for column, place in zip(target.columns, layout.places, strict=True)
@@ -302,8 +312,10 @@ def _split_without_key(
     table: ir.Collection, hiding: Sequence[ir.Column], rows: Iterable[Row]
 ) -> tuple[list[Row], list[Row]]:
     """Do what `_split` does.  Rows that differ only in hidden columns merge into one row."""
-    width, defaults = len(table.columns), tuple(column.default[0] for column in hiding)
-    visible, variants = [], []
+    width = len(table.columns)
+    defaults = tuple(column.default[0] for column in hiding)
+    visible = []
+    variants = []
     for _, alike in groupby(in_order(selected(rows)), row_key(table)):
         first, *others = alike
         visible.append(first[:width])

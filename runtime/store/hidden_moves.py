@@ -76,7 +76,8 @@ class Layout:
 
     def check(self, is_rollback: bool) -> None:
         """Raise BrokenInvariant if rows would lose a cell, or get a cell of another type."""
-        name, columns = self.target.name, self.columns
+        name = self.target.name
+        columns = self.columns
         for column, place in zip(self.target.columns, self.places, strict=True):
             if place is None:
                 require(column.default, "a column without a source has a default", name)
@@ -133,7 +134,9 @@ class ChangeColumns:
 
         Hidden cells are stored by the first `key_size` columns: all, if the table has no key.
         """
-        stored, layout, target = self.stored, self.layout, self.layout.target
+        stored = self.stored
+        layout = self.layout
+        target = self.layout.target
         return (
             stored.name == target.name
             and layout.unused == [*range(len(layout.visible), len(layout.columns))]
@@ -226,13 +229,15 @@ def _reasons_not_to_restore(part: HiddenPart, layout: Layout) -> Iterator[str]:
     Columns that the target lacks stay hidden, if they have a default and are no key.  The others
     are compared with the target's columns, as an upgrade would compare two tables.
     """
-    target, columns = layout.target, layout.columns
+    target = layout.target
+    columns = layout.columns
     hidden = range(len(layout.visible), len(columns))
     staying = [at for at in layout.unused if columns[at].default and not columns[at].key]
     restored = tuple(columns[at] for at in hidden if at not in staying)
     pairs = zip(target.columns, layout.places, strict=True)
     restoring = tuple(column for column, at in pairs if part.is_table or at in hidden)
-    was, now = replace(part.shape, columns=restored), replace(target, columns=restoring)
+    was = replace(part.shape, columns=restored)
+    now = replace(target, columns=restoring)
     yield from first_lines(misfits(was, now))
     for _, column in widened(was, now):
         yield f"the column `{column.name}` of {target.name} has another kind of number"

@@ -88,7 +88,8 @@ class Recovered:
                 places, tables = split_changes(content)
                 for serial, place in places.items():
                     self._long[serial] = path, *_in_file(place, content, first)
-                self.last, first = commit, first + len(content) + _HEADER.size
+                self.last = commit
+                first = first + len(content) + _HEADER.size
                 self.contents.append(tables)
 
     def find(self, serial: int) -> object:
@@ -160,9 +161,11 @@ class Journal:
             _write(self.file, header + content, self._end)
             return
         room = bytes(-end % STEP if end > self.allocated else 0)
-        parts, place = (header, content, room), self._end
+        parts = (header, content, room)
+        place = self._end
         # Joining the parts costs a copy, and writing them apart costs more system calls.
-        for part in parts if len(content) > STEP else [b"".join(parts)]:
+        pieces = parts if len(content) > STEP else [b"".join(parts)]
+        for part in pieces:
             _write(self.file, part, place)
             place += len(part)
 
@@ -191,12 +194,14 @@ class Journal:
 
     def clear(self) -> None:
         """Start again at the first byte, because SQLite has all changes."""
-        self._end, self.room = 0, ROOM
+        self._end = 0
+        self.room = ROOM
         self.contents.clear()
         self.long = {}  # another dictionary, so that the native loop forgets the values, too
         if self.must_erase:
             os.ftruncate(self.file, 0)
-            self.allocated, self.must_erase = 0, False
+            self.allocated = 0
+            self.must_erase = False
         if self.allocated > 2 * ROOM:  # the file has grown for long values or a very large commit
             os.ftruncate(self.file, STEP)
             self.allocated = STEP

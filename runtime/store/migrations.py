@@ -49,7 +49,8 @@ from bloomish.runtime.store.shapes import (
 
 Tables = Mapping[str, Iterable[Row]]
 """The rows of some tables.  Each can be read more than once."""
-_KEPT, _AMOUNTS = "kept rows of ", "amounts for "
+_KEPT = "kept rows of "
+_AMOUNTS = "amounts for "
 
 
 def needs_trial(old: ir.Program, new: ir.Program) -> bool:
@@ -120,7 +121,9 @@ def edited_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
         return {(one.name, one.columns) for one in migration.collections if one.kind == "table"}
 
     known = {one.name: one for one in migrations_of(old)}
-    for after in (one for one in migrations_of(new) if one.name in known):
+    for after in migrations_of(new):
+        if after.name not in known:
+            continue
         before = known[after.name]
         was, declared = ({one.name: one for one in old_tables(m)} for m in (before, after))
         if (
@@ -151,7 +154,9 @@ def misleading_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
                 f"declare it after `{second.name}`",
             )
     added = durable_tables(new).keys() - durable_tables(old).keys()
-    for migration in (one for one in migrations_of(new) if one.name in ran):
+    for migration in migrations_of(new):
+        if migration.name not in ran:
+            continue
         for name in sorted(added & {stored_name(one.name) for one in old_tables(migration)}):
             yield Message(
                 f"the migration `{migration.name}` declares an earlier table {name}, whose rows a "
@@ -178,7 +183,8 @@ def at_switch(
     """
     if not needs_trial(old, new):
         return old, dict(tables)
-    attempt, tables = decided_attempt(tables, version), {**tables, CLOSING: []}
+    attempt = decided_attempt(tables, version)
+    tables = {**tables, CLOSING: []}
     if attempt is not None:
         return migrated(old, new, tables, externals)
     program = migrated_program(old, new)
@@ -214,8 +220,11 @@ class _Migrating:
         externals: Externals,
         is_backup: bool,
     ) -> None:
-        self._old, self._new, self._externals = old, new, externals
-        self._has_rows, self._is_backup = tables is not None, is_backup
+        self._old = old
+        self._new = new
+        self._externals = externals
+        self._has_rows = tables is not None
+        self._is_backup = is_backup
         self.changed: set[str] = set()
         self.shapes = durable_tables(old)
         self.rows: dict[str, Iterable[Row]] = dict(tables or {})
@@ -233,7 +242,8 @@ class _Migrating:
 
     def program(self) -> ir.Program:
         """Return the old program with the present tables."""
-        old, service = self._old, self._old.service
+        old = self._old
+        service = self._old.service
         if not self.changed and self.shapes == durable_tables(old):
             return old
         if service and service.source:
@@ -247,12 +257,14 @@ class _Migrating:
         """Rename the old tables of a migration, and add the tables that an old backup lacks."""
         with_facts = {one.collection for one in self._new.facts}
         for table in old_tables(migration):
-            name, stored = stored_name(table.name), self._stored(table)
+            name = stored_name(table.name)
+            stored = self._stored(table)
             if stored in self.shapes:
                 self.shapes[name] = replace(self.shapes.pop(stored), name=name)
                 self.rows[name] = self.rows.pop(stored, ())
             elif self._is_backup and name not in with_facts:
-                self.shapes[name], self.rows[name] = replace(table, name=name, durable=True), []
+                self.shapes[name] = replace(table, name=name, durable=True)
+                self.rows[name] = []
 
     def _step(self, migration: ir.Migration, wanted: set[str]) -> None:
         assert self._new.service is not None
@@ -306,7 +318,8 @@ class _Migrating:
         old, new = self._old.service, self._new.service
         if not (old and old.partition and new and new.partition):
             return True
-        was, first = stored.columns[0], table.columns[0]
+        was = stored.columns[0]
+        first = table.columns[0]
         is_split = first.name == new.partition.by
         by = new.partition.by if stored.name in self.changed else old.partition.by
         return (was.name == by) == is_split and (keeps_first_column(stored, table) or not is_split)
@@ -327,7 +340,8 @@ class _Migrating:
             )
         if not self._has_rows:
             return []
-        stored, rows = self.shapes[name], self.rows.get(name, ())
+        stored = self.shapes[name]
+        rows = self.rows.get(name, ())
         _refuse(rounded(stored, table, rows))
         return converted(stored, table, rows, self._values)
 

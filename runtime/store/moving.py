@@ -26,11 +26,12 @@ from bloomish.runtime.store.invariants import require
 from bloomish.runtime.store.journal import Journal
 from bloomish.runtime.store.net import PART, NetChanges
 
-PATIENCE, BRIEF_PATIENCE = 2.0, 0.5
-"""A journal with long values waits for `PATIENCE` seconds, or until the next one is half full.
+PATIENCE = 2.0
+"""A journal with long values waits for this many seconds, or until the next one is half full."""
+BRIEF_PATIENCE = 0.5
+"""The wait if all long values are tuples, such as batches.
 
-`BRIEF_PATIENCE` applies if all long values are tuples, such as batches.  Moving those to SQLite
-costs less than hurrying a move that began late.
+Moving those to SQLite costs less than hurrying a move that began late.
 """
 AHEAD = 8
 """A step that only prepares a move counts as this many steps when the work is paced.  So the
@@ -56,7 +57,9 @@ class Moving:
         self._is_written = False
         """Whether SQLite has all changes, and the journal is not empty yet."""
         self._omitted: Omitted | None = None
-        self._journal, self._database, self._last = journal, database, last
+        self._journal = journal
+        self._database = database
+        self._last = last
         self._size = journal.size
         """The size at the start of the move.  A later commit would be cleared, but not moved."""
         self._later = later if journal.long else None
@@ -66,7 +69,8 @@ class Moving:
 
     def _all(self) -> Iterator[bool | None]:
         """Take one step of the move per iteration.  Yield True if the step only waited."""
-        journal, later = self._journal, self._later
+        journal = self._journal
+        later = self._later
         changes = NetChanges(self._database.tables, self._find)
         for content in journal.contents:
             changes.add(content)
@@ -95,7 +99,8 @@ class Moving:
         for content in contents:
             ahead.add(content)
             yield
-        rows, self._left = [], AHEAD * len(ahead)
+        rows = []
+        self._left = AHEAD * len(ahead)
         for part in ahead.parts():
             removing, adding = turned_removals(part)
             changes.add(removing)
@@ -128,12 +133,14 @@ class Moving:
         A commit never counts as larger than the mean commit size.  Otherwise a large commit would
         stall the node.
         """
-        self._written, self._commits = self._written + written, self._commits + 1
+        self._written = self._written + written
+        self._commits = self._commits + 1
         self._owed += min(written, self._written // self._commits)
         if self._is_busy:
             return
         self._settle()
-        take, self._owed = partial(self._take_share, self._owed, room), 0
+        take = partial(self._take_share, self._owed, room)
+        self._owed = 0
         if in_thread:
             self._share = self._database.in_thread(take)
         else:

@@ -16,8 +16,9 @@ from bloomish.runtime.store.translating import SqlChanges, Translator
 if ENGINE:
     from bloomish import _engine
 
-FEW, PARTS = 10, 256
-"""SQLite takes the rows in about PARTS parts, so that no step delays the node for long."""
+# SQLite takes the rows in about PARTS parts, so that no step delays the node for long.
+FEW = 10
+PARTS = 256
 PART = 1 << 16
 """The engine ends a part after this many bytes, even if it has few rows."""
 
@@ -26,13 +27,15 @@ class NetInPython:
     """For each key, the row that was there at first and the row that is there now."""
 
     def __init__(self, tables: Mapping[str, StoredTable], find: Find) -> None:
-        self._tables, self._find = tables, find
+        self._tables = tables
+        self._find = find
         self._rows: dict[str, dict[object, list[Row | None]]] = {}
 
     def add(self, joined: bytes) -> None:
         """Merge the changes of the next commit into the net effect."""
         for name, (removed, added) in unpack_changes(joined, self._find):
-            key, rows = self._tables[name].row_key, self._rows.setdefault(name, {})
+            key = self._tables[name].row_key
+            rows = self._rows.setdefault(name, {})
             for row in removed:
                 rows.setdefault(key(row), [row, None])[1] = None
             for row in added:
@@ -66,7 +69,9 @@ class NetChanges:
     ) -> None:
         keys = [(name, table.key_places) for name, table in tables.items()]
         self._net = _engine.Net(keys, only_long) if ENGINE else NetInPython(tables, find)
-        self.add, self._find, self._translator = self._net.add, find, Translator(tables)
+        self.add = self._net.add
+        self._find = find
+        self._translator = Translator(tables)
 
     def __len__(self) -> int:
         """Return about how many parts `__iter__` yields."""

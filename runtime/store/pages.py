@@ -58,7 +58,8 @@ def _logged_pages(path: Path, size: int) -> dict[int, int]:
     if not path.exists() or path.stat().st_size < _LOG_HEADER.size:
         return committed
     with path.open("rb") as log:
-        (salt,), pending = _LOG_HEADER.unpack(log.read(_LOG_HEADER.size)), {}
+        (salt,) = _LOG_HEADER.unpack(log.read(_LOG_HEADER.size))
+        pending = {}
         while len(frame := log.read(_FRAME_HEADER.size + size)) == _FRAME_HEADER.size + size:
             number, ends_commit, its_salt = _FRAME_HEADER.unpack_from(frame)
             if its_salt != salt:

@@ -52,7 +52,8 @@ class Postponed:
     """Work for another thread.  If its result is needed before it begins, the caller does it."""
 
     def __init__(self, work: Callable[[], None], database: Database) -> None:
-        self._work, self._database = work, database
+        self._work = work
+        self._database = database
         self._result: Future[None] | None = None
 
     def go_on(self) -> bool:
@@ -136,12 +137,15 @@ class RewritableDatabase(Database):
         failure, only `close` may follow.
         """
         require(last.number > self._number, "a rewrite is a new commit", self.path)
-        old, digests, run = self.tables, self._digests, self._db.execute
+        old = self.tables
+        digests = self._digests
+        run = self._db.execute
         self._describe(address or self._meta["node"], program, values, own)
         try:
             run("BEGIN IMMEDIATE")
-            for name in self.notes() if address else ():
-                run(f"DELETE FROM {quoted(META)} WHERE name = ?", (name,))
+            if address:
+                for name in self.notes():
+                    run(f"DELETE FROM {quoted(META)} WHERE name = ?", (name,))
             self._digests = self._replace_tables(old, digests, rows)
             meta = [*self._meta.items(), self._program, (NEXT, ""), ("state", self._state(last))]
             self._db.executemany(SET_META, [*meta, *notes.items()])
@@ -158,7 +162,8 @@ class RewritableDatabase(Database):
         rows: Mapping[str, Iterable[Row]],
     ) -> dict[str, int]:
         """Write the tables that change.  Return the digests of all tables."""
-        run, digests = self._db.execute, dict.fromkeys(self.tables, 0)
+        run = self._db.execute
+        digests = dict.fromkeys(self.tables, 0)
         staying = {
             name
             for name, table in self.tables.items()
@@ -209,7 +214,9 @@ class RewritableDatabase(Database):
 
     def _fill(self, rows: Iterable[Row], table: StoredTable, draft: str) -> int:
         """Insert rows, and return their digest.  Few statements mean few waits for the GIL."""
-        left, size, digest = iter(rows), max(PARAMETERS // len(table.columns), 1), 0
+        left = iter(rows)
+        size = max(PARAMETERS // len(table.columns), 1)
+        digest = 0
         while some := table.to_sql(list(islice(left, size))):
             insert_rows(self._db, draft, some)
             digest += table.digest(some)

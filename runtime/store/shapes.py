@@ -117,7 +117,8 @@ def misfits(old: ir.Collection | None, new: ir.Collection) -> Iterator[str]:
     """Yield why the rows of a table do not fit its new columns."""
     if old is None:
         return
-    sources, migrate = _sources(old, new), migration_help(old)
+    sources = _sources(old, new)
+    migrate = migration_help(old)
     for column, source in zip(new.columns, sources, strict=True):
         type_ = type_text(column.type)
         if source is None and not column.default:
@@ -134,7 +135,10 @@ def misfits(old: ir.Collection | None, new: ir.Collection) -> Iterator[str]:
             )
         elif source is not None:
             yield from (problem + migrate for problem in misread(source.type, column.type))
-    for name in (column.name for column in old.columns if column not in sources):
+    for column_1_ in old.columns:
+        if column_1_ in sources:
+            continue
+        name = column_1_.name
         yield Message(
             f"the column `{name}` of {new.name} is gone",
             f"keep it, or export the data and import it without the column{migrate}",

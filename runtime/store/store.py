@@ -201,7 +201,8 @@ class Store:
             raise store_error(self.path, fault) from fault
         except MarkerDamaged as fault:
             raise store_error(self.path, str(fault)) from fault
-        number, last = (0 if content is None else self._last.number), self._last
+        number = 0 if content is None else self._last.number
+        last = self._last
         if marked is None:
             if number:
                 log.warning(
@@ -292,8 +293,10 @@ class Store:
 
     def _write(self) -> tuple[CommitId, bytes]:
         """Write the applied changes to the journal.  Return the commit and the changes."""
-        content, self._pending = join_changes(*self._pending, known=self._journal.long), []
-        commit, self._has_unsynced = next_commit(self._last, content), True
+        content = join_changes(*self._pending, known=self._journal.long)
+        self._pending = []
+        commit = next_commit(self._last, content)
+        self._has_unsynced = True
         try:
             self._journal.write(commit, content)
         except OSError as fault:
@@ -316,7 +319,8 @@ class Store:
 
     def lend(self) -> tuple[Lent, Mapping[int, object]]:
         """Return where the next commit goes, and the long values that the journal has."""
-        journal, marker = self._journal, self._marker
+        journal = self._journal
+        marker = self._marker
         files = journal.file, journal.allocated, journal.size, marker.file, marker.next_slot
         return Lent(*files, *self._last), journal.long
 
@@ -340,7 +344,8 @@ class Store:
         Return how much room the commit uses in the journal.
         """
         self._slow_syncs = (self._slow_syncs << 1 | (seconds > SLOW_SYNC)) & 0xFF
-        self._last, self._has_unsynced = commit, False
+        self._last = commit
+        self._has_unsynced = False
         return self._journal.synced(content)
 
     def _make_room(self, weight: int) -> None:
@@ -437,7 +442,8 @@ class Store:
                 self._was_copied = self._is_erasing = False
                 self._rewriting = self._database.in_thread(self._database.cut_log)
             elif self._must_rewrite:
-                self._must_rewrite, self._is_erasing = False, True
+                self._must_rewrite = False
+                self._is_erasing = True
                 self._rewriting = self._database.start_rewriting()
             else:
                 return shrinking.shrink(self._database.connection, self.path)
@@ -507,14 +513,16 @@ class Store:
         self.empty_journals()
         if self._pending or self._has_unsynced:
             raise StoreError(f"{self.path}: it lacks the last changes of the old version")
-        rows, commit = convert(self.lazy_rows()), commit_of(stored_text(program), self._last)
+        rows = convert(self.lazy_rows())
+        commit = commit_of(stored_text(program), self._last)
         self._database.check_rows(program, own, rows)
         for name in rows.keys() - durable_tables(program).keys() - {table.name for table in own}:
             require(not any(rows[name]), "a rewrite drops no rows that it is given", name)
         write = partial(self._database.rewrite, program, values, own, rows, commit, notes)
         if later:
             self._database.set_note(NEXT, stored_text(program))
-            self._new_tables, self._new_rows = Postponed(write, self._database), rows
+            self._new_tables = Postponed(write, self._database)
+            self._new_rows = rows
         else:
             write()
         self._has_rewritten(commit)
@@ -542,7 +550,8 @@ class Store:
         self._has_rewritten(commit)
 
     def _has_rewritten(self, commit: CommitId) -> None:
-        self._last, self.is_new = commit, False
+        self._last = commit
+        self.is_new = False
         try:
             self._marker.write(commit)
         except OSError as fault:

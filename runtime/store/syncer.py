@@ -19,7 +19,8 @@ from bloomish.runtime.store.tables import ENGINE
 if ENGINE:
     from bloomish import _engine
 
-_NUMBER, _ANSWER = Struct("=i"), Struct("=if")
+_NUMBER = Struct("=i")
+_ANSWER = Struct("=if")
 
 
 class Syncer:

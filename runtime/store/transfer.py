@@ -50,7 +50,8 @@ from bloomish.runtime.store.upgrade import (
 from bloomish.runtime.trace.keys import without_keys
 from bloomish.targets.externals import find_externals
 
-RIGHTS, LAST_EDIT = f"{SERVING}.rights", f"{SERVING}.last_edit"
+RIGHTS = f"{SERVING}.rights"
+LAST_EDIT = f"{SERVING}.last_edit"
 _ANY_TEXT = "surrogatepass"
 
 
@@ -68,7 +69,8 @@ def export_rows(
     program = saved_program(path)
     if is_format_2(path):
         old = read_format_2(path, running)
-        program, tables = old.program, old.rows
+        program = old.program
+        tables = old.rows
     elif program is None:
         raise BloomishError(f"{path}: this is no store of a node, or it was never written")
     else:
@@ -77,7 +79,9 @@ def export_rows(
         store.close()
     has_key = any(one.name == SECRET_KEY for one in program.collections)
     for table in _tables(program, own):
-        for row in tables.get(table.name, ()) if table.name != SECRET_KEY else ():
+        if table.name == SECRET_KEY:
+            continue
+        for row in tables.get(table.name, ()):
             cells = {
                 column.name: encode_value(value)
                 for column, value in zip(table.columns, row, strict=True)
@@ -140,11 +144,13 @@ def import_rows(
         rows[name] = [change(row) for row in rows.get(name, ())]
     if not is_backup:
         _check_rights(program, rows)
-    number, notes = 0, {}
+    number = 0
+    notes = {}
     saved = saved_program(path)
     if saved is not None:
         old = Store(path, path.stem, saved, values, own)
-        number, notes = old.number, old.notes()
+        number = old.number
+        notes = old.notes()
         notes.pop(OFFERED, None)  # the rows are for this version alone
         if SECRET_KEY in rows and not is_backup:  # no export has it
             rows[SECRET_KEY] = list(old.lazy_rows().get(SECRET_KEY, ()))
@@ -253,7 +259,8 @@ def _parse(
 def _entries(lines: Iterable[str]) -> Iterator[tuple[int, str, dict[str, Any], object]]:
     """Yield (line, table, cells, digest) for each row.  Also accept arrays, as `jq` writes them."""
     for number, value, fault in json_records(enumerate(lines, 1)):
-        for entry in value if isinstance(value, list) else [value]:
+        entries = value if isinstance(value, list) else [value]
+        for entry in entries:
             match entry:
                 case {"table": str(name), "row": dict(cells)}:
                     yield number, name, cells, entry.get("digest")

@@ -69,8 +69,10 @@ log = logging.getLogger("bloomish.store")
 
 OFFERED = "offered"
 """The name of the note that lists the program versions which a replica has offered to its log."""
-TIME, BATCHES = f"{SERVING}.agreed", f"{SERVING}.batches"
-"""Two tables of a service: the agreed time of its log, and the batches of its call ids."""
+TIME = f"{SERVING}.agreed"
+"""The table of a service with the agreed time of its log."""
+BATCHES = f"{SERVING}.batches"
+"""The table of a service with the batches of its call ids."""
 _LOGS = (".sqlite-wal", ".sqlite-shm", ".sqlite-journal", ".1.journal", ".2.journal")
 """The endings of the files with a store's latest commits."""
 Migrate = Callable[[ir.Program, Tables], tuple[ir.Program, Tables]]
@@ -107,7 +109,8 @@ def _refuse_newer(path: Path) -> None:
     def numbers(text: str) -> list[int]:
         return [int(number) for number in re.findall(r"\d+", text)[:3]]
 
-    release, format_ = saved_note(path, RELEASE), saved_note(path, "format")
+    release = saved_note(path, RELEASE)
+    format_ = saved_note(path, "format")
     is_newer = numbers(release) > numbers(__version__)
     if is_newer or numbers(format_) > numbers(FORMAT):
         raise StoreError(
@@ -167,7 +170,8 @@ def open_store(
                 )
                 stack.pop_all()
                 return store
-            number, notes = store.number, store.notes()
+            number = store.number
+            notes = store.notes()
         replace_store(path, address, program, values, own, None, number, notes)
     return Store(path, address, program, values, own)
 
@@ -199,7 +203,8 @@ def finish_rewrite(
     migrate: Migrate,
 ) -> None:
     """Finish writing the tables of the NEXT program after a crash has interrupted that."""
-    old, text = saved_program(path) or new, saved_note(path, NEXT)
+    old = saved_program(path) or new
+    text = saved_note(path, NEXT)
     database = RewritableDatabase(path, address, old, values.with_lattices(old.lattices), own)
     content = database.read()
     assert content is not None

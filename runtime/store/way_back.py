@@ -88,7 +88,8 @@ def _of_columns(
     old: ir.Collection, new: ir.Collection, services: tuple[Written, Written]
 ) -> Iterator[str]:
     """Yield why the later table `new`, ignoring its added columns, does not fit `old`."""
-    places, tables = source_places(old, new), [*zip((old, new), services, strict=True)]
+    places = source_places(old, new)
+    tables = [*zip((old, new), services, strict=True)]
     pairs = zip(places, new.columns, strict=True)
     kept = [(old.columns[place], one) for place, one in pairs if place is not None]
     yield from _retyped(kept, "column", new.name)
@@ -104,8 +105,12 @@ def _of_columns(
 
 
 def _retyped(pairs: Sequence[tuple[ir.Column, ir.Column]], kind: str, owner: str) -> Iterator[str]:
-    for old, new in (pair for pair in pairs if pair[0].type != pair[1].type):
-        was, now = type_text(old.type), type_text(new.type)
+    for pair in pairs:
+        if pair[0].type == pair[1].type:
+            continue
+        old, new = pair
+        was = type_text(old.type)
+        now = type_text(new.type)
         change = f"has other members of {now}" if was == now else f"was {was}, and is {now}"
         yield f"the {kind} `{new.name}` of {owner} {change}"
 
@@ -117,16 +122,19 @@ def _of_references(before: Written, after: Written) -> Iterator[str]:
     """
 
     def references(service: Written) -> Iterator[tuple[str, object]]:
-        for rule in (rule for name in service.invariants for rule in service.views.get(name, ())):
-            atoms = sorted(atoms_of(rule), key=lambda one: one.negated)
-            if [one.negated for one in atoms] == [False, True] and atoms[
-                0
-            ].collection in service.tables:
-                child, parent = (service.collections[one.collection] for one in atoms)
-                old = before.collections.get(old_name(child, before.tables), child)
-                pairs = zip(former_names(old.columns, child.columns), atoms[0].args, strict=True)
-                used = [name for name, arg in pairs if arg != ir.Wild()]
-                yield rule.head, (old.name, used, old_name(parent, before.tables))
+        for name_1_ in service.invariants:
+            for rule in service.views.get(name_1_, ()):
+                atoms = sorted(atoms_of(rule), key=lambda one: one.negated)
+                if [one.negated for one in atoms] == [False, True] and atoms[
+                    0
+                ].collection in service.tables:
+                    child, parent = (service.collections[one.collection] for one in atoms)
+                    old = before.collections.get(old_name(child, before.tables), child)
+                    pairs = zip(
+                        former_names(old.columns, child.columns), atoms[0].args, strict=True
+                    )
+                    used = [name for name, arg in pairs if arg != ir.Wild()]
+                    yield rule.head, (old.name, used, old_name(parent, before.tables))
 
     known = [meaning for _, meaning in references(before)]
     for name, meaning in references(after):
@@ -136,7 +144,9 @@ def _of_references(before: Written, after: Written) -> Iterator[str]:
 
 def _of_calls(before: Written, after: Written) -> Iterator[str]:
     """Yield the changes that keep the earlier version from recalling a call or its answer."""
-    for name in (name for name in before.operations if name in after.operations):
+    for name in before.operations:
+        if name not in after.operations:
+            continue
         if before.operations[name].kind not in ("operation", "task"):
             continue
         old, new = (Parameters.of(one, name).columns for one in (before, after))
@@ -144,7 +154,8 @@ def _of_calls(before: Written, after: Written) -> Iterator[str]:
             yield f"{name} has lost a parameter"
             continue
         yield from _retyped([*zip(old, new, strict=False)], "parameter", name)
-        for one in (one for one in new[len(old) :] if not one.default):
-            yield f"the new parameter `{one.name}` of {name} has no default"
+        for one in new[len(old) :]:
+            if not one.default:
+                yield f"the new parameter `{one.name}` of {name} has no default"
         answers = zip(answer_columns(before, name), answer_columns(after, name), strict=False)
         yield from _retyped([*answers], "answer column", name)

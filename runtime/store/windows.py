@@ -33,7 +33,9 @@ def changed_windows(old: ir.Program, new: ir.Program) -> Iterator[str]:
     """Yield a problem for each rule or channel whose windows are new or have changed."""
     before, after = _bounds(old), _bounds(new)
     paths = {path for path, _ in after - before} | {*_with_lost_rows(old, new)}
-    for path in sorted(paths) if before else ():
+    if not before:
+        return
+    for path in sorted(paths):
         name = path.removeprefix(PREFIX).removeprefix("marks_")
         problem = f"the windows of {name} are new or have changed, and {GONE}"
         if path == ORDER:
@@ -91,11 +93,14 @@ def _is_channel(program: ir.Program, name: str) -> bool:
 
 def _definition(program: ir.Program, constant: str) -> frozenset[object]:
     """Return the facts and rules from which a collection of constants follows."""
-    names, found = [constant], set[object]()
+    names = [constant]
+    found = set[object]()
     for name in names:
         facts = (one for one in program.facts if one.collection == name)
         found |= {(name, row) for one in facts for row in one.rows}
-        for rule in (one for one in program.rules if one.head == name):
+        for rule in program.rules:
+            if rule.head != name:
+                continue
             found.add((name, rule.args, rule.body))
             names += {one.collection for one in atoms_of(rule)}.difference(names)
     return frozenset(found)
@@ -103,7 +108,8 @@ def _definition(program: ir.Program, constant: str) -> frozenset[object]:
 
 def _with_lost_rows(old: ir.Program, new: ir.Program) -> Iterator[str]:
     """Yield the path of each rule that reads a table in a new way, and may miss rows there."""
-    before, tables = _reads(old), {one.name for one in old.collections if one.durable}
+    before = _reads(old)
+    tables = {one.name for one in old.collections if one.durable}
     whole = tables - reclaimed_tables(old)
     for path, table, _, is_endless in _reads(new) - before:
         was_read = any(one[:2] == (path, table) for one in before)
