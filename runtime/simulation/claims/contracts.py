@@ -46,16 +46,19 @@ PLAIN: Pools = {
 
 def check_contracts(claims: CompiledClaims) -> None:
     """Raise ProgramError if generated calls violate a contract, or if no call could test one."""
-    guidance, program = claims.guidance, claims.source.program
+    guidance = claims.guidance
+    program = claims.source.program
     if not guidance.contracts:
         return
     needed = _behind(program, guidance.contracts)
     rules = tuple(rule for rule in program.rules if rule.head in needed)
     evaluator = ReferenceEvaluator(replace(program, rules=rules), claims.source.externals)
-    fresh, values = evaluator.snapshot(), Values(program.lattices, claims.source.externals.lattices)
+    fresh = evaluator.snapshot()
+    values = Values(program.lattices, claims.source.externals.lattices)
     shown = {name: called for name, called in guidance.calls.items() if name in needed}
     spans = {one.name: one.span for one in program.collections}
-    untested, pools = set(shown), _pools([one for one in shown.values() if not one.examples])
+    untested = set(shown)
+    pools = _pools([one for one in shown.values() if not one.examples])
     for seed in range(ROUNDS):
         made = {name: _calls(called, values, pools, seed) for name, called in shown.items()}
         untested -= {name for name, rows in made.items() if rows}
@@ -118,7 +121,9 @@ def _calls(called: Called, values: Values, pools: Pools, seed: int) -> list[Row]
 
     Functions with the same parameters get the same arguments.
     """
-    declared, chance, rows = called.declared, Random(seed), []
+    declared = called.declared
+    chance = Random(seed)
+    rows = []
     function = with_records(called.python, declared.params, values.declared)
     for _ in range(min(seed, max(1, seed * 10 // ROUNDS - 4))):
         try:
@@ -137,32 +142,32 @@ def _calls(called: Called, values: Values, pools: Pools, seed: int) -> list[Row]
 def _value(
     type_: ir.Type, chance: Random, values: Values, pools: Pools, is_outermost: bool = True
 ) -> Any:
-    def one(inner: ir.Type) -> Any:
+    def example(inner: ir.Type) -> Any:
         return _value(inner, chance, values, pools, is_outermost=False)
 
     lengths = LENGTHS if is_outermost else SHORT
 
     def several(inner: ir.Type) -> tuple[Any, ...]:
-        return tuple(one(inner) for _ in range(chance.choice(lengths)))
+        return tuple(example(inner) for _ in range(chance.choice(lengths)))
 
     match type_:
         case ir.TupleOf(items):
-            return tuple(map(one, items))
+            return tuple(map(example, items))
         case ir.Plain(choices=choices) if choices:
             return chance.choice(choices)
         case ir.Plain(name, of) if of is not None:
-            return several(of) if name == "List" else chance.choice([None, one(of)])
+            return several(of) if name == "List" else chance.choice([None, example(of)])
         case ir.Plain("Any"):
             leaf = ir.Plain(chance.choice(["int", "str", "Address", "bool", "float"]))
             pair = ir.TupleOf((leaf, ir.Plain(chance.choice(["int", "str"]))))
-            return chance.choice([None, one(leaf), one(pair), several(leaf), several(pair)])
+            return chance.choice([None, example(leaf), example(pair), several(leaf), several(pair)])
         case ir.Plain(name):
             return chance.choice(pools[name])
     assert isinstance(type_, ir.Lattice)
     if type_.name in values.declared:
-        return one(values.declared[type_.name].carrier)
+        return example(values.declared[type_.name].carrier)
     core = expand(type_)
     if core.name == "Bool":
-        return one(ir.Plain("bool"))
+        return example(ir.Plain("bool"))
     inner = core.args[0] if len(core.args) == 1 else ir.TupleOf(core.args)
-    return several(inner) if core.name in ("SetUnion", "MapUnion", "Antichain") else one(inner)
+    return several(inner) if core.name in ("SetUnion", "MapUnion", "Antichain") else example(inner)

@@ -81,9 +81,10 @@ class Judge:
         """Return the state in which the cluster starts."""
         rows: dict[str, Rows] = {name: frozenset() for name in self._observed}
         for observed in self._observed.values():
-            for role in observed.sources if observed.kind == "table" else ():
-                for node in self._rosters[role]:
-                    rows[observed.name] |= _at(node, self._first_rows(observed, role))
+            if observed.kind == "table":
+                for role in observed.sources:
+                    for node in self._rosters[role]:
+                        rows[observed.name] |= _at(node, self._first_rows(observed, role))
         return (*rows.items(), *((one, first_rows(self.claims.source, one)) for one in self._own))
 
     def _first_rows(self, observed: Observed, role: str) -> Rows:
@@ -95,7 +96,8 @@ class Judge:
         """Return the state after a step."""
         before = dict(state)
         rows = before | dict(self.verdict(state).tables)
-        for name, new in step.rows if isinstance(step, Ticked) else self._lost(step, before):
+        changes = step.rows if isinstance(step, Ticked) else self._lost(step, before)
+        for name, new in changes:
             observed = self._observed[name]
             new = new if observed.kind == "channel" else _at(step.node, new)
             if observed.kind == "table":
@@ -128,7 +130,8 @@ class Judge:
                     )
 
     def _verdict(self, state: State) -> Verdict:
-        evaluator, rows = self._evaluator, dict(state)
+        evaluator = self._evaluator
+        rows = dict(state)
         evaluator.restore(self._fresh)
         evaluator.load({name: rows[name] for name in self._own})
         for name in self._observed:
@@ -162,7 +165,8 @@ class Judge:
             elif state is None:
                 break
             else:
-                known, state = self.verdict(state).violated, self.after(state, step)
+                known = self.verdict(state).violated
+                state = self.after(state, step)
             violated = self.verdict(state).violated
             if not violated.keys().isdisjoint(self.claims.assumptions):
                 return None, found

@@ -42,7 +42,8 @@ def replay(cluster: CompiledCluster, candidate: Candidate) -> Replay | None:
         role.name: Compiled(role.program, cluster.externals[role.name])
         for role in cluster.deployment.roles
     }
-    judge, step = Judge(cluster.claims, programs, candidate.rosters), candidate.step
+    judge = Judge(cluster.claims, programs, candidate.rosters)
+    step = candidate.step
     before: State = tuple((name, frozenset(rows)) for name, rows in candidate.state.items())
     local: Tables = {}
     try:
@@ -62,7 +63,9 @@ def replay(cluster: CompiledCluster, candidate: Candidate) -> Replay | None:
 def _ticked(
     judge: Judge, source: Compiled, candidate: Candidate, before: State
 ) -> tuple[State, Tables]:
-    observed, node, role = judge.claims.observed, candidate.node, candidate.step.role
+    observed = judge.claims.observed
+    node = candidate.node
+    role = candidate.step.role
     evaluator = ObservingEvaluator(loadable(source), observed, node, candidate.rosters)
 
     def tables(view: str) -> Tables:

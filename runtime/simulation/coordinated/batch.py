@@ -32,7 +32,9 @@ from bloomish.runtime.simulation.coordinated.sorted_run import SortedRun
 
 ATTEMPTS = 300
 """A batch that still changes after this many attempts has no known result."""
-STAGED, STORED, WINDOWED = "batch_staged.", "batch_stored.", "batch_windowed."
+STAGED = "batch_staged."
+STORED = "batch_stored."
+WINDOWED = "batch_windowed."
 
 Place = tuple[str, str]
 """A role and one of its collections, or "" and the name that a channel has on the wire."""
@@ -78,7 +80,8 @@ class _Fails(Exception):
     """These rules of a role fail on the rows of the batch."""
 
     def __init__(self, role: str, rules: Sequence[ir.Rule]) -> None:
-        self.role, self.rules = role, rules
+        self.role = role
+        self.rules = rules
 
 
 class Batch:
@@ -87,7 +90,8 @@ class Batch:
     def __init__(self, before: CompiledCluster, after: CompiledCluster, promises: Promises) -> None:
         self.before = {role.name: role.program for role in before.deployment.roles}
         self.after = {role.name: role.program for role in after.deployment.roles}
-        self.promises, self._externals = promises, before.externals
+        self.promises = promises
+        self._externals = before.externals
         self._coordinated = after.deployment
         self.declared = {
             role: {one.name: one for one in program.collections}
@@ -242,7 +246,9 @@ class Batch:
 
         for name in sorted(name for name in results if collections[name].kind != "channel"):
             take_in(name)
-        for rule in (r for r in program.rules if self.place(role, r.head) not in form.left_out):
+        for rule in program.rules:
+            if self.place(role, rule.head) in form.left_out:
+                continue
             if rule.head in results and (role, rule.name) not in self._waiting:
                 continue
             if form.has_windows and (window := self._windows.get((role, rule))):
@@ -285,7 +291,8 @@ class Batch:
             try:
                 return self._run(roles, given, make, form)
             except _Fails as fault:
-                role, before = fault.role, form
+                role = fault.role
+                before = form
                 names = {(role, rule.name) for rule in fault.rules} - form.lenient
                 if names and not any(is_ephemeral(self.before[role], x) for x in fault.rules):
                     form = form._replace(lenient=form.lenient | names, has_windows=True)
@@ -346,9 +353,10 @@ class Batch:
             if self.place(roles[node], name) not in form.left_out
         }
         failing = (self.place(r, x.head) for r, x in self._rules if (r, x.name) in form.lenient)
+        window_rules = self._windows if form.has_windows else ()
         windowed = [
             Windowed(node, PREFIX + name, head, evaluator.contents(WINDOWED + name))
-            for role, rule in (self._windows if form.has_windows else ())
+            for role, rule in window_rules
             for name, head in [(flat(rule.name), self.place(role, rule.head))]
             for node, evaluator in nodes.items()
             if roles[node] == role and head not in form.left_out
@@ -385,7 +393,8 @@ def _unkeyed(collection: ir.Collection) -> ir.Collection:
 
 def _reached(starts: Iterable[Place], edges: Iterable[Sequence[Place]]) -> set[Place]:
     """Return `starts`, and all collections that are reachable from them along `edges`."""
-    found, pairs = set(starts), [*edges]
+    found = set(starts)
+    pairs = [*edges]
     while new := {end for start, end in pairs if start in found} - found:
         found |= new
     return found

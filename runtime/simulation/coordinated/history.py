@@ -103,7 +103,8 @@ class Journal:
     _safe_steps: int = 0
 
     def commit(self) -> None:
-        self._safe, self._safe_steps = len(self.entries), len(self.steps)
+        self._safe = len(self.entries)
+        self._safe_steps = len(self.steps)
 
     def crash(self) -> None:
         self.undone += self.entries[self._safe :]

@@ -41,7 +41,9 @@ class Ledger:
         behind_seals: Set[Message] | None,
         is_calm: bool,
     ) -> None:
-        self._shadows, self._inserted, self._is_calm = shadows, inserted, is_calm
+        self._shadows = shadows
+        self._inserted = inserted
+        self._is_calm = is_calm
         self._counts: dict[str, Counter[Message]] = defaultdict(Counter)
         self._ever: dict[str, Counter[Message]] = defaultdict(Counter)
         self._senders: dict[Message, list[tuple[Shadow, Entry]]] = defaultdict(list)
@@ -93,7 +95,8 @@ class Ledger:
             receiver, collection = found
             if (message.wire, message.values) in self._inserted:
                 continue
-            times, sent = self._counts["taken"][message], len(self._senders.get(message, ()))
+            times = self._counts["taken"][message]
+            sent = len(self._senders.get(message, ()))
             if collection.kind == "input":
                 sent = self._ever["given"][message]
             is_counted = collection.durable and message.wire not in self._repeated
@@ -112,15 +115,18 @@ class Ledger:
         """Yield the messages of FIFO channels that were taken before an earlier one."""
         role = receiver.role
         streams: dict[object, list[tuple[int, int, Message]]] = defaultdict(list)
-        for entry in receiver.journal.entries if receiver.follows else ():
-            senders, wire = self._senders.get(entry.message, ()), entry.message.wire
-            if entry.what == "taken" and len(senders) == 1 and wire not in self._repeated:
-                channel, (sender, sent) = role.read[wire], senders[0]
-                if role.declared_after[channel.name].fifo or channel.fifo:
-                    # The user's FIFO channels are ordered together. Each inserted FIFO channel is
-                    # ordered separately.
-                    order = sender.node.name, "" if channel.fifo else wire
-                    streams[order].append((sent.tick, entry.tick, entry.message))
+        if receiver.follows:
+            for entry in receiver.journal.entries:
+                senders = self._senders.get(entry.message, ())
+                wire = entry.message.wire
+                if entry.what == "taken" and len(senders) == 1 and wire not in self._repeated:
+                    channel = role.read[wire]
+                    sender, sent = senders[0]
+                    if role.declared_after[channel.name].fifo or channel.fifo:
+                        # The user's FIFO channels are ordered together. Each inserted FIFO channel is
+                        # ordered separately.
+                        order = sender.node.name, "" if channel.fifo else wire
+                        streams[order].append((sent.tick, entry.tick, entry.message))
         for stream in streams.values():
             for first, second in pairwise(sorted(stream, key=lambda one: one[:2])):
                 if first[1] > second[1] and second[2].wire not in self._unknown:
@@ -134,7 +140,9 @@ class Ledger:
         """
         for shadow in self._shadows.values():
             role = shadow.role
-            for entry in shadow.journal.entries if role.agreed_time and shadow.follows else ():
+            if not role.agreed_time or not shadow.follows:
+                continue
+            for entry in shadow.journal.entries:
                 message = entry.message
                 if entry.what == "taken" and role.read[message.wire].name in role.of_logs:
                     senders = self._senders.get(message, ())
@@ -151,11 +159,13 @@ class Ledger:
 
     def missing(self) -> Iterator[Objection]:
         """Yield the messages that the original would deliver, and that were not taken so far."""
-        taken, aborted = self._counts["taken"], self._counts["aborted"]
+        taken = self._counts["taken"]
+        aborted = self._counts["aborted"]
         for message, senders in self._senders.items():
             if (found := self._read(message)) is None:
                 continue
-            role, name = found[0].role, found[1].name
+            role = found[0].role
+            name = found[1].name
             sent = len(senders)
             is_of_replicas = name in role.voted_on and any(s.role.shared_logs for s, _ in senders)
             if name in role.heard or is_of_replicas:  # all replicas together send each message once
@@ -171,10 +181,15 @@ class Ledger:
                 if taken[message] + aborted[message] < times:
                     yield self._objection("lost:", message, "the rules of its node never got it")
         for shadow in self._shadows.values():
-            for message in shadow.standing() if shadow.follows and shadow.node.up else ():
-                if self._read(message) and not (self._ever["taken"][message] or aborted[message]):
-                    text = f"it never arrives, although the original {shadow.node.name} repeats it"
-                    yield self._objection("lost:", message, text)
+            if shadow.follows and shadow.node.up:
+                for message in shadow.standing():
+                    if self._read(message) and not (
+                        self._ever["taken"][message] or aborted[message]
+                    ):
+                        text = (
+                            f"it never arrives, although the original {shadow.node.name} repeats it"
+                        )
+                        yield self._objection("lost:", message, text)
             yield from self._partly_aborted(shadow)
 
     def _lost(self, message: Message, role: ChangedRole, name: str) -> Objection:
@@ -207,7 +222,9 @@ class Ledger:
 
     def _partly_aborted(self, sender: Shadow) -> Iterator[Objection]:
         """Yield an objection for each transaction with one part committed and one aborted."""
-        role, taken, aborted = sender.role, self._counts["taken"], self._counts["aborted"]
+        role = sender.role
+        taken = self._counts["taken"]
+        aborted = self._counts["aborted"]
         indirect = {
             wire_of(channel)
             for channel, rule in role.sending()
@@ -216,7 +233,9 @@ class Ledger:
                 for one in rule.body
             )
         }
-        for parts in self._parts(sender).values() if aborted else ():
+        if not aborted:
+            return
+        for parts in self._parts(sender).values():
             parts = [p for p in parts if len(self._senders[p]) == 1 and p.wire not in indirect]
             rest = [one for one in parts if taken[one] and not aborted[one]]
             # If a part was both taken and aborted, the abort was that of another transaction.

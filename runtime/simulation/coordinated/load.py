@@ -33,7 +33,8 @@ def load_judged(spec: TargetSpec, nodes: Sequence[str] = (), several: int = 1) -
     plain = load(spec.text) if spec.coordinate else None
     if plain is None or any(one.program.service for one in plain.programs):
         return cluster_of_target(load_target(spec), nodes, several)
-    found, file = cache(lambda: runnable(plain, spec)), file_for(plain, spec, "paxos")
+    found = cache(lambda: runnable(plain, spec))
+    file = file_for(plain, spec, "paxos")
     after, _ = remembered(file, lambda: planned(found(), spec))
     verdicts = remembered_data(f"verdicts\n{file.name}", lambda: verdicts_of(found()))
     return judged(plain, after, verdicts, spec, nodes)

@@ -155,7 +155,9 @@ class Meaning:
         """
         for one, other in combinations(self._shadows.values(), 2):
             role = one.role
-            for table in role.tables if role is other.role else ():
+            if role is not other.role:
+                continue
+            for table in role.tables:
                 is_whole = (
                     table in role.stored or one.node.incarnation == other.node.incarnation == 1
                 )
@@ -167,7 +169,8 @@ class Meaning:
 
         A timer may change or delete that fact, too.
         """
-        declared, facts = one.role.declared[table], one.role.before.facts
+        declared = one.role.declared[table]
+        facts = one.role.before.facts
         stated = {key_of(declared, row) for f in facts if f.collection == table for row in f.rows}
         timers = {wire for wire, read in one.role.read.items() if read.kind == "periodic"}
         by_node = {

@@ -98,9 +98,12 @@ class ChangedRole:
         externals_after: Externals,
         promises: Mapping[str, Promise],
     ) -> None:
-        self.name, self.before, self.after = name, before, after
+        self.name = name
+        self.before = before
+        self.after = after
         self.triggers = cache(self._triggers)
-        self.externals, self.externals_after = externals, externals_after
+        self.externals = externals
+        self.externals_after = externals_after
         self.declared = {one.name: one for one in before.collections}
         self.declared_after = self.declared | {one.name: one for one in after.collections}
         """The collections after the insertion, plus the original channels that it has removed."""
@@ -158,7 +161,8 @@ class ChangedRole:
         return [one for one in atoms_of(rule) if kinds[one.collection].kind != "roster"]
 
     def _is_made_of(self, old: ir.Rule, new: ir.Rule) -> bool:
-        olds, news = self._atoms(old), self._atoms(new)
+        olds = self._atoms(old)
+        news = self._atoms(new)
         return (
             new.span.text in ("", old.span.text)
             and len(olds) <= len(news)
@@ -521,8 +525,9 @@ def _downstream(program: ir.Program, heads: Set[str], op: str = "") -> set[str]:
     channels = {one.name for one in program.collections if one.kind == "channel"}
     readers: dict[str, set[str]] = defaultdict(set)
     for rule in program.rules:
-        for name in _reads(rule) - channels if op in ("", rule.op) else ():
-            readers[name].add(rule.head)
+        if op in ("", rule.op):
+            for name in _reads(rule) - channels:
+                readers[name].add(rule.head)
     return _closure(heads, readers)
 
 
@@ -536,7 +541,8 @@ def _upstream(program: ir.Program, heads: Set[str]) -> set[str]:
 
 
 def _closure(names: Set[str], edges: Mapping[str, set[str]]) -> set[str]:
-    found, work = set(names), list(names)
+    found = set(names)
+    work = list(names)
     while work:
         new = edges.get(work.pop(), set()) - found
         found |= new

@@ -19,7 +19,9 @@ def skipped_events(shadow: Shadow) -> Iterator[Objection]:
 
     A node that has crashed may lose any event, so it gets no objections.
     """
-    for (name, row), is_answer in shadow.missed if shadow.node.incarnation == 1 else ():
+    if shadow.node.incarnation != 1:
+        return
+    for (name, row), is_answer in shadow.missed:
         promise = shadow.role.promises.get(name)
         if is_answer:
             why = "although it answers a row of this node's own client"

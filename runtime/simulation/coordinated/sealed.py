@@ -60,7 +60,8 @@ class SealedResults:
         first |= {e.message for one in shadows for e in one.journal.entries if e.what == "skipped"}
         sent: set[Message] = set()
         for _ in range(STEPS):
-            before, known = sent, first | sent
+            before = sent
+            known = first | sent
             sent = {one for shadow in self._behind for one in self._evaluate(shadow, known)}
             if sent == before:
                 return sent
@@ -68,7 +69,8 @@ class SealedResults:
         return None
 
     def _evaluate(self, shadow: Shadow, messages: set[Message]) -> Iterator[Message]:
-        role, node = shadow.role, shadow.node.name
+        role = shadow.role
+        node = shadow.node.name
         evaluator = shadow.make(role.at_once, role.externals)
         for _, name, row in shadow.inputs:
             if name in role.stand_ins:
@@ -103,7 +105,8 @@ class SealedResults:
 
     def _has_late_rows(self, shadow: Shadow) -> bool:
         """Return whether a client has broken its promise that no more rows come."""
-        ends, declared = self._ends(shadow), shadow.role.declared
+        ends = self._ends(shadow)
+        declared = shadow.role.declared
         return any(
             ended < tick and _part(declared[name], row, [*part]).items() <= part.items()
             for tick, name, row in shadow.inputs
@@ -129,12 +132,14 @@ class SealedResults:
         has_ended = self._has_ended()
         for node, expected in self._rows.items():
             shadow = self._shadows[node]
-            role, evaluator = shadow.role, shadow.node.evaluator
+            role = shadow.role
+            evaluator = shadow.node.evaluator
             is_whole = role.gets_all_sealed_rows and (
                 shadow.node.incarnation == 1 or role.stored == set(role.tables)
             )
             for name in sorted((role.behind_seals - role.unrepeatable) & role.promises.keys()):
-                collection, word = role.declared[name], role.promises[name].word
+                collection = role.declared[name]
+                word = role.promises[name].word
                 if collection.kind not in ("table", "output"):
                     continue
                 rows = evaluator.contents(name)

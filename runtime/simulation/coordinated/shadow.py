@@ -60,7 +60,9 @@ class Shadow:
         make: Callable[[ir.Program, Externals], Evaluator],
         numbers: Iterator[int],
     ) -> None:
-        self.node, self.role, self.make = node, role, make
+        self.node = node
+        self.role = role
+        self.make = make
         self.journal = Journal()
         self.objections: list[Objection] = []
         self.follows = not role.has_own_log
@@ -76,12 +78,15 @@ class Shadow:
         self.applied: dict[str, int] = {}
         """The last round of each log that the shadow has taken."""
         self.firings = Firings(node.name, role.shared_timers)
-        self._rounds, self._numbers = rounds, numbers
+        self._rounds = rounds
+        self._numbers = numbers
         self._evaluator = make(role.with_taps, role.externals) if self.follows else node.evaluator
         self._decoder: Evaluator | None = None
         self._fresh = self._evaluator.snapshot()
-        self._incarnation, self._ticks = node.incarnation, 0
-        self._again, self._is_ahead = True, False
+        self._incarnation = node.incarnation
+        self._ticks = 0
+        self._again = True
+        self._is_ahead = False
         self._time = self._clock = 0.0
         self._disk: dict[str, dict[Row, None]] | None = None
         self._applied_on_disk: dict[str, int] = {}
@@ -119,7 +124,8 @@ class Shadow:
         self.synced()
 
     def _follow(self, tick: Tick, rejected: Sequence[RejectedRow], now: float) -> None:
-        role, theirs = self.role, self.node.evaluator
+        role = self.role
+        theirs = self.node.evaluator
         given = self._contents(theirs, role.stand_ins)
         if role.agreed_time:
             now = max((time for (time,) in self._rows(role.agreed_time)), default=0.0)
@@ -157,7 +163,8 @@ class Shadow:
 
     @staticmethod
     def _contents(evaluator: Evaluator, places: Mapping[str, str]) -> dict[str, list[Row]]:
-        count, contents = evaluator.count, evaluator.contents
+        count = evaluator.count
+        contents = evaluator.contents
         return {name: contents(place) for name, place in places.items() if count(place)}
 
     def _note(self, what: Any, messages: Iterable[Message], alone: bool = False) -> None:
@@ -190,9 +197,11 @@ class Shadow:
                 text = f"another replica has applied other commands at position {position}"
                 self._object("false plan:", log + DELIVER, None, text)
         delivered = [(log, row) for log in due for row in self._rows(log + DELIVER)]
-        for command in ((log, row) for log in due for row in due[log]):
-            if command not in delivered:
-                self._check_refusal(self._decoded([command], gates), given, now)
+        for log_1_ in due:
+            for row_1_ in due[log_1_]:
+                command = (log_1_, row_1_)
+                if command not in delivered:
+                    self._check_refusal(self._decoded([command], gates), given, now)
         if len(delivered) > 1 and not self._again:
             self._check_shared_tick(delivered, gates, now)
 
@@ -202,7 +211,8 @@ class Shadow:
         """Take a tick with these rows."""
         tick = self._tick(given, now)
         self._ticks += 1
-        self._again, self._time = tick.again, now
+        self._again = tick.again
+        self._time = now
         self._unsaved.append(tick)
         taken = self._messages(given)
         self._note("taken", taken)
@@ -247,7 +257,8 @@ class Shadow:
             if (round_ := self._rounds.get((log, number))) is None:
                 continue
             self.follows &= not round_.after_suspension
-            self.applied[log], time = number, round_.time if self.role.agreed_time else now
+            self.applied[log] = number
+            time = round_.time if self.role.agreed_time else now
             for command in round_.commands:
                 given = self._decoded([(log, command)], round_.gates)
                 if self._fails(given, time):
@@ -286,7 +297,8 @@ class Shadow:
         self._unsaved.clear()
         self._own_events.clear()
         self._their_events.clear()
-        self._again, self._is_ahead = True, False
+        self._again = True
+        self._is_ahead = False
         self._evaluator.restore(self._fresh)
         if self._disk:
             self._evaluator.load({name: list(rows) for name, rows in self._disk.items()})
@@ -383,10 +395,8 @@ class Shadow:
         each = [rows for command in commands if (rows := self._decoded([command], gates))]
         if len(each) < 2:
             return
-        together, apart = (
-            self._effect([self._decoded(commands, gates)], now),
-            self._effect(each, now),
-        )
+        together = self._effect([self._decoded(commands, gates)], now)
+        apart = self._effect(each, now)
         if together is not None and together != apart:
             names = sorted(name for name, _ in together ^ apart) if apart else [""]
             texts = [listed(name, one[name]) for one in each for name in one]
@@ -398,12 +408,14 @@ class Shadow:
 
         Return the events, the sent rows and the final rows, or None if a tick fails.
         """
-        evaluator, found = self._evaluator, set[tuple[str, Any]]()
+        evaluator = self._evaluator
+        found = set[tuple[str, Any]]()
         start = evaluator.snapshot()
         try:
             for given in ticks:
                 for _ in range(STEPS):
-                    tick, given = self._tick(given, now), {}
+                    tick = self._tick(given, now)
+                    given = {}
                     for name in tick.events.keys() & self._events:
                         found.update((name, order_key(row)) for row in tick.events[name])
                     sends = (one for one in evaluator.sends() if one[1] not in self.role.repeating)

@@ -33,17 +33,19 @@ class SortedRun:
         self._entries: dict[str, tuple[int, object]] = {}
         """For each entry: its time column, and its rank at equal times."""
         self.timers: set[str] = set()
-        for rule in (one for one in after.rules if one.head == f"{ORDER}.submit"):
-            match rule.args[-1], atoms_of(rule)[0]:
-                case ir.TupleExpr((time, ir.Const(rank), ir.Const(str(name)), *_)), source:
-                    self._entries[name] = source.args.index(time), rank
-                    self.timers |= {name} if path_in(source.collection) == ORDER else set()
+        for rule in after.rules:
+            if rule.head == f"{ORDER}.submit":
+                match rule.args[-1], atoms_of(rule)[0]:
+                    case ir.TupleExpr((time, ir.Const(rank), ir.Const(str(name)), *_)), source:
+                        self._entries[name] = source.args.index(time), rank
+                        self.timers |= {name} if path_in(source.collection) == ORDER else set()
         rules = [rule for rule in before.rules if rule.name not in waiting]
         behind = self._behind(rules)
         events = ephemeral_collections(before)
+        heads = [rule.head for rule in behind]
         self.results = {
             name
-            for name in (rule.head for rule in behind)
+            for name in heads
             if self._declared[name].kind in ("table", "channel")
             or (self._declared[name].kind == "output" and name in events)
         }
@@ -59,7 +61,8 @@ class SortedRun:
 
     def _behind(self, rules: Sequence[ir.Rule]) -> list[ir.Rule]:
         """Return the rules that the entries lead to without a message."""
-        names, found = [*self._entries], list[ir.Rule]()
+        names = [*self._entries]
+        found = list[ir.Rule]()
         for name in names:
             for rule in rules:
                 if rule not in found and any(one.collection == name for one in atoms_of(rule)):
@@ -72,7 +75,8 @@ class SortedRun:
         self, node: Evaluator, given: Mapping[str, Set[Row]]
     ) -> tuple[dict[str, set[Row]], set[tuple[str, str, Row]]] | None:
         """Return the rows of the `results`, and all sends.  Return None if timers never end."""
-        rows, sends = defaultdict[str, set[Row]](set), set[tuple[str, str, Row]]()
+        rows = defaultdict[str, set[Row]](set)
+        sends = set[tuple[str, str, Row]]()
         timers = {wire_of(self._declared[name]): name for name in self.timers}
         queue: list[tuple[Any, str, Row]] = []
 
@@ -84,14 +88,18 @@ class SortedRun:
         def take(arrivals: Iterable[tuple[str, Row]]) -> None:
             node.set_arrivals([*arrivals])
             for _ in _ticks(node):
-                for name in (x for x in self.results if self._declared[x].kind == "output"):
-                    rows[name].update(node.contents(name))
+                for name in self.results:
+                    if self._declared[name].kind == "output":
+                        rows[name].update(node.contents(name))
                 for receiver, wire, row in node.sends():
                     hold(timers[wire], row) if wire in timers else sends.add((receiver, wire, row))
 
         arrivals = [(name, row) for name in given.keys() & self._declared for row in given[name]]
         take(one for one in arrivals if one[0] not in self._entries)
-        for name, row in (one for one in arrivals if one[0] in self._entries):
+        for one_1_ in arrivals:
+            if one_1_[0] not in self._entries:
+                continue
+            name, row = one_1_
             hold(name, row)
         for _ in range(MOST_ROWS):
             if not queue:

@@ -7,8 +7,9 @@ from collections.abc import Iterator, Mapping
 
 from bloomish.runtime.simulation.coordinated.history import Objection
 
-LATE_PERIODS, LATE_SECONDS = 3, 2.0
-"""How long a healthy log may leave a timer without a firing: the sum of these two."""
+# How long a healthy log may leave a timer without a firing: the sum of these two.
+LATE_PERIODS = 3
+LATE_SECONDS = 2.0
 
 
 class Firings:
@@ -18,7 +19,8 @@ class Firings:
     """
 
     def __init__(self, node: str, periods: Mapping[str, float]) -> None:
-        self.node, self.periods = node, periods
+        self.node = node
+        self.periods = periods
         self._own = Counter[str]()
         self._own_since_taken = Counter[str]()
         self._positions: dict[str, set[int]] = defaultdict(set)
@@ -40,7 +42,8 @@ class Firings:
     def too_many(self, seconds: float) -> Iterator[Objection]:
         """Yield an objection for each timer that has fired more often than the run had periods."""
         for timer, period in self.periods.items():
-            taken, most = len(self._positions[timer]), int(seconds / period) + 1
+            taken = len(self._positions[timer])
+            most = int(seconds / period) + 1
             if taken > most:
                 text = f"it has fired {taken} times, and the original's timer at most {most} times"
                 yield Objection("invented:", self.node, timer, None, text)
@@ -51,7 +54,8 @@ class Firings:
             if timer in self._rejected:
                 continue
             late = LATE_PERIODS + LATE_SECONDS / period
-            taken, own = len(self._positions[timer]), self._own[timer]
+            taken = len(self._positions[timer])
+            own = self._own[timer]
             if self._own_since_taken[timer] > late:
                 text = "it has stopped firing, unlike the original's timer"
                 yield Objection("lost:", self.node, timer, None, text)

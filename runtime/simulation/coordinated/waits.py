@@ -17,12 +17,16 @@ from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.workload import Insert, random_inserts
 from bloomish.runtime.simulation.world.world import World
 
-CRASH, END = 3 * SECOND, 8 * SECOND
-"""When some nodes stop in a trial, and when the trial ends."""
+CRASH = 3 * SECOND
+"""When some nodes stop in a trial."""
+END = 8 * SECOND
+"""When a trial ends."""
 ROWS = 4
 """How many rows each input gets before the crash, and again after it."""
-GLANCE, LOOK = SECOND // 8, 3 * SECOND
-"""For how long a run is watched for rest: first briefly, and longer only if it seems restless."""
+GLANCE = SECOND // 8
+"""For how long a run is first watched for rest."""
+LOOK = 3 * SECOND
+"""For how long a run is watched for rest if it seems restless."""
 SPINNING = 1_000
 """A node that takes more ticks than this in each second is not at rest.  Heartbeats take fewer."""
 
@@ -37,7 +41,9 @@ def needless_waits(cluster: SimulatedCluster) -> Iterator[tuple[Objection, str]]
     that it is not.
     """
     original = cluster.original
-    for name, role in original.roles.items() if original else ():
+    if not original:
+        return
+    for name, role in original.roles.items():
         assert original is not None and cluster.plain is not None
         nodes = cluster.rosters[name]
         if len(nodes) == 1 or not (role.shared_logs or role.voted_on) or _may_wait(role, original):
@@ -63,9 +69,11 @@ def _lines(role: ChangedRole, original: Original) -> str:
     if role.voted_on:
         if original.wires_stated("apart") & role.voted_wires:
             return ""
-        kinds, names = ("together", "apart"), sorted(role.voted_wires)
+        kinds = ("together", "apart")
+        names = sorted(role.voted_wires)
     else:
-        kinds, names = ("copies", "varies"), [one for one in role.tables if not role.intent_of(one)]
+        kinds = ("copies", "varies")
+        names = [one for one in role.tables if not role.intent_of(one)]
         if len(names) < len(role.tables):
             return ""
     return " or ".join(f'`assume("{kind}", {", ".join(names)})`' for kind in kinds)
@@ -103,7 +111,8 @@ def restless(world: World, original: Original, inserts: Sequence[Insert]) -> lis
 
 def _unrest(world: World, original: Original, time: int) -> Objection | None:
     """Run on for some time.  Return what has changed, or that the nodes have spun."""
-    before, ticks = _state(world, original), world.ticks
+    before = _state(world, original)
+    ticks = world.ticks
     most = SPINNING * len(world.nodes) * time // SECOND
     world.run(world.now + time, most)
     for (node, name), rows in _state(world, original).items():
@@ -121,7 +130,9 @@ def _unrest(world: World, original: Original, time: int) -> Objection | None:
 def _state(world: World, original: Original) -> State:
     state: State = {}
     for name, role in original.roles.items():
-        for node in (node for node in world.cluster.rosters[name] if world.nodes[node].up):
+        for node in world.cluster.rosters[name]:
+            if not world.nodes[node].up:
+                continue
             state |= {(node, one): world.rows(node, one) for one in role.states}
             state |= {(node, one): len(world.outputs(node, one)) for one in sorted(role.events)}
     return state

@@ -29,15 +29,18 @@ from bloomish.runtime.simulation.coordinated.shadow import listed, only_in
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World
 
-PATIENCE, TICKS = 20, 4_000
-"""How many seconds a healed run may take to deliver what is missing, and how many ticks in each."""
+PATIENCE = 20
+"""How many seconds a healed run may take to deliver what is missing."""
+TICKS = 4_000
+"""How many ticks a healed run may take in each of these seconds."""
 
 
 class _Follower:
     """Notes what one node takes and emits."""
 
     def __init__(self, node: str, role: str, batch: Batch) -> None:
-        self.node, after = node, batch.after[role]
+        self.node = node
+        after = batch.after[role]
         names = {one.name for one in after.collections}
         self.taken: dict[str, set[Row]] = {
             one.name: set()
@@ -101,7 +104,8 @@ class _Follower:
         return self._passed.keys() == self._ends.keys() and all(
             _is_far_beyond(self._passed[name], time)
             for name, (end, _) in self._ends.items()
-            for time in (times if end.watermark else ())
+            if end.watermark
+            for time in times
         )
 
 
@@ -127,7 +131,9 @@ class WindowJudge:
     def __init__(
         self, world: World, batch: Batch, make: Callable[[str, ir.Program, Externals], Evaluator]
     ) -> None:
-        self._world, self._batch, self._make = world, batch, make
+        self._world = world
+        self._batch = batch
+        self._make = make
         self._roles = {node: role for role in batch.before for node in world.cluster.rosters[role]}
         self._followers = {n: _Follower(n, role, batch) for n, role in self._roles.items()}
         self._known: tuple[tuple[Rows, bool], Outcome | None] | None = None
@@ -164,14 +170,18 @@ class WindowJudge:
 
     def _closed(self, expected: Outcome, node: str, place: Place) -> Iterator[Row]:
         """Yield the rows of the batch for a collection whose windows the nodes have closed."""
-        for one in (one for one in expected.windowed if one.head == place):
+        for one in expected.windowed:
+            if one.head != place:
+                continue
             if one.node == node or place in self._batch.sent:
                 maker = self._world.nodes[one.node].evaluator
                 bounds: list[Any] = maker.contents(f"{one.path}.passed")
                 yield from (row[1:] for _, bound in bounds for row in one.rows if row[0] < bound)
 
     def _objections(self) -> Iterator[Objection]:
-        world, batch, followers = self._world, self._batch, self._followers.values()
+        world = self._world
+        batch = self._batch
+        followers = self._followers.values()
         for _, name in sorted(batch.final & batch.unknown):
             text = "its rule waits, but the order of ticks, a clock or chance decides its rows"
             yield Objection("false plan:", "", name, None, text)
@@ -184,13 +194,15 @@ class WindowJudge:
         has_seals = any(one.has_other_ends for one in followers)
         for (node, name), rows in expected.rows.items():
             role = self._roles[node]
-            place, collection = batch.place(role, name), batch.declared[role][name]
+            place = batch.place(role, name)
+            collection = batch.declared[role][name]
             if place in batch.reclaimed:
                 continue
             promise = batch.promises.get(role, {}).get(name)
             word = promise.word if promise else ""
             if place in batch.final:
-                only_grows, settles = True, place not in expected.held
+                only_grows = True
+                settles = place not in expected.held
             elif world.rejected_rows or place in expected.held:
                 continue
             else:
@@ -222,13 +234,15 @@ class WindowJudge:
 
         Return None if they are unknown. For a collection of events, both sets have all rows so far.
         """
-        world, name = self._world, collection.name
+        world = self._world
+        name = collection.name
         if collection.kind == "channel":
             taken = self._followers[node].taken.get(name)
             return None if taken is None or has_lattice(collection) else (taken, taken)
         if collection.kind not in ("table", "output") or not world.nodes[node].up:
             return None
-        now, shown = {*world.rows(node, name)}, {*world.outputs(node, name)}
+        now = {*world.rows(node, name)}
+        shown = {*world.outputs(node, name)}
         if name in ephemeral_collections(self._batch.before[self._roles[node]]):
             return None if has_lattice(collection) else (shown, shown)
         return now, now | shown

@@ -48,7 +48,8 @@ class JudgedWorld(ServiceWorld):
         self._inserts: list[Insert] = []
         self._has_lost_disk = False
         self._rounds: dict[str, Rounds] = defaultdict(dict)
-        batch, original = self.cluster.batch, self.cluster.original
+        batch = self.cluster.batch
+        original = self.cluster.original
         self._windows = batch and WindowJudge(self, batch, self._make_evaluator)
         if original is None:
             return
@@ -101,7 +102,8 @@ class JudgedWorld(ServiceWorld):
         if disk_lost and not node.up:
             self._windows = None
         if disk_lost and not node.up and node.name in self.shadows:
-            self.shadows[node.name].follows, self._has_lost_disk = False, True
+            self.shadows[node.name].follows = False
+            self._has_lost_disk = True
         super()._restart(node, disk_lost)
 
     def _object(self, objections: list[Objection]) -> None:
@@ -141,7 +143,9 @@ class JudgedWorld(ServiceWorld):
 
     def _lasting(self) -> list[Objection]:
         """Run on, and return the objections that persist through the second half of `PATIENCE`."""
-        start, last_tick, pause = self.now, self.ticks + MOST_TICKS, SECOND // 8
+        start = self.now
+        last_tick = self.ticks + MOST_TICKS
+        pause = SECOND // 8
         lasting: list[Objection] = []
         while self.ticks < last_tick:
             found = list(self._open())

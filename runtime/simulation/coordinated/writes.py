@@ -65,7 +65,9 @@ def tapped(program: ir.Program, taps: Sequence[Tap]) -> ir.Program:
 
 def writes_in(evaluator: Evaluator, taps: Sequence[Tap]) -> Iterator[Write]:
     """Yield the writes of the last tick."""
-    for tap in (tap for tap in taps if evaluator.count(tap.name)):
+    for tap in taps:
+        if not evaluator.count(tap.name):
+            continue
         held = set(evaluator.contents(tap.table.name))
         for row in evaluator.contents(tap.name):
             yield Write(tap, key_of(tap.table, row), (row in held) == (tap.rule.op == "<-"))

@@ -38,8 +38,10 @@ from bloomish.runtime.simulation.world.nouns import Nouns
 
 QUESTIONS = 3
 """For each operation, counterexamples are sought for at most this many prover questions."""
-EXAMPLE_STEPS, FIX_STEPS = 3_000_000, 5_000_000
-"""The budgets of solver steps for one service: for all counterexamples, and for all fixes."""
+EXAMPLE_STEPS = 3_000_000
+"""The budget of solver steps for all counterexamples of one service."""
+FIX_STEPS = 5_000_000
+"""The budget of solver steps for all fixes of one service."""
 UNFINISHED = "the search for a fix has used up its steps; `bloomish check --thorough` completes it"
 
 Share = Callable[[], AbstractContextManager[None]]
@@ -60,7 +62,9 @@ class Explainer:
     def __init__(
         self, service: Compiled, thorough: bool = False, warnings: tuple[str, ...] = ()
     ) -> None:
-        self._service, self._thorough, self._warnings = service, thorough, warnings
+        self._service = service
+        self._thorough = thorough
+        self._warnings = warnings
         self.prover = Prover(Written(service.program), remembers=True)
         self._is_split = self.prover.written.service.partition is not None
         self.machine = Machine(service.program, service.externals)
@@ -68,7 +72,8 @@ class Explainer:
         self.timed = frozenset(filter(self._reads_the_time, self.prover.calls))
         self._nouns = Nouns([self.machine.program])
         self._tour = Tour(self.machine, self._nouns)
-        self._witness, self._on_tour = cache(self._recalled), cache(self._found_on_tour)
+        self._witness = cache(self._recalled)
+        self._on_tour = cache(self._found_on_tour)
         self._python = fingerprint([(service.program, service.externals)])
         """A digest of the functions that calls run, or None if their results may change."""
         if self._python is not None:
@@ -143,7 +148,8 @@ class Explainer:
         return any(mentions(rule, ir.Now) for rule in (*due, *(rule for rule, _, _ in faults)))
 
     def _plain(self, operation: ir.Operation) -> Explanation:
-        name, span = operation.name, self.prover.written.collections[operation.name].span
+        name = operation.name
+        span = self.prover.written.collections[operation.name].span
         if operation.kind == "query":
             return Explanation(operation, "query", "answered at once, from its replica", span)
         plain = Explanation(operation, *self.plan.decisions[name], span)
@@ -188,7 +194,8 @@ class Explainer:
 
     def _with_obstacle(self, found: Explanation, share: Share) -> Explanation:
         """Add the reason why an operation cannot be free, even if it is declared as ordered."""
-        name, prover = found.operation.name, self._prover_of(found.operation.name)
+        name = found.operation.name
+        prover = self._prover_of(found.operation.name)
         for table in stale_writes(prover.written, name):
             return replace(found, rule=prover.footprints.of(name).changes[table][0].rule)
         if prover.never_succeeds(name):
@@ -200,9 +207,11 @@ class Explainer:
         obstacles = islice(prover.obstacles(name), QUESTIONS)
         # The first obstacle has decided the class, and its example is cached.  So it is free.
         is_decisive = not (found.operation.ordered or any(self.prover.stamps.faults(name)))
-        for limit in (nullcontext, share) if is_decisive else (share,):
+        limits = (nullcontext, share) if is_decisive else (share,)
+        for limit in limits:
             with suppress(OutOfSteps), limit():
-                for question, _ in obstacles if limit is share else islice(obstacles, 1):
+                obstacles_to_try = obstacles if limit is share else islice(obstacles, 1)
+                for question, _ in obstacles_to_try:
                     questions.append(question)
                     if witness := self._witness(prover, question.canonical()):
                         return _with_witness(found, prover, question, witness)
@@ -241,7 +250,8 @@ class Explainer:
         yield from repaired(self.machine, solved)
 
     def _sought(self, prover: Prover, question: PairQuestion) -> Witness | None:
-        replay, (_, f, g) = Replay(self.machine, question.condition, self.timed), question
+        replay = Replay(self.machine, question.condition, self.timed)
+        _, f, g = question
         examples = self._examples(prover, question)
         found = confirmed(self.machine, self._nouns, f, g, examples, replay.story)
         if found is None:

@@ -19,7 +19,8 @@ class Replay:
     """Replays the examples of one canonical question."""
 
     def __init__(self, machine: Machine, condition: Condition, timed: frozenset[str]) -> None:
-        self.machine, self.condition = machine, condition
+        self.machine = machine
+        self.condition = condition
         self.timed = timed
         """The operations whose calls are shown with their time."""
 
@@ -28,13 +29,15 @@ class Replay:
         machine = self.machine
         try:
             start = machine.state(example.state)
-            f, g = self._call(example.f), self._call(example.g)
+            f = self._call(example.f)
+            g = self._call(example.g)
         except (Misfit, Conflict):
             return ""
         other = machine.run(start, g)
         if other.kind != "ok" or f.id == g.id:
             return ""
-        alone, later = machine.run(start, f), machine.run(other.state, f, start)
+        alone = machine.run(start, f)
+        later = machine.run(other.state, f, start)
         story = self._story(example, alone, later, g)
         return "" if not story or machine.violated(start) else story
 
@@ -44,7 +47,8 @@ class Replay:
 
     def refusal(self, example: Example) -> str:
         """Return the reason for which the first call is refused, alone or after the second one."""
-        machine, f = self.machine, self._call(example.f)
+        machine = self.machine
+        f = self._call(example.f)
         start = machine.state(example.state)
         outcomes = (
             machine.run(one, f, start)
@@ -96,7 +100,8 @@ class Replay:
             if wanted.cells:
                 columns = self.machine.schemas[table].collection.columns
                 for place, value in wanted.cells:
-                    column, row = columns[place], self._row(table, key)
+                    column = columns[place]
+                    row = self._row(table, key)
                     yield f"sets {column.name} of {row} to {_cell(value, column.type)}"
             elif wanted.added:
                 total = sum(row[-1] for row in wanted.added if isinstance(row[-1], int))
@@ -113,7 +118,8 @@ class Replay:
 
         The call's id is added if it also occurs in the example's rows or arguments.
         """
-        args, operation = self._call(call).args, self.machine.operations[call.operation]
+        args = self._call(call).args
+        operation = self.machine.operations[call.operation]
         if operation.has_caller:
             cells = map(_cell, args[:-1], self.machine.schemas[call.operation].types)
             text = f"{call.operation}({', '.join(cells)}) by {value_text(args[-1])}"

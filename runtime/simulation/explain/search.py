@@ -28,8 +28,10 @@ REPEATS = 200
 """Calls are repeated to reach a limit in the rules only if that limit is at most this large."""
 RENAMED = 20
 """When an example is shrunk, at most this many of its values are replaced by simpler ones."""
-STEPS, PAIRS = 25, 6
-"""The invented calls that lead from state to state, and the pairs of calls tried in each."""
+STEPS = 25
+"""The number of invented calls that lead from state to state."""
+PAIRS = 6
+"""The number of pairs of calls that are tried in each state."""
 
 Test = Callable[[Example], object]
 
@@ -87,7 +89,9 @@ def _saturated(machine: Machine, state: State, call: Call) -> Iterator[Example]:
     limit = max((n for n in _numbers(machine) if n <= REPEATS), default=0) + 3
     start = rows_of(state)
     for place, value in enumerate(call.args):
-        rows, before, last = start, start, None
+        rows = start
+        before = start
+        last = None
         for n in range(limit if type(value) in (str, int) else 0):
             new = f"{value}{n}" if isinstance(value, str) else 1000 + n
             args = (*call.args[:place], new, *call.args[place + 1 :])
@@ -112,7 +116,8 @@ def _saturated(machine: Machine, state: State, call: Call) -> Iterator[Example]:
 
 def _invented(machine: Machine, f: str, g: str) -> Iterator[Example]:
     """Yield pairs of invented calls, in the states that other invented calls lead to."""
-    inventor, state = Inventor(machine, random.Random(0)), machine.first
+    inventor = Inventor(machine, random.Random(0))
+    state = machine.first
     saturations = 2
     for step in range(STEPS):
         rows = rows_of(state)
@@ -164,7 +169,9 @@ def _call_of(
 
 def _shrunk(example: Example, test: Test, numbers: list[int], naming: _Naming) -> Example:
     """Return an example with fewer rows and plainer values that still passes the test."""
-    for name in (name for name, rows in example.state.items() if rows[1:]):
+    for name, rows_1_ in example.state.items():
+        if not rows_1_[1:]:
+            continue
         if test(smaller := replace(example, state={**example.state, name: ()})):
             example = smaller
     for name in example.state:
@@ -196,7 +203,8 @@ class _Naming:
     """Names the texts of an example after their columns."""
 
     def __init__(self, machine: Machine, nouns: Nouns) -> None:
-        self._machine, self._nouns = machine, nouns
+        self._machine = machine
+        self._nouns = nouns
 
     def rows(self, example: Example) -> list[tuple[str, Row]]:
         """Return the two calls and the stored rows, each with its collection."""

@@ -29,8 +29,10 @@ from bloomish.runtime.simulation.world.nouns import Nouns
 
 ROUNDS = 3
 """How often each operation gets its turn."""
-TRIES, CALLS = 40, 4
-"""In one state, TRIES calls of an operation are tried, until CALLS of them have succeeded."""
+TRIES = 40
+"""In one state, this many calls of an operation are tried."""
+CALLS = 4
+"""The tries end when this many calls have succeeded."""
 SHARE_OF_STORED = 0.7
 """How often an argument is a value from the tables, if one fits."""
 SHARE_OF_CONSTANTS = 0.3
@@ -41,7 +43,8 @@ class Tour:
     """The states of a tour, and the calls that succeed in them."""
 
     def __init__(self, machine: Machine, nouns: Nouns) -> None:
-        self._machine, self._nouns = machine, nouns
+        self._machine = machine
+        self._nouns = nouns
         self._carriers = {one.name: one.carrier for one in machine.program.lattices}
         self._names = [one.name for one in machine.operations.values() if one.kind == "operation"]
         self._read = set[str]().union(*map(machine.tables_read, self._names))
@@ -70,7 +73,8 @@ class Tour:
     @cached_property
     def _turns(self) -> list[tuple[str, State]]:
         """Each turn of an operation, with the state before it.  No turn makes the state smaller."""
-        turns, state = [], self._machine.first
+        turns = []
+        state = self._machine.first
         for turn, name in enumerate(self._names * ROUNDS):
             turns.append((name, state))
             reached = (outcome.state for _, outcome in self._successes(state, name, turn))

@@ -90,12 +90,16 @@ STATES = 3_000
 """The most states that are explored for all green verdicts together.  The limit is halved if races
 are searched, too.
 """
-FIRST_TICKS, RACE_TICKS, MOST_TICKS = 300, 70, 4_000
-"""The budget of ticks for the race search: a base amount, an amount for each collection, and the
-maximum.
-"""
-HARM_TICKS, TIMED_HARM_TICKS = 700, 600
-"""The budgets of ticks for the search for harms: for what needs no timer, and for the rest."""
+FIRST_TICKS = 300
+"""The base amount of the budget of ticks for the race search."""
+RACE_TICKS = 70
+"""The ticks that each collection adds to that budget."""
+MOST_TICKS = 4_000
+"""The largest budget of ticks for the race search."""
+HARM_TICKS = 700
+"""The budget of ticks for the search for harms that need no timer."""
+TIMED_HARM_TICKS = 600
+"""The budget of ticks for the search for the other harms."""
 DELAY_TICKS = 200
 """The budget of ticks for the search for a timer that decides a `convergent` collection."""
 SEARCH_VALUES = 1_000_000
@@ -142,7 +146,8 @@ def quick_check(
     target: Checkable, replicas: int | Mapping[str, int], explain: bool, explore: bool = True
 ) -> tuple[Report, list[Race]]:
     """Return what `check_with_races` does, but without trying any fix."""
-    source, report = loaded(target), infer(target, replicas, explain)
+    source = loaded(target)
+    report = infer(target, replicas, explain)
     report = replace(report, costs=cost_notes(source))
     endless = [text for program, _ in source.programs for text in endless_warnings(program)]
     if endless:  # schedules would only run into the limit, again and again
@@ -167,7 +172,8 @@ def _with_runs(
     report: Report, target: Checkable, seeks_harms: bool, with_convergent: bool = False
 ) -> tuple[Report, list[Race]]:
     promising = [verdict for verdict in report.verdicts if verdict.word in ONE_OUTCOME | AGREEMENT]
-    clusters, failures = _clusters(target) if promising or seeks_harms else [], Failures()
+    clusters = _clusters(target) if promising or seeks_harms else []
+    failures = Failures()
     report, races = _with_races(report, clusters if seeks_harms else [], failures)
     planned = _plan(promising, clusters, failures)
     found = planned.run(STATES // 2 if report.status else STATES)
@@ -203,7 +209,8 @@ def _convergent_races(
 
 def _acts_on_time(cluster: SimulatedCluster) -> bool:
     """Return whether a rule tests the time, or uses a timer for more than to send rows again."""
-    for program in (member.program for member in cluster.members):
+    for member in cluster.members:
+        program = member.program
         timers = {one.name for one in program.collections if one.kind == "periodic"}
         for rule in program.rules:
             atoms = [*atoms_of(rule)]
@@ -377,10 +384,12 @@ class Experiment:
     def _refutation(
         self, space: StateSpace, ends: Endings, inserts: Sequence[Insert], name: str
     ) -> Counterexample | None:
-        verdict, wanted = self.verdicts[name], self.wanted[name]
+        verdict = self.verdicts[name]
+        wanted = self.wanted[name]
         if verdict.word in ONE_OUTCOME:
             is_ordered = verdict.word == "ordered"
-            for group in by_fifo_order(space, ends.outcomes) if is_ordered else [ends.outcomes]:
+            groups = by_fifo_order(space, ends.outcomes) if is_ordered else [ends.outcomes]
+            for group in groups:
                 if (witness := witness_among(space, group, inserts, wanted)) is not None:
                     differing = (d for d in witness.differences if (d.node, d.collection) in wanted)
                     first = next(differing)
@@ -445,7 +454,8 @@ def _plan(
         groups: dict[frozenset[NodeCollection], dict[str, frozenset[NodeCollection]]] = {}
         needed: dict[frozenset[NodeCollection], frozenset[NodeCollection]] = {}
         for verdict in verdicts:
-            wanted, reached = _wanted(verdict, cluster), _needed(verdict, cluster, dependencies)
+            wanted = _wanted(verdict, cluster)
+            reached = _needed(verdict, cluster, dependencies)
             key = reached & inputs
             groups.setdefault(key, {})[verdict.collection] = wanted
             needed[key] = needed.get(key, frozenset()) | reached

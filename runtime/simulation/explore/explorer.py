@@ -153,7 +153,8 @@ class Explorer:
 
     def run(self) -> StateSpace:
         self._start()
-        space, shown = self.space, 0
+        space = self.space
+        shown = 0
         while self._queue or self._undo_wrong_reductions():
             if len(space.states) >= shown + 500:
                 shown = len(space.states)

@@ -41,7 +41,8 @@ def fewest(
         runs = replays(nodes, inserts, some)
         return runs if runs and holds(runs) else None
 
-    shortest, runs = [*schedules], replayed(schedules)
+    shortest = [*schedules]
+    runs = replayed(schedules)
     timers = {(nodes[0][index].name, name) for index, name, _ in timers_of(nodes[0][0].cluster)}
     is_shrinking = True
     while is_shrinking and runs is not None:
@@ -49,7 +50,9 @@ def fewest(
         for cut in [*_cuts(shortest, unit, timers, any(run.hurried for run in runs))]:
             shorter = [*map(cut, shortest)]
             if shorter != shortest and (new := replayed(shorter)) and all(map(_is_part, new, runs)):
-                shortest, runs, is_shrinking = shorter, new, True
+                shortest = shorter
+                runs = new
+                is_shrinking = True
     return [_with_true_repeats(one) for one in shortest]
 
 

@@ -95,16 +95,16 @@ class HarmSearch:
     """Plays scenarios on the nodes of a `RaceSearch`, whose clock must be `calm`."""
 
     def __init__(self, search: RaceSearch, points: Sequence[Point]) -> None:
-        self._search, self._cluster, self._points = search, search.part, points
+        self._search = search
+        self._cluster = search.part
+        self._points = points
         declared = {
             (member.node, one.name): one
             for member in self._cluster.members
             for one in member.program.collections
         }
-        self._declared, self._tables = (
-            declared,
-            {k for k, c in declared.items() if c.kind == "table"},
-        )
+        self._declared = declared
+        self._tables = {k for k, c in declared.items() if c.kind == "table"}
         heads = {(node, head.name) for one in points for node, head in heads_of(one, self._cluster)}
         stated = [place for place in declared if self._is_stated("copies", *place)]
         compared = (heads & self._tables) | search.judged
@@ -169,7 +169,8 @@ class HarmSearch:
         inserts = scenario.inserts()
         if inserts is None or not ((is_honest := self._is_honest(inserts)) or scenario.is_update):
             return []
-        search, tested = self._search, len(scenario.tested)
+        search = self._search
+        tested = len(scenario.tested)
         walker = ScriptWalker(self._cluster, inserts, tested, search.nodes, search.judged)
         found = None
         if (serial := self._played(walker, Script())) is not None:
@@ -204,7 +205,8 @@ class HarmSearch:
 
     def _of_two(self, walker: ScriptWalker, serial: Played) -> Iterator[Sighting]:
         """Yield what goes wrong if two requests are under way at once."""
-        view, copies = self._view, self._copies(serial)
+        view = self._view
+        copies = self._copies(serial)
         reverse = self._played(walker, Script("reversed"))
         yield from sightings.broken_invariants(serial)
         if serial.violated or reverse is None or reverse.violated:
@@ -262,7 +264,8 @@ class HarmSearch:
         parts: dict[object, Delivery] = {}
         for one in run.deliveries:
             node, name = self._place(one)
-            declared, program = self._declared[node, name], self._program(node)
+            declared = self._declared[node, name]
+            program = self._program(node)
             columns = range(len(declared.columns))
             has_amount = any(self._cluster.nouns.is_amount(program, declared, n) for n in columns)
             is_part = (one.depth == 1 or has_amount) and self._writers(node, name)
@@ -393,12 +396,10 @@ class HarmSearch:
 
     def _harm(self, found: Found) -> Harm | None:
         """Return a sighting with its shortest run, if a replay on the whole program confirms it."""
-        sighting, search, space, rows = (
-            found.sighting,
-            self._search,
-            found.walker.space,
-            found.walker.rows,
-        )
+        sighting = found.sighting
+        search = self._search
+        space = found.walker.space
+        rows = found.walker.rows
         states = [run.end.state for run in sighting.runs]
         states[0] = states[0] if sighting.until is None else sighting.until
         nodes = {node for node, _ in sighting.places}
@@ -407,9 +408,10 @@ class HarmSearch:
         if full is None or not (end := sighting.describe(full)):
             return None
         # Copies differ for good only if no message to them is still on its way.
+        copies = sighting.places if sighting.kind in OF_COPIES else ()
         read = {
             (self._cluster.nodes.index(node), name)
-            for node, copy in (sighting.places if sighting.kind in OF_COPIES else ())
+            for node, copy in copies
             for rule in self._program(node).rules
             if rule.head == copy
             for name in feeding(self._program(node), rule.name)
@@ -443,7 +445,8 @@ class HarmSearch:
         """Return what the run of a harm says about its point of order."""
         if not found.points:
             return Reading()
-        point, heads = found.points[0], [*heads_of(found.points[0], self._search.whole)]
+        point = found.points[0]
+        heads = [*heads_of(found.points[0], self._search.whole)]
         if found.sighting.kind == "lost message":
             return Reading(point.why)
         if found.sighting.kind == "copies differ":
@@ -458,7 +461,8 @@ class HarmSearch:
 
     def _span(self, found: Found) -> ir.Span:
         """Return the rule that is to blame, or else the rule of the collection that is wrong."""
-        run, places = found.sighting.runs[0], found.sighting.places
+        run = found.sighting.runs[0]
+        places = found.sighting.places
         if found.sighting.kind != "broken invariant":
             places = (*self._view.differing(run, found.serial), *places)
         arrived = [*map(self._place, run.deliveries)]
@@ -511,9 +515,12 @@ class HarmSearch:
 
     def _fix_of_repeats(self, channel: str) -> Fix:
         """Return the fix for a channel whose rows take effect each time that they arrive."""
-        for program in (member.program for member in self._cluster.members):
+        for member in self._cluster.members:
+            program = member.program
             timers = {one.name for one in program.collections if one.kind == "periodic"}
-            for rule in (one for one in program.rules if one.head == channel):
+            for rule in program.rules:
+                if rule.head != channel:
+                    continue
                 if timers & feeding(program, rule.name) or not is_ephemeral(program, rule):
                     text = (
                         f"the sender repeats {channel}, so let the receiver store the rows that it "

@@ -260,7 +260,9 @@ class ExploredNode:
         sent: dict[int, None] = {}
         violated: list[ReachedViolation] = []
         outputs = set(before.outputs)
-        disk, number, tick = before.disk, before.number, None
+        disk = before.disk
+        number = before.number
+        tick = None
         observed: list[Ticked] = []
         batches: list[Batch] = []
         self._conflicts.clear()
@@ -283,8 +285,9 @@ class ExploredNode:
             disk = self._commit(disk, tick)
             self._collect(tick, outputs, violated)
             queued: dict[int, None] = {}
-            for receiver, wire, row in self.evaluator.sends() if tick.rows_out else ():
-                self._send(receiver, wire, row, queued if wire in self.fifo else sent, outputs)
+            if tick.rows_out:
+                for receiver, wire, row in self.evaluator.sends():
+                    self._send(receiver, wire, row, queued if wire in self.fifo else sent, outputs)
             batches += self._batches(queued)
             if not tick.again:
                 break
@@ -534,9 +537,11 @@ def _observed_collections(
     read = {
         part.collection for rule in program.rules for part in rule.body if isinstance(part, ir.Atom)
     }
-    at_rest, events = [], []
+    at_rest = []
+    events = []
     for collection in program.collections:
-        name, kind = collection.name, collection.kind
+        name = collection.name
+        kind = collection.kind
         unread = kind in ("scratch", "channel") and name not in read
         if kind == "table" or (kind in ("output", "eventually") and name not in ephemeral):
             at_rest.append(name)

@@ -115,7 +115,8 @@ def _cost(space: StateSpace, outcome: ExploredOutcome) -> tuple[int, int]:
 
 def faults_before(space: StateSpace, number: int) -> int:
     """Count the duplicates, losses and crashes on the path to the state `number`."""
-    start, state = space.states[0], space.states[number]
+    start = space.states[0]
+    state = space.states[number]
     duplicates = start.duplicates - state.duplicates
     return duplicates + start.crashes - state.crashes + start.losses - state.losses
 
@@ -246,9 +247,13 @@ def remembering_decisions(cluster: SimulatedCluster) -> SimulatedCluster:
     programs: dict[int, ir.Program] = {}
     for program in {id(one.program): one.program for one in cluster.members}.values():
         ordered = {name for guard in program.guards if guard.scope for name in guard.ordered}
-        tables, rules = [], []
-        for one in (c for c in program.collections if c.name in ordered and c.kind != "table"):
-            name, row = f"{one.name}_so_far", tuple(ir.Var(c.name) for c in one.columns)
+        tables = []
+        rules = []
+        for one in program.collections:
+            if one.name not in ordered or one.kind == "table":
+                continue
+            name = f"{one.name}_so_far"
+            row = tuple(ir.Var(c.name) for c in one.columns)
             tables.append(
                 ir.Collection(name, "table", tuple(replace(c, key=False) for c in one.columns))
             )

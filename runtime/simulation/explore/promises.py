@@ -101,7 +101,7 @@ def _assumed_rows(
         if move is not None:
             state = space.successor(state, move)[0]
         for node, local in zip(space.nodes, state.locals, strict=True):
-            arrived = [messages[number] for number in (move.taken if move else ())]
+            arrived = [messages[number] for number in move.taken] if move else []
             for assumption in node.member.program.assumptions:
                 name = assumption.collection
                 rows = [m.row for m in arrived if m.receiver == node.index and m.collection == name]

@@ -208,7 +208,10 @@ class RaceSearch:
         failures: Failures,
         clock: Clock = slowing,
     ) -> None:
-        self.whole, self.part, self._clock, self._failures = whole, part, clock, failures
+        self.whole = whole
+        self.part = part
+        self._clock = clock
+        self._failures = failures
         self._of_verdicts = [
             Goal(verdict.collection, wanted, tuple(p for p in verdict.points if not p.guards))
             for verdict, wanted in verdicts
@@ -272,9 +275,10 @@ class RaceSearch:
                 goal = replace(goal, points=own, needs_a_point=True)
                 found += filter(None, [self._replayed(goal, runs)])
         shown = {id for race in (*known, *found) for id in race.points}
-        for goal in (
-            self._of_points[p.id] for p in points if p.id in self._of_points.keys() - shown
-        ):
+        for p in points:
+            if p.id not in self._of_points.keys() - shown:
+                continue
+            goal = self._of_points[p.id]
             if runs.witness(goal.wanted):
                 found += filter(None, [self._replayed(goal, runs)])
         return found
@@ -346,7 +350,8 @@ class RaceSearch:
         self, goals: Sequence[Goal], ticks: int, with_variations: bool = False
     ) -> Iterator[Race]:
         """Yield at most one race for each goal."""
-        limit, left = self.ticks + ticks, list(goals)
+        limit = self.ticks + ticks
+        left = list(goals)
 
         def drawn() -> Iterator[Trial]:
             for seed in range(INPUTS):
@@ -369,7 +374,8 @@ class RaceSearch:
 
     def _varied(self, goals: Sequence[Goal], ticks: int) -> Iterator[Trial]:
         """Grow an input until the goals' collections get rows, then yield a trial per variation."""
-        limit, variations = self.ticks + ticks, Variations(self.part)
+        limit = self.ticks + ticks
+        variations = Variations(self.part)
         wanted = {name for goal in goals for _, name in goal.wanted}
 
         def filled_by(inserts: Sequence[Insert]) -> set[str]:
@@ -416,7 +422,9 @@ class RaceSearch:
         inserts = honest(self.part, trial.inserts)
         inserts += end_of_input_inserts(self.part, inserts, 0)
         walker = Walker(self.part, inserts, self.nodes, self.judged, trial.is_doubled)
-        space, chance, ends = walker.space, random.Random(trial.seed), []
+        space = walker.space
+        chance = random.Random(trial.seed)
+        ends = []
         for number, style in enumerate(filter(walker.is_of_use, trial.styles)):
             end = walker.walk(style, trial.faults if number else NO_FAULTS, chance)
             if end is None:
@@ -491,9 +499,11 @@ class RaceSearch:
 
         The shorter runs have the same difference, and still show one of the points of order.
         """
-        (difference,), inserts = race.witness.differences, race.witness.inserts
+        (difference,) = race.witness.differences
+        inserts = race.witness.inserts
         cut = race.witness.at(difference.node, with_inputs=True)
-        schedules, is_alone = [cut.first, cut.second], len(goal.points) == 1
+        schedules = [cut.first, cut.second]
+        is_alone = len(goal.points) == 1
         stops = [difference.node in one.stopped for one in schedules]
 
         def shown(runs: Sequence[Replayed]) -> Iterator[Point]:
@@ -515,7 +525,8 @@ class RaceSearch:
         for some in (shortest, schedules):
             if (runs := replays(self.reference, inserts, some)) is None or not differ(runs):
                 continue
-            witness, points = Witness(inserts, some[0], some[1], (difference,)), race.points
+            witness = Witness(inserts, some[0], some[1], (difference,))
+            points = race.points
             if not has_point:  # the deletion or the fault is in a tick that the report leaves out
                 gone = {one.id for one in goal.points if one.kind in OF_ONE_TICK}
                 points = tuple(id for id in points if id not in gone)
@@ -542,7 +553,8 @@ class RaceSearch:
 
     def _time(self, witness: Witness) -> Time:
         """Return how two runs depend on the clock, by replaying them without any timeout."""
-        (difference,), schedules = witness.differences, (witness.first, witness.second)
+        (difference,) = witness.differences
+        schedules = (witness.first, witness.second)
         has_times = any(map(has_a_time, difference.first + difference.second))
 
         def effects(nodes: ExploredNodes) -> list[object] | None:
@@ -561,13 +573,12 @@ class RaceSearch:
 
     def _read(self, race: Race, runs: Sequence[Replayed], time: Time) -> Race:
         """Return a race with what its runs say about its collection, and about each point."""
-        schedules, (difference,) = (
-            (race.witness.first, race.witness.second),
-            race.witness.differences,
-        )
+        schedules = (race.witness.first, race.witness.second)
+        (difference,) = race.witness.differences
         timers = {(self.whole.nodes[index], name) for index, name, _ in timers_of(self.whole)}
         readings = {"": reading(contrast(schedules, difference.node, timers, time))}
-        for point in (self._points[id] for id in race.points):
+        for id in race.points:
+            point = self._points[id]
             heads = [*heads_of(point, self.whole)]
             busy = [tick.node for tick in schedules[0].ticks if tick.node in dict(heads)]
             found = contrast(schedules, (difference.node, *busy)[-1], timers, time)

@@ -55,11 +55,15 @@ def contrast(
     for own, run in zip(ticks, runs, strict=True):
         for position, tick in enumerate(run.ticks):
             senders |= {(to, name, order_key(row)): tick.node for to, name, row in tick.sent}
-            for name, row in () if tick.lost else tick.taken:
+            if tick.lost:
+                continue
+            for name, row in tick.taken:
                 one = tick.node, name, order_key(() if (tick.node, name) in timers else row)
                 rows[one] = row
                 own.setdefault(one, []).append(position)
-    for one in (one for one in rows if one[:2] in timers):  # timers go on firing after a run
+    for one in rows:  # timers go on firing after a run
+        if one[:2] not in timers:
+            continue
         for own, run in zip(ticks, runs, strict=True):
             own.setdefault(one, [len(run.ticks)])
     common = [one for one in ticks[0] if one in ticks[1]]

@@ -26,8 +26,12 @@ from bloomish.targets.spec import TargetSpec
 
 CONTRADICTED = "no flagged rule is left to settle, but {}: see `bloomish check --coordinate`"
 NOT_FINAL = "it is declared `final=True`, but a simulated run hands out {}, and then takes it back"
-RUNS, ROWS, TICKS = 3, 4, 2_000
-"""How many runs try the final outputs, with how many rows for each input, and for how long."""
+RUNS = 3
+"""How many runs try the final outputs."""
+ROWS = 4
+"""How many rows each input gets in such a run."""
+TICKS = 2_000
+"""How many ticks such a run may take."""
 
 
 def tested(coordinated: Coordinated, original: Checkable) -> Coordinated:
@@ -84,7 +88,8 @@ def _wrong_rows(result: Target) -> dict[str, str]:
             world.at(one.time, world.insert, one.node, one.collection, one.rows)
         world.run(4 * SECOND, TICKS)
         for member, output in cluster.collections("output"):
-            node, name = member.node, output.name
+            node = member.node
+            name = output.name
             if output.final and world.nodes[node].up:
                 for row in {*world.outputs(node, name)} - {*world.rows(node, name)}:
                     text = row_text(name, row)

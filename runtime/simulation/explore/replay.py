@@ -145,7 +145,8 @@ def replay(
         run.add(node.name, node.boot())
     heard: set[int] = set()
     for position, tick in enumerate(schedule.ticks):
-        node, state = by_name[tick.node], run.states[tick.node][-1]
+        node = by_name[tick.node]
+        state = run.states[tick.node][-1]
         taken = {registry.number(node.index, name, row): name for name, row in tick.taken}
         given = inputs.union(*run.sent.values())
         if any(n not in given and (node.name, name) not in timers for n, name in taken.items()):

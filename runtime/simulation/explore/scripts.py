@@ -123,12 +123,16 @@ class ScriptWalker(Walker):
                 before = self._prepare(idle=1)
             else:
                 before = self._prepared = self._prepared or self._prepare(idle=0)
-            self._at, self._firings = before.end.state, self._fired_before.copy()
-            self._held, self.violated = {*self.inserts} - {*self._setup}, [*before.violated]
-            rests, deliveries = [*before.rests], []
+            self._at = before.end.state
+            self._firings = self._fired_before.copy()
+            self._held = {*self.inserts} - {*self._setup}
+            self.violated = [*before.violated]
+            rests = [*before.rests]
+            deliveries = []
             tested = self._tested[::-1] if script.order == "reversed" else self._tested
             is_serial = script.order in ("serial", "late", "reversed")
-            for requests in [(one,) for one in tested] if is_serial else [tested]:
+            batches = [(one,) for one in tested] if is_serial else [tested]
+            for requests in batches:
                 deliveries += self._serve(requests, script)
                 rests.append(content_of(self.space, self._at))
             if self._held:  # the rows that say that the input has ended
@@ -141,11 +145,14 @@ class ScriptWalker(Walker):
 
     def _later(self, end: int) -> Content | None:
         """Return what the nodes hold once all timeouts have expired; None if that never settles."""
-        self._at, self._held = end, set()
+        self._at = end
+        self._held = set()
         if self._is_timeless:
             return content_of(self.space, end)
         try:
-            for node in (one for one in self.space.nodes if one.reads_the_time):
+            for node in self.space.nodes:
+                if not node.reads_the_time:
+                    continue
                 taken = self._local(self.space.states[self._at], node.index).number
                 for _ in range(CALM_TICKS + LONGEST_DELAY - taken):
                     self._tick(node.index, ())
@@ -162,7 +169,9 @@ class ScriptWalker(Walker):
         return later is not None and part_of(later, wanted) == part_of(end.content, wanted)
 
     def _prepare(self, idle: int) -> Played:
-        self._at, self._held, self.violated = 0, {*self.inserts}, []
+        self._at = 0
+        self._held = {*self.inserts}
+        self.violated = []
         self._firings = Counter()
         self._come_to_rest()
         for node in [*range(len(self.space.nodes))] * idle:
@@ -198,7 +207,9 @@ class ScriptWalker(Walker):
         """The depth of each parcel that is under way, and the request that has caused it."""
         sides: dict[int, int] = {}
         deliveries: list[Delivery] = []
-        twice, lost, cause = script.twice, script.lost, (0, 0)
+        twice = script.twice
+        lost = script.lost
+        cause = (0, 0)
         for _ in range(MOVES):
             state = self.space.states[self._at]
             running = (n for n in range(len(state.locals)) if not self._local(state, n).stopped)
@@ -218,15 +229,19 @@ class ScriptWalker(Walker):
                 first = min(waiting, key=lambda one: causes[one][1] != sides[receivers[one]])
             elif script.order == "stalled":
                 first = min(waiting, key=lambda one: _turn_if_stalled(*causes[one]))
-            node, cause, parcels = receivers[first], causes[first], [first]
+            node = receivers[first]
+            cause = causes[first]
+            parcels = [first]
             if script.order == "batched" and isinstance(first, int):
                 parcels = [
                     *sorted(p for p in waiting if isinstance(p, int) and receivers[p] == node)
                 ]
-            move, before = taking(node, tuple(parcels)), self._at
+            move = taking(node, tuple(parcels))
+            before = self._at
             name = self.messages[first].collection if isinstance(first, int) else None
             if name == lost and self._can_be_lost(move.taken[0]):
-                move, lost = move._replace(lost=True), ""
+                move = move._replace(lost=True)
+                lost = ""
             elif name == twice and self._can_arrive_twice(move.taken[0]):
                 self._step(move._replace(kept=move.taken))
                 twice = ""

@@ -131,7 +131,9 @@ def differing_copies(
         return (name, order_key(row[1:])) if is_addressed else each_message(node, name, row)
 
     held = view.held(run.end.content)
-    for pair in (pair for pair in pairs if held.get(pair[0]) != held.get(pair[1])):
+    for pair in pairs:
+        if held.get(pair[0]) == held.get(pair[1]):
+            continue
         kind: HarmKind = "lost message" if run.script.lost else "copies differ"
         together = partial(unit, [node for node, _ in pair])
         yield Sighting(kind, pair[0][1], (run,), pair, partial(describe, *pair), unit=together)
@@ -209,8 +211,10 @@ def torn_request(
     `names` has the names of the nodes.  `change` has a table that the second part changes, as it
     was.
     """
-    ((place, before),), failed = change.items(), parts[0]
-    node, message = names[failed.message.receiver], failed.message
+    ((place, before),) = change.items()
+    failed = parts[0]
+    node = names[failed.message.receiver]
+    message = failed.message
     held = view.held(run.end.content)
     untouched = {one: held.get(one, frozenset()) for one in view.compared if one[0] == node}
 

@@ -148,7 +148,8 @@ class StateSpace:
                     flying &= ~(1 << message)
         for message in step.sent:
             flying |= 1 << message
-        queues, sent = state.queues, step.sent
+        queues = state.queues
+        sent = step.sent
         if move.batches or step.batches:
             queues = pushed(popped(queues, move.batches), step.batches)
             sent += messages_of(step.batches)

@@ -23,10 +23,10 @@ from bloomish.runtime.simulation.world.relevant import NodeCollection
 from bloomish.runtime.simulation.world.simulated_cluster import EPOCH, SimulatedCluster
 from bloomish.runtime.simulation.world.workload import Insert
 
-MOVES, ROUNDS = 150, 8
-"""A run is given up if the network is not empty after MOVES moves, or if nodes still change after
-ROUNDS rounds.
-"""
+MOVES = 150
+"""A run is given up if the network is not empty after this many moves."""
+ROUNDS = 8
+"""A run is given up if nodes still change after this many rounds."""
 LONGEST_DELAY = 29
 """The clock of a search is at most 2**LONGEST_DELAY seconds ahead, which is 17 years."""
 PATIENCE = 30
@@ -112,12 +112,17 @@ class Walker(Explorer):
 
     def walk(self, style: Style, faults: Faults, chance: random.Random) -> ExploredOutcome | None:
         """Return how one schedule ends, or None if it is unusable."""
-        self._at, self._firings, self._taken = 0, Counter(), set()
+        self._at = 0
+        self._firings = Counter()
+        self._taken = set()
         try:
             self._deliver(style, faults, chance)
             end = self._rest(Style("oldest", style.share), chance)
             if style.silence is not None:
-                for node in (one.index for one in self.space.nodes if one.reads_the_time):
+                for one_1_ in self.space.nodes:
+                    if not one_1_.reads_the_time:
+                        continue
+                    node = one_1_.index
                     self._be_silent(node, style.silence)
                 self._deliver(style, NO_FAULTS, chance)
                 end = self._rest(style, chance)
@@ -166,7 +171,8 @@ class Walker(Explorer):
                 self._go(ExplorerMove(awake[0], ()))
             elif crashing and not awake and age and chance.random() < 0.3:
                 self._go(ExplorerMove(chance.choice(crashing), (), crash=True))
-                crashing, is_cut = [], True
+                crashing = []
+                is_cut = True
             elif chance.random() < style.noise:
                 self._disturb(chance.choice(running), chance)
             elif style.delay and (late := [one for one in waiting if one[1] not in delayed]):
@@ -272,7 +278,9 @@ class Walker(Explorer):
         raise Unusable
 
     def _round(self, style: Style, chance: random.Random) -> None:
-        for node in range(len(self.space.nodes)) if self._repeats else ():
+        if not self._repeats:
+            return
+        for node in range(len(self.space.nodes)):
             for message in self._repeated(node):
                 state = self.space.states[self._at]
                 if message in self._repeated(node) and not self._local(state, node).stopped:
@@ -290,7 +298,8 @@ class Walker(Explorer):
 
         A round without a change does not prove this if rules wait for a time, or read `random()`.
         """
-        self._at, chance = end.state, random.Random(0)
+        self._at = end.state
+        chance = random.Random(0)
         try:
             for _ in range(0 if self._is_timeless else PATIENCE):
                 self._round(Style("oldest"), chance)

@@ -19,7 +19,10 @@ from bloomish.runtime.simulation.explore.witness import (
     WitnessTick,
 )
 
-STEP, GAP, LEFT, TOP = 92, 46, 130, 34
+STEP = 92
+GAP = 46
+LEFT = 130
+TOP = 34
 _STYLE = """
 body { font: 14px/1.5 system-ui, sans-serif; margin: 24px; color: #1d2733; background: #fff; }
 h2 { margin: 28px 0 4px; } h3 { margin: 12px 0 0; font-size: 14px; }
@@ -141,7 +144,8 @@ def _tick(
     ticks: Sequence[WitnessTick],
     y: dict[str, int],
 ) -> list[str]:
-    x, here = LEFT + STEP * number, y[tick.node]
+    x = LEFT + STEP * number
+    here = y[tick.node]
     out = []
     for position, (collection, row) in enumerate(tick.taken):
         tooltip = html.escape(row_text(collection, row))

@@ -332,7 +332,9 @@ class EveryRun:
             for fact, literal in known.items():
                 found[fact].append((literal, ()))
             for rule in stratum.rules:
-                for match in () if rule.aggregates else self._possible(rule, tick):
+                if rule.aggregates:
+                    continue
+                for match in self._possible(rule, tick):
                     literal = self._matched(rule, match, tick, heads)
                     if literal != FALSE:
                         needs = _inner(rule, match, heads, tick.time)
@@ -363,7 +365,8 @@ class EveryRun:
                 for place, aggregate in enumerate(rule.aggregates)
             ]
             for chosen in product(*results):
-                plain, computed = iter(group), iter(chosen)
+                plain = iter(group)
+                computed = iter(chosen)
                 literal = self.gates.all_of(one for _, one in chosen)
                 row = tuple(
                     next(computed)[0] if isinstance(arg, ir.Aggregate) else next(plain)
@@ -381,7 +384,8 @@ class EveryRun:
         present = {value: self.gates.any_of(literals) for value, literals in by_value.items()}
         if name == "count":
             return self._counts(present.values())
-        results, better = [], FALSE
+        results = []
+        better = FALSE
         for value in sorted(present, key=order_key, reverse=name == "max"):
             results.append((value, self.gates.all_of((present[value], -better))))
             better = self.gates.any_of((better, present[value]))

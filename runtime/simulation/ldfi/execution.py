@@ -289,7 +289,8 @@ def _aggregate(
             _AGGREGATES[aggregate.name]([member.head[1][position] for member in members])
             for position, aggregate in enumerate(rule.aggregates)
         ]
-        plain, computed = iter(group), iter(results)
+        plain = iter(group)
+        computed = iter(results)
         row = tuple(
             next(computed) if isinstance(arg, ir.Aggregate) else next(plain)
             for arg in rule.rule.args

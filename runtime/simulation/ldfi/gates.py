@@ -51,7 +51,8 @@ class Gates:
     def clauses(self, roots: Iterable[int]) -> Iterator[list[int]]:
         """Yield the clauses that define these literals and everything that they depend on."""
         yield [TRUE]
-        waiting, done = [abs(root) for root in roots], set[int]()
+        waiting = [abs(root) for root in roots]
+        done = set[int]()
         while waiting:
             literal = waiting.pop()
             if literal in done:

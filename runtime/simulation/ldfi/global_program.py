@@ -212,9 +212,11 @@ class _Translator:
         if rule.op == "<~":
             node = args[0]
         elif rule.op == "<-":
-            head, operator = f"{head}@delete", "<="
+            head = f"{head}@delete"
+            operator = "<="
         elif rule.op == "<+-":
-            head, operator = f"{head}@replace", "<="
+            head = f"{head}@replace"
+            operator = "<="
         name = f"{self.role}.{rule.name}"
         return ir.Rule(name, head, (node, *args), operator, tuple(body), span=span)
 

@@ -22,7 +22,9 @@ from bloomish.runtime.simulation.ldfi.text import (
 )
 from bloomish.runtime.simulation.world.stated import POST
 
-CERTIFIED, COUNTEREXAMPLE, STOPPED = "certified", "counterexample", "stopped"
+CERTIFIED = "certified"
+COUNTEREXAMPLE = "counterexample"
+STOPPED = "stopped"
 UNTESTED = "untested"
 
 

@@ -65,5 +65,6 @@ def vacuous(goals: Collection[object], pre: Collection[object]) -> str:
 
 def violations(run: RecordedRun, goals: Collection[Row], eot: int) -> list[Row]:
     """Return the goals (rows of `post` without faults) that are missing although `pre` holds."""
-    pre, post = run.rows(PRE, eot), run.rows(POST, eot)
+    pre = run.rows(PRE, eot)
+    post = run.rows(POST, eot)
     return [row for row in goals if row not in post and row in pre]

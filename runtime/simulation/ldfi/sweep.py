@@ -294,7 +294,8 @@ class _Sweep:
         time: int,
     ) -> NodeTick:
         """Run one tick of one node, without the messages of the `silenced` senders."""
-        node, local = self.nodes[receiver], state.locals[receiver]
+        node = self.nodes[receiver]
+        local = state.locals[receiver]
         if self.bounds.mode == "frozen" and receiver in state.down:
             return NodeTick(local, taken=tuple(heads(state.queues, receiver)))
         arrived = {n for s, numbers in arriving.items() if s not in silenced for n in numbers}
@@ -409,7 +410,8 @@ class _Sweep:
 
         All of them are needed, because the search tries each step without a fault first.
         """
-        result.faults, result.complete = faults, False
+        result.faults = faults
+        result.complete = False
         result.broken = tuple(self.broken(faults))
         result.ticks = tuple(self.message_ticks(faults))
 

@@ -40,7 +40,9 @@ def sent_rows(run: RecordedRun) -> SentRows:
     sent: SentRows = {}
     for tick in run.ticks:
         for fired in tick.fired:
-            for match in fired.members if fired.receiver is not None else ():
+            if fired.receiver is None:
+                continue
+            for match in fired.members:
                 if match.node is None or match.node == fired.receiver:
                     continue
                 if not is_down(run, str(match.node), tick.time):

@@ -166,7 +166,8 @@ def parse_history(lines: Iterable[str], name: str = "history") -> History:
 
     An incomplete last line is left out, because the program that wrote it may have been killed.
     """
-    header, headed = HistoryHeader(), False
+    header = HistoryHeader()
+    headed = False
     notes: list[tuple[int, HistoryNote]] = []
     events: list[tuple[int, HistoryEvent]] = []
     latest: int | None = None
@@ -176,7 +177,8 @@ def parse_history(lines: Iterable[str], name: str = "history") -> History:
         if fields.get("type") == "history":
             if headed or events or notes:
                 raise InvalidHistory(name, number, "only the first line can have the type history")
-            header, headed = _header(name, number, fields), True
+            header = _header(name, number, fields)
+            headed = True
             continue
         time = _whole(name, number, fields, "time", number)
         if latest is not None and time < latest:
@@ -239,7 +241,8 @@ def _header(name: str, line: int, fields: dict[str, Any]) -> HistoryHeader:
             name, line, f"version {version} cannot be read, only version {VERSION}"
         )
     del fields["type"]
-    model, initial = fields.pop("model", ""), fields.pop("initial", None)
+    model = fields.pop("model", "")
+    initial = fields.pop("initial", None)
     return HistoryHeader("" if model is None else str(model), initial, fields)
 
 

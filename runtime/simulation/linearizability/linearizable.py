@@ -271,7 +271,9 @@ class OrderSearch:
             after = effect.after(frame.state)
             if after is None or not self._possible(after):
                 continue
-            first, mask, used = frame.first, frame.mask, frame.used
+            first = frame.first
+            mask = frame.mask
+            used = frame.used
             if choice >= count:
                 if after == frame.state:
                     continue  # the operation changes nothing, so it can be left out

@@ -188,7 +188,8 @@ def _owner(operation: ClientOperation) -> str:
 
 
 def _acquire(operation: ClientOperation) -> Effect:
-    owner, token = _owner(operation), operation.answer
+    owner = _owner(operation)
+    token = operation.answer
     if type(token) is int:
         fenced = (owner, token)
         return Effect(lambda state: fenced if state[0] == FREE and token > state[1] else None)
@@ -255,7 +256,8 @@ def _prefixes(
 
 
 def _append_item(operation: ClientOperation) -> Effect:
-    item, answered = json_text(operation.value), _answered_state(operation, _items)
+    item = json_text(operation.value)
+    answered = _answered_state(operation, _items)
 
     def append(state: tuple[str, ...]) -> tuple[str, ...] | None:
         after = (*state, item)
@@ -282,7 +284,8 @@ def _word(value: Any) -> str:
 
 
 def _append_word(operation: ClientOperation) -> Effect:
-    word, answered = _word(operation.value), _answered_state(operation, _word)
+    word = _word(operation.value)
+    answered = _answered_state(operation, _word)
 
     def append(state: str) -> str | None:
         after = state + word
@@ -312,7 +315,8 @@ def _number(value: Any) -> int | float:
 
 
 def _add_number(operation: ClientOperation) -> Effect:
-    amount, answered = _number(operation.value), _answered_state(operation, _number)
+    amount = _number(operation.value)
+    answered = _answered_state(operation, _number)
 
     def add(state: int | float) -> int | float | None:
         after = state + amount

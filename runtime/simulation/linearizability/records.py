@@ -37,7 +37,8 @@ def records(lines: Iterable[str], name: str) -> Iterator[Record]:
 
     An incomplete last line is left out, because the program that wrote it may have been killed.
     """
-    rest, begun = iter(lines), False
+    rest = iter(lines)
+    begun = False
     for number, line in enumerate(rest, start=1):
         start = line.strip()
         if start[:1] in ("[", "(", "#", ";") or start[:2] == "{:":
@@ -102,10 +103,13 @@ def _logged(lines: Iterable[str], first: int, name: str) -> Iterator[Record]:
 
 def _forms(text: str, name: str) -> Iterator[Record]:
     """Yield the records of a text that is one JSON list, or EDN."""
-    line, before = 1, 0
+    line = 1
+    before = 0
     try:
-        for place, fields in _json_items(text) if _JSON.match(text) else read_edn(text):
-            line, before = line + text.count("\n", before, place), place
+        items = _json_items(text) if _JSON.match(text) else read_edn(text)
+        for place, fields in items:
+            line = line + text.count("\n", before, place)
+            before = place
             if not isinstance(fields, dict):
                 shown = text.split("\n")[line - 1].strip()[:40]
                 raise InvalidHistory(name, line, f"not an object or a map: {shown}")
@@ -123,7 +127,8 @@ def _forms(text: str, name: str) -> Iterator[Record]:
 
 def _json_items(text: str) -> Iterator[tuple[int, Any]]:
     """Yield the items of a JSON list with their places."""
-    decoder, place = json.JSONDecoder(), text.index("[") + 1
+    decoder = json.JSONDecoder()
+    place = text.index("[") + 1
     while (found := _SPACE.match(text, place)) and text[found.end() : found.end() + 1] != "]":
         value, place = decoder.raw_decode(text, found.end())
         yield found.end(), value

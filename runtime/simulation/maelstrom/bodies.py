@@ -17,8 +17,9 @@ from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.cells import from_json
 from bloomish.runtime.trace.trace import plain_value
 
-CLIENT, MSG_ID = "client", "msg_id"
-"""The columns that say which request a row belongs to."""
+# The columns that say which request a row belongs to.
+CLIENT = "client"
+MSG_ID = "msg_id"
 
 
 class BadRequest(ValueError):
@@ -29,8 +30,10 @@ class BadRequest(ValueError):
         self.code = code
 
 
-NOT_SUPPORTED, MALFORMED, ABORTED = 10, 12, 14
-"""Error codes.  They promise that the request has no effect."""
+# Error codes.  They promise that the request has no effect.
+NOT_SUPPORTED = 10
+MALFORMED = 12
+ABORTED = 14
 
 
 class Bodies:

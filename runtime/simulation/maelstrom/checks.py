@@ -23,8 +23,9 @@ from bloomish.runtime.simulation.maelstrom.run import Run
 
 Check = Callable[[Run], Iterator[str]]
 
-NO_SUCH_KEY, OTHER_VALUE = 20, 22
-"""The error codes with which a key-value store reports a missing key or a failed `cas`."""
+# The error codes with which a key-value store reports a missing key or a failed `cas`.
+NO_SUCH_KEY = 20
+OTHER_VALUE = 22
 
 
 def each_kind_succeeds(run: Run) -> Iterator[str]:
@@ -115,7 +116,8 @@ def _on_register(operation: ClientOperation) -> ClientOperation:
 
     Maelstrom reports a failed `cas` as an error.  In the model, it is an answer of false.
     """
-    asked, answer = operation.value, operation.answer or {}
+    asked = operation.value
+    answer = operation.answer or {}
     refused = answer.get("code") in (NO_SUCH_KEY, OTHER_VALUE)
     if refused:
         operation = replace(operation, outcome="ok")
@@ -137,7 +139,8 @@ def strictly_serializable(run: Run) -> Iterator[str]:
 
 
 def _transaction(operation: ClientOperation) -> Effect:
-    steps, answered = operation.value, operation.answer
+    steps = operation.value
+    answered = operation.answer
 
     def execute(state: Any) -> Hashable | None:
         store = dict(state)

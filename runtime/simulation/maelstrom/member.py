@@ -81,10 +81,12 @@ class Member:
 
         All of its rosters list all nodes.
         """
-        program, externals = compiled.program, compiled.externals
+        program = compiled.program
+        externals = compiled.externals
         bodies = Bodies(program)
         init = (await self._init)["body"]
-        name, nodes = init["node_id"], init["node_ids"]
+        name = init["node_id"]
+        nodes = init["node_ids"]
         rules = make_evaluator(
             program,
             externals,
@@ -107,7 +109,8 @@ class Member:
         node.begin()
         if _is_ready(node):
             self._answer_init()
-        early, self._early = self._early or [], None
+        early = self._early or []
+        self._early = None
         self._handle(early)
         while not _is_ready(node):
             await asyncio.sleep(LOOK_AGAIN)

@@ -95,7 +95,8 @@ class Network:
 
     def _write(self, message: Message) -> None:
         message = json.loads(json.dumps(message))
-        sender, receiver = message["src"], message["dest"]
+        sender = message["src"]
+        receiver = message["dest"]
         if sender in self.deaf:
             return
         if receiver in self._members:

@@ -121,7 +121,8 @@ class _Output:
 
     def flush(self) -> None:
         """Write everything now."""
-        data, self._lines = "".join(self._lines).encode(), []
+        data = "".join(self._lines).encode()
+        self._lines = []
         try:
             while data:
                 data = data[os.write(self._file, data) :]

@@ -123,7 +123,9 @@ class _Runner:
         return self._chance.expovariate(1 / mean) if self._settings.varying else mean
 
     async def run(self) -> Run:
-        settings, network, done = self._settings, self._network, self._done
+        settings = self._settings
+        network = self._network
+        done = self._done
         await network.start()
         if self._clients.topology:
             await self._tell_topology()
@@ -170,8 +172,10 @@ class _Runner:
 
         After an unknown outcome, a new client takes over.
         """
-        settings, chance = self._settings, self._chance
-        client, process = self._network.client(), number
+        settings = self._settings
+        chance = self._chance
+        client = self._network.client()
+        process = number
         answers: list[Message] = []
         while True:
             await asyncio.sleep(chance.expovariate(settings.rate / settings.nodes))
@@ -186,7 +190,9 @@ class _Runner:
             if outcome == "ok":
                 answers.append(answer)
             elif outcome == "info":
-                client, process, answers = self._network.client(), self._processes, []
+                client = self._network.client()
+                process = self._processes
+                answers = []
                 self._processes += 1
 
     async def _ask(self, client: Client, node: str, request: Message) -> tuple[Any, Any]:
@@ -198,7 +204,8 @@ class _Runner:
             return ("fail" if failure.definite else "info"), failure.body
 
     def _record(self, process: int, kind: Any, request: Message, value: Any, node: str) -> None:
-        f, key = request["type"], request.get("key")
+        f = request["type"]
+        key = request.get("key")
         self._done.events.append(HistoryEvent(_now(), process, kind, f, key, value, node=node))
 
 

@@ -76,7 +76,8 @@ class MaelstromPeer:
         """Pass on a frame of the peer, and measure the round trip."""
         now = _clock()
         self.received += 1
-        was_unreachable, self._unanswered_since = self.unreachable, None
+        was_unreachable = self.unreachable
+        self._unanswered_since = None
         self._heard = (message["clock"], now)
         if "echo" in message:
             self.round_trip = now - message["echo"]

@@ -67,7 +67,8 @@ def _registers(chance: random.Random, number: int, answers: Sequence[Message]) -
 
     The key changes every 100 requests, because long histories take long to check.
     """
-    key, value = number // 100, chance.randrange(5)
+    key = number // 100
+    value = chance.randrange(5)
     match chance.randrange(3):
         case 0:
             return {"type": "read", "key": key}

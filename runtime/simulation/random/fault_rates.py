@@ -62,7 +62,8 @@ _COUNTS = {field.name for field in fields(FaultRates) if field.type == "int"}
 def parse_rates(text: str) -> FaultRates:
     """Read words such as `network` or `loss=0.2,restart=1`; later words override earlier ones."""
     rates = FaultRates()
-    for word in (part.strip() for part in text.split(",")):
+    for part in text.split(","):
+        word = part.strip()
         if word in PRESETS:
             rates = PRESETS[word]
             continue
@@ -120,7 +121,8 @@ def draw_faults(
     if error := round(rates.clock_error * SECOND):
         faults += [NodeFault("skew", node, amount=chance.randint(-error, error)) for node in nodes]
     for _ in range(chance.randint(0, rates.wrong_clock)):
-        start, amount = chance.randrange(horizon), chance.choice((-8, 1, 8, 48)) * 3600 * SECOND
+        start = chance.randrange(horizon)
+        amount = chance.choice((-8, 1, 8, 48)) * 3600 * SECOND
         end = _end(chance, start, horizon)
         for node in chance.sample(list(nodes), chance.choice((1, len(nodes)))):
             faults += [

@@ -167,7 +167,8 @@ def _played(
         planned: Sequence[ScheduledFault] = [*drawn, *settings.faults]
         rates = settings.rates
     else:
-        planned, rates = schedule, FaultRates()
+        planned = schedule
+        rates = FaultRates()
     world = JudgedWorld(cluster, seed, rates, planned, settings.evaluator, recorder)
     for insert in inserts_of_seed(settings, seed):
         world.at(insert.time, world.insert, insert.node, insert.collection, insert.rows)

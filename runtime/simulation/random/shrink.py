@@ -40,7 +40,8 @@ def shrink(
         for left_out in range(len(chunks)):
             rest = [item for n, chunk in enumerate(chunks) if n != left_out for item in chunk]
             if runs < max_runs and still_fails(rest):
-                needed, pieces = rest, max(2, pieces - 1)
+                needed = rest
+                pieces = max(2, pieces - 1)
                 break
         else:
             if pieces >= len(needed):

@@ -67,12 +67,14 @@ def run_seeds(
     if last.violations and schedule is None:
         faults, last = _shrunk(settings, last)
     doubts = [*dict.fromkeys(doubt for one in outcomes for doubt in one.doubts)]
-    for wait, choice in () if last.violations else needless_waits(settings.cluster):
-        if choice:
-            doubts.append(f"{wait.collection} of {wait.node}: {wait.text}. Write {choice}")
-        else:
-            violation = Violation(*wait[:4], last.time, wait.text)
-            last, faults = replace(last, violations=(*last.violations, violation)), ()
+    if not last.violations:
+        for wait, choice in needless_waits(settings.cluster):
+            if choice:
+                doubts.append(f"{wait.collection} of {wait.node}: {wait.text}. Write {choice}")
+            else:
+                violation = Violation(*wait[:4], last.time, wait.text)
+                last = replace(last, violations=(*last.violations, violation))
+                faults = ()
     report = _report(settings, outcomes, last, faults, seconds) | {"warnings": doubts}
     return Summary(report, _tried(settings.cluster, outcomes), last, faults)
 

@@ -162,13 +162,12 @@ class SimulatedRun:
 
     def why(self, node: str, row: str) -> str:
         """Return why a node has a row now, or why not.  `row` is as for `bloomish why`."""
-        member, world = self.world.cluster.member(node), self.world
+        member = self.world.cluster.member(node)
+        world = self.world
         service = member.program.service
         program = service.source if service and service.source else member.program
-        rules, budget = (
-            Rules(program, member.externals, world.cluster.rosters, world.seed),
-            Budget(),
-        )
+        rules = Rules(program, member.externals, world.cluster.rosters, world.seed)
+        budget = Budget()
         held = {
             name: world.rows(node, name)
             for name in rules.schemas
@@ -256,7 +255,8 @@ def simulate(
                 return None, world
 
             repeated = None if schedule is None else parse_schedule(schedule, simulated.nodes)
-            for seed in range(seeds) if isinstance(seeds, int) else seeds:
+            seeds_to_try = range(seeds) if isinstance(seeds, int) else seeds
+            for seed in seeds_to_try:
                 failure, world = attempt(seed, repeated)
                 if failure is not None:
                     raise _shrunk_failure(attempt, seed, failure, world) from failure

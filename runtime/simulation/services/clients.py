@@ -41,12 +41,14 @@ PATIENCE = (SECOND // 4, SECOND // 2, SECOND, 6 * SECOND)
 lost."""
 PAUSE = SECOND // 10
 SESSIONS = 4
-RUSHES, RUSH = 2, 10
-"""RUSHES: how many escrow calls of a run are repeated by many clients at once. RUSH: how often each
-of these clients repeats the call.
-"""
-DOOMED, MOST_ATTEMPTS = 0.4, 100
-"""For a task with at most MOST_ATTEMPTS attempts, the share DOOMED of its rows fail every time."""
+RUSHES = 2
+"""How many escrow calls of a run are repeated by many clients at once."""
+RUSH = 10
+"""How often each of these clients repeats the call."""
+DOOMED = 0.4
+"""The share of a task's rows that fail every time."""
+MOST_ATTEMPTS = 100
+"""Rows fail every time only for a task with at most this many attempts."""
 
 
 @dataclass
@@ -100,7 +102,9 @@ class Clients:
     """All clients of one service."""
 
     def __init__(self, replicas: Replicas) -> None:
-        self.replicas, self._world, self._machine = replicas, replicas.world, replicas.machine
+        self.replicas = replicas
+        self._world = replicas.world
+        self._machine = replicas.machine
         self._chance = random.Random(f"clients/{self._world.seed}")
         self._inventor = Inventor(self._machine, self._chance)
         program = self._world.cluster.member(replicas.nodes[0]).program
@@ -154,8 +158,10 @@ class Clients:
             known = ", ".join(self.names)
             raise RequestFailed(f"{name!r} is no operation or query; clients can call: {known}")
         signature = self._signature(name)
-        key, latest = named.pop("idempotency_key", None), named.pop("latest", False)
-        caller, cursor = named.pop(CALLER, ""), named.pop(signature.cursor_option, None)
+        key = named.pop("idempotency_key", None)
+        latest = named.pop("latest", False)
+        caller = named.pop(CALLER, "")
+        cursor = named.pop(signature.cursor_option, None)
         limit = signature.page_size(named.pop(signature.limit_option, None))
         arguments = signature.arguments(values, named, caller)
         after = signature.page_start(cursor, arguments)
@@ -168,8 +174,10 @@ class Clients:
         sent = "" if signature.is_query else id
         attempts = Attempts(signature, arguments, token, sent, key is not None, latest, after)
         call = self._machine.call_of(name, (*arguments, after and after.values[-1]), id, 0.0)
-        attempts.limit, call = limit, replace(call, limit=limit)
-        self.under_way, self.last_call = self.under_way + 1, self._world.now
+        attempts.limit = limit
+        call = replace(call, limit=limit)
+        self.under_way = self.under_way + 1
+        self.last_call = self._world.now
 
         self._busy.add(session)
 
@@ -202,7 +210,8 @@ class Clients:
         edit = Edit(WRITE, version, Note("", "", "", ""), sent, ())
         id = f"edit {next(self._numbers)}"
         call = self._machine.call_of(EDIT, DatedEdit(0, edit), id, 0.0)
-        self.under_way, self.last_call = self.under_way + 1, self._world.now
+        self.under_way = self.under_way + 1
+        self.last_call = self._world.now
 
         def end() -> None:
             self.under_way -= 1
@@ -217,7 +226,8 @@ class Clients:
         return self._chance.choice(next(g for g in self.replicas.groups if exchange.node in g))
 
     def _begin(self, asked: Exchange, attempts: Attempts, end: Callable[[], None]) -> SimulatedCall:
-        asked.begin, asked.lost_session = self.replicas.event(), asked.session in self._has_lost
+        asked.begin = self.replicas.event()
+        asked.lost_session = asked.session in self._has_lost
         self._has_lost.discard(asked.session)
         self.replicas.asked[asked.call.id] = asked.call
         self.replicas.history.exchanges.append(asked)
@@ -226,7 +236,8 @@ class Clients:
         return call
 
     def _attempt(self, call: SimulatedCall, node: str) -> None:
-        world, exchange = self._world, call.exchange
+        world = self._world
+        exchange = call.exchange
         if world.now >= call.deadline:
             error = OutcomeUnknown if call.attempts.unanswered else NodeUnavailable
             self.timed_out += [exchange] * (exchange.call.operation in self.names)
@@ -234,7 +245,8 @@ class Clients:
         elif not world.nodes[node].up:
             world.at(world.now + PAUSE, self._attempt, call, self._another_node(exchange))
         else:
-            exchange.node, call.request = node, f"request {next(self._numbers)}"
+            exchange.node = node
+            call.request = f"request {next(self._numbers)}"
             self._waiting[call.request] = call
             self._owed[call.request] = node, world.nodes[node].incarnation, exchange.call
             row = tuple(call.attempts.row(call.request))
@@ -247,8 +259,10 @@ class Clients:
             self._attempt(call, self._another_node(call.exchange))
 
     def _end(self, call: SimulatedCall, outcome: Ok[Any] | RequestFailed) -> None:
-        exchange, call.outcome = call.exchange, outcome
-        exchange.end, exchange.logged = self.replicas.event(), self.replicas.agreed
+        exchange = call.exchange
+        call.outcome = outcome
+        exchange.end = self.replicas.event()
+        exchange.logged = self.replicas.agreed
         exchange.abandoned = call.attempts.unanswered
         exchange.answer = answer_of(self._machine, exchange.call, outcome)
         if isinstance(outcome, (Ok, Refused, Failed, SessionLost)):
@@ -263,7 +277,8 @@ class Clients:
 
     def _new_rows(self, node: str, output: str) -> list[Any]:
         rows = self._world.outputs(node, output)
-        start, self._read[node, output] = self._read.get((node, output), 0), len(rows)
+        start = self._read.get((node, output), 0)
+        self._read[node, output] = len(rows)
         return rows[start:]
 
     def ticked(self, node: str) -> None:
@@ -305,7 +320,8 @@ class Clients:
 
     def _worked(self, node: str, key: str, task: str, row: tuple[Any, ...]) -> None:
         """Simulate one attempt of a task: report either an invented result or a failure."""
-        schema, declared = self._machine.schemas[task], self._machine.operations[task]
+        schema = self._machine.schemas[task]
+        declared = self._machine.operations[task]
 
         def end() -> None:
             self._world.insert(node, f"{SERVING}.worked", [(key,)])
@@ -359,7 +375,8 @@ class Clients:
         self._world.at(max(time, self._world.now), self._act, session, node, left, pause)
 
     def _act(self, session: str, node: str, left: int, pause: int) -> None:
-        chance, replicas = self._chance, self.replicas
+        chance = self._chance
+        replicas = self.replicas
         node = chance.choice(replicas.nodes) if chance.random() < 0.4 else node
         call = self._inventor.call(
             replicas.view(node), self._world.nodes[node].clock(self._world.now)

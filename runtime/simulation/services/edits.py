@@ -20,8 +20,10 @@ class Operator:
     """Edits the tables of one service, while its clients call it."""
 
     def __init__(self, clients: Clients) -> None:
-        self._clients, self._replicas = clients, clients.replicas
-        self._machine, self._world = self._replicas.machine, self._replicas.world
+        self._clients = clients
+        self._replicas = clients.replicas
+        self._machine = self._replicas.machine
+        self._world = self._replicas.world
         self._service = Written(self._machine.program)
         self._chance = random.Random(f"operator/{self._world.seed}")
         self._inventor = Inventor(self._machine, self._chance)
@@ -38,7 +40,8 @@ class Operator:
         self._clients.under_way -= 1
         group = self._chance.randrange(len(self._replicas.groups))
         node = self._chance.choice(self._replicas.groups[group])
-        state, blindly = self._replicas.view(node), self._chance.random() < 2 * SHARE_OF_ANY
+        state = self._replicas.view(node)
+        blindly = self._chance.random() < 2 * SHARE_OF_ANY
         for _ in range(TRIES):
             tables = self._chance.sample(self._service.tables, min(2, len(self._service.tables)))
             changes = (self._change(state, table, group) for table in tables)
@@ -49,7 +52,8 @@ class Operator:
 
     def _change(self, state: State, table: str, group: int) -> TableChange:
         """Delete a row, change some of its cells, insert a row, or do nothing."""
-        chance, schema = self._chance, self._machine.schemas[table]
+        chance = self._chance
+        schema = self._machine.schemas[table]
         rows = state.tables[table].ordered()
         old = chance.sample(rows, min(len(rows), chance.randrange(2)))
         known = {cell for one in state.tables.values() for row in one for cell in row}

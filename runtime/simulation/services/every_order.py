@@ -45,18 +45,21 @@ def invented_calls(machine: Machine, each: int, seed: int) -> list[Call]:
     """Return a sequence of successful calls, with `each` calls of every operation if possible."""
     inventor = Inventor(machine, random.Random(f"orders/{seed}"))
     wanted = Counter({o.name: each for o in machine.operations.values() if o.kind == "operation"})
-    state, stuck = machine.first, 0
+    state = machine.first
+    stuck = 0
     calls: list[Call] = []
     for _ in range(ATTEMPTS * wanted.total()):
         call = inventor.call(state, len(calls) / 100)
         if call is None or not +wanted:
             break
         call = replace(call, id=f"call {len(calls) + 1}")
-        outcome, stuck = machine.run(state, call), stuck + 1
+        outcome = machine.run(state, call)
+        stuck = stuck + 1
         # An operation may need more calls of other operations than were wanted.
         if outcome.writes and (wanted[call.operation] > 0 or stuck > ATTEMPTS // 2):
             wanted[call.operation] -= 1
-            state, stuck = outcome.state, 0
+            state = outcome.state
+            stuck = 0
             calls.append(call)
     return calls
 
@@ -72,7 +75,9 @@ def every_order(
 
     An operation in both `free` and `escrow` is tested as free, assuming that no counter runs out.
     """
-    found, pairs, plenty = Orders(calls), Pairs(machine), Pairs(machine.unbounded())
+    found = Orders(calls)
+    pairs = Pairs(machine)
+    plenty = Pairs(machine.unbounded())
     early = [(plenty if c.operation in escrow else pairs, c) for c in calls if c.operation in free]
     inventor = Inventor(machine, random.Random(0))
     tasks = (one.name for one in machine.operations.values() if one.kind == "task")
@@ -128,7 +133,8 @@ def _due(machine: Machine, state: State, results: dict[str, object]) -> Iterator
     for name, operation in machine.operations.items():
         if is_scheduled(operation):
             for row in machine.view(state, f"{name}.due", MUCH_LATER):
-                for called in (name, part(name, FAILED)) if operation.attempts else (name,):
+                call_names = (name, part(name, FAILED)) if operation.attempts else (name,)
+                for called in call_names:
                     args = (*row, results[called]) if called in results else row
                     yield Call(called, args, f"{name} {row}", MUCH_LATER)
 
@@ -155,7 +161,8 @@ def summary_of_orders(
 ) -> tuple[dict[str, Any], Coverage]:
     """Return the report of `bloomish explore` as data, and which operations were tried."""
     assert service.program.service is not None
-    machine, free = Machine(service.program, service.externals), service.program.service.free
+    machine = Machine(service.program, service.externals)
+    free = service.program.service.free
     calls = invented_calls(machine, rows, seed)
     found = every_order(machine, free, calls, states, service.program.service.escrow)
     writers = [name for name, one in machine.operations.items() if one.kind != "query"]

@@ -75,11 +75,13 @@ class Groups(Replicas):
         return self.machine.state(united(self._tables(one) for some in running for one in some))
 
     def ticked(self, node: str) -> None:
-        history, group = self.history, self._group_of[node]
+        history = self.history
+        group = self._group_of[node]
         history.has_wrong_clock |= abs(self.world.nodes[node].clock_offset) > CLOCK_ERROR
-        for row in self.rows(node, "local.call") if self._reads_clock else ():
-            if call := call_of(self.machine, row, self._value(node, "local.now", 0.0)):
-                history.note_time(call)
+        if self._reads_clock:
+            for row in self.rows(node, "local.call"):
+                if call := call_of(self.machine, row, self._value(node, "local.now", 0.0)):
+                    history.note_time(call)
         for (position,) in self.rows(node, "round_end"):
             agreed = self._value(node, "logged.now", 0.0)
             self.agreed = max(self.agreed, agreed)
@@ -91,14 +93,16 @@ class Groups(Replicas):
             self._furthest[group] = max(self._furthest[group], position)
 
     def _ran(self, node: str, place: tuple[int, int, str], call: Call) -> None:
-        history, (group, position, _) = self.history, place
+        history = self.history
+        group, position, _ = place
         if self.machine.declared[call.operation].kind == "query":
             return history.note_time(call)
         entries = (Entry(call, call.time, group=group),)
         if place not in self._merged and position >= self._furthest[group]:
             merged = self._merged[place] = len(history.log) + 1
             history.log[merged] = entries
-            history.begun[merged], history.reached[merged] = self.event(), self.event()
+            history.begun[merged] = self.event()
+            history.reached[merged] = self.event()
         elif history.log.get(self._merged.get(place, 0)) != entries:
             text = f"only {node} has run {call} at position {position}, at the time {call.time}"
             self.findings.append(Finding("logs differ", text))
@@ -126,5 +130,6 @@ class Groups(Replicas):
                 exchange.answer = None  # a single machine has no such size limit
         if at_rest:
             groups = [{node: self._tables(node) for node in self._running(g)} for g in self.groups]
-            end, self.history.rested = len(self.history.log), self.event()
+            end = len(self.history.log)
+            self.history.rested = self.event()
             self.history.bases += ((node, end, tables) for node, tables in whole_bases(groups))

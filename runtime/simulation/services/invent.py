@@ -26,8 +26,10 @@ TRIES = 12
 SHARE_OF_ANY = 0.15
 """How often a call is chosen without testing that it succeeds, so that refusals are tested too."""
 SHARE_OF_QUERIES = 0.25
-PLENTY, SHARE_OF_PLENTY = (12, 100, 100), 0.4
-"""With escrow, a number is sometimes drawn from PLENTY, so that each replica gets some rights."""
+PLENTY = (12, 100, 100)
+"""With escrow, a number is sometimes drawn from these, so that each replica gets some rights."""
+SHARE_OF_PLENTY = 0.4
+"""The share of the numbers that are drawn from `PLENTY`."""
 
 Link = tuple[str, tuple[tuple[int, int], ...]]
 """A collection, and the (parameter, column) pairs that a rule compares with each other."""
@@ -57,7 +59,8 @@ class Inventor:
         blindly = self._chance.random() < SHARE_OF_ANY
         if not blindly:  # prefer the operations that have succeeded least often
             names.sort(key=lambda name: self._invented[name] + 2 * self._chance.random())
-        known, call = _known(state), None
+        known = _known(state)
+        call = None
         run = cache(partial(self._machine.run, state))  # there are few values, so tries repeat
         view = cache(partial(self._machine.view, state, time=time))
         for name in names:
@@ -71,7 +74,8 @@ class Inventor:
 
     def tries(self, name: str, state: State) -> list[Call]:
         """Return some calls of one operation or query, whether they succeed or not."""
-        view, known = cache(partial(self._machine.view, state)), _known(state)
+        view = cache(partial(self._machine.view, state))
+        known = _known(state)
         return [*filter(None, (self._candidate(name, view, known, 0.0) for _ in range(TRIES)))]
 
     def is_small(self, state: State, call: Call, replicas: int) -> bool:
@@ -112,7 +116,8 @@ class Inventor:
     def _candidate(
         self, name: str, view: Callable[[str], list[Row]], known: set[object], time: float
     ) -> Call | None:
-        chance, schema = self._chance, self._machine.schemas[name]
+        chance = self._chance
+        schema = self._machine.schemas[name]
         args: dict[int, object] = {}
         for collection, pairs in chance.sample(self._links[name], len(self._links[name])):
             rows = view(collection)
@@ -147,7 +152,9 @@ def _links(machine: Machine, name: str) -> Iterator[Link]:
     own = {machine.rules[rule].rule.head for rule in machine.operations[name].rules}
     for rule in machine.program.rules:
         atoms = [one for one in rule.body if isinstance(one, ir.Atom)]
-        for call in (one for one in atoms if one.collection == name):
+        for call in atoms:
+            if call.collection != name:
+                continue
             for atom in atoms:
                 kind = machine.schemas[atom.collection].collection.kind
                 pairs = tuple(

@@ -25,13 +25,18 @@ from bloomish.runtime.trace.keys import TEST_KEY
 from bloomish.targets.roles import Role, roles
 from bloomish.targets.spec import TargetSpec
 
-JOURNAL, _KEPT = "torture.journal", "torture.kept"
-TURN, RAN, SKIPPED, BUNDLED, RESULT = "turn", "ran", "skipped", "bundled", "result"
-"""The kinds of journal records that say what the log has done at a position."""
-VIEWED, PENDING = "viewed", "pending"
-"""Two kinds of journal records.  VIEWED: a query or an early call has read the replica's state.
-PENDING: a call was pending in that state.
-"""
+JOURNAL = "torture.journal"
+_KEPT = "torture.kept"
+# The kinds of journal records that say what the log has done at a position.
+TURN = "turn"
+RAN = "ran"
+SKIPPED = "skipped"
+BUNDLED = "bundled"
+RESULT = "result"
+VIEWED = "viewed"
+"""The kind of journal record for a query or an early call that has read the replica's state."""
+PENDING = "pending"
+"""The kind of journal record for a call that was pending in that state."""
 
 _POSITION, _TIME, _KIND, _ROW, _ID = map(ir.Var, ("position", "time", "kind", "row", "id"))
 _ANY = ir.Wild()

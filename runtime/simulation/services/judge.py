@@ -169,7 +169,8 @@ class _Replay:
         return outcome
 
     def _run(self, position: int, entry: Entry) -> None:
-        call, before = entry.call, self._states[-1]
+        call = entry.call
+        before = self._states[-1]
         outcome = (self.early if entry.bundled else self.machine.run)(before, call)
         if any(table in self._stale for table, _ in outcome.writes):
             self._versions.append(outcome.state)
@@ -225,7 +226,8 @@ class _Replay:
     def answers(self) -> Iterator[Finding]:
         """Compare each answer with what the log, or the view of its replica, says."""
         for exchange in self.history.exchanges:
-            answer, id = exchange.answer, exchange.call.id
+            answer = exchange.answer
+            id = exchange.call.id
             if answer is None:
                 continue
             is_query = self.machine.declared[exchange.call.operation].kind == "query"
@@ -245,7 +247,9 @@ class _Replay:
 
     def stale_rows(self) -> Iterator[Finding]:
         """Check that no answer used rows of a stale table that were older than its bound allows."""
-        for exchange in (one for one in self.history.exchanges if one.answer):
+        for exchange in self.history.exchanges:
+            if not exchange.answer:
+                continue
             if (sight := exchange.sight) is None:
                 continue
             due = self.history.moments.items()
@@ -271,7 +275,8 @@ class _Replay:
             yield Finding("a success was not final", f"{exchange}, but {said}")
 
     def _in_view(self, call: Call, sight: Sight) -> Outcome:
-        state, logged = self._state(sight.position), self._logged(sight.position)
+        state = self._state(sight.position)
+        logged = self._logged(sight.position)
         for pending in sight.pending:
             if pending.id not in logged or len(self.done[pending.id]) > 1:
                 state = self.early(state, pending).state
@@ -282,10 +287,15 @@ class _Replay:
         last = {node: (position, rows) for node, position, rows in self.history.bases}
         for node, (position, rows) in last.items():
             states = self._states[: bisect_right(self._positions, position) + 1]
-            for name in self.machine.feed if FEED in rows else ():
+            if FEED not in rows:
+                continue
+            for name in self.machine.feed:
                 schema = self.machine.schemas[name]
                 found: dict[object, list[object]] = {}
-                for *_, old, new, _ in (one for one in rows[FEED] if one[3] == name):
+                for one_1_ in rows[FEED]:
+                    if one_1_[3] != name:
+                        continue
+                    *_, old, new, _ = one_1_
                     pair = [None if row is None else schema.row(row) for row in (old, new)]  # type: ignore[arg-type]
                     key = schema.key(next(filter(None, pair)))
                     found.setdefault(key, []).append(order_key(tuple(pair)))
@@ -356,7 +366,8 @@ class _Replay:
             if id in self.by_id and not runs[0].entry.bundled
         ]
         for id in sorted(self.done.keys() | self.lost.keys()):
-            done, asked = self.done.get(id, []), self.by_id.get(id, [])
+            done = self.done.get(id, [])
+            asked = self.by_id.get(id, [])
             calls = [run.entry.call for run in done] or [self.lost[id]]
             told = [one for one in asked if self._is_write(one)]
             first = min(told, key=lambda one: one.end or NEVER, default=None)
@@ -369,7 +380,8 @@ class _Replay:
                     begin = 2 * min(one.begin for one in asked)
                 rows = None
                 if first and first.answer and len(done) == 1:
-                    rows, end = first.answer.rows, 2 * (first.end or 0)
+                    rows = first.answer.rows
+                    end = 2 * (first.end or 0)
                     # A late call may take effect until the log has it.
                     if self.machine.declared[call.operation].late:
                         end = max(end, 2 * self.history.reached.get(done[0].position, NEVER))

@@ -131,7 +131,8 @@ class Machine:
         for name in self._counters:  # a counter may have no key column
             schema = self.schemas[name]
             last = len(schema.types) - 1
-            schema.key_places, schema.plain_places = tuple(range(last)), (last,)
+            schema.key_places = tuple(range(last))
+            schema.plain_places = (last,)
         self.escrow = {one.name for one in program.service.counters if one.escrow}
         self.feed = program.service.feed
         self.partition = program.service.partition
@@ -192,7 +193,8 @@ class Machine:
         tests = [one.test for one in rule.body if isinstance(one, ir.Condition)]
         if len(rule.body) != 2 or len(atoms) != 1 or atoms[0].collection not in self.escrow:
             return False
-        value, zero = atoms[0].args[-1], ir.Const(0)
+        value = atoms[0].args[-1]
+        zero = ir.Const(0)
         is_negative = tests in ([ir.Binary("<", value, zero)], [ir.Binary(">", zero, value)])
         return is_negative and rule.head in self.of_kind("invariant")
 
@@ -246,7 +248,8 @@ class Machine:
         )
 
     def _with_views(self, some: list[ir.Rule]) -> list[ir.Rule]:
-        rules, read = list(some), set[str]()
+        rules = list(some)
+        read = set[str]()
         for rule in rules:
             new = {one.collection for one in rule.body if isinstance(one, ir.Atom)} - read
             read |= new
@@ -264,7 +267,8 @@ class Machine:
         Each table maps to its bound in seconds. For a query, return all stale tables that it reads.
         """
         assert self.program.service is not None
-        stale, declared = dict(self.program.service.stale), self.operations[operation]
+        stale = dict(self.program.service.stale)
+        declared = self.operations[operation]
         rules = [self.rules[name].rule for name in declared.rules]
         results = [one for one in rules if one.op != "<=" or one.head == f"{operation}.answer"]
         if not stale or any(self._table_of(one) in stale for one in results):
@@ -284,7 +288,8 @@ class Machine:
         return replace(outcome, may_fail=outcome.may_fail or reading.may_fail)
 
     def _run(self, state: State, call: Call, reading: _Reading) -> Outcome:
-        name, operation = call.operation, self.operations[call.operation]
+        name = call.operation
+        operation = self.operations[call.operation]
         reading.give(name, call.args)
         if operation.kind != "query":
             reading.give(f"{name}.id", (call.id,))
@@ -320,9 +325,11 @@ class Machine:
     def _edit(self, state: State, call: Call) -> Outcome:
         """Remove the old rows of an edit, which must be there, and add its new ones."""
         tables = {name: table.copy() for name, table in state.tables.items()}
-        reasons, writes = [], Writes()
+        reasons = []
+        writes = Writes()
         for name, old, new in cast("Any", call.args):
-            table, schema = tables[name], self.schemas[name]
+            table = tables[name]
+            schema = self.schemas[name]
             for row in old:
                 if order_key(state.tables[name].rows.get(schema.key(row))) == order_key(row):
                     table.remove_key(row)
@@ -434,13 +441,19 @@ class Machine:
     def _ids(self, rule: ir.Rule, passed: tuple[str, ...]) -> dict[ir.HeadArg, str]:
         """Return the expressions in a rule's body that hold the call's id, each with its prefix."""
         ids: dict[ir.HeadArg, str] = {}
-        for operation in (one for one in self.operations.values() if rule.name in one.rules):
+        for operation in self.operations.values():
+            if rule.name not in operation.rules:
+                continue
             others = self.owned - {*operation.rules}
             read = {one.collection for one in rule.body if isinstance(one, ir.Atom)} - {*passed}
-            for name in (one for one in self.of_kind("scratch") if one in read):
+            for name in self.of_kind("scratch"):
+                if name not in read:
+                    continue
                 rules = [r for r in self.program.rules if r.head == name and r.name not in others]
                 is_own = all(one.name in operation.rules for one in rules) and not self.facts[name]
-                for atom in _atoms(rule, name, negated=False) if is_own else ():
+                if not is_own:
+                    continue
+                for atom in _atoms(rule, name, negated=False):
                     for place, arg in enumerate(atom.args):
                         texts = {self._prefix(one, place, (*passed, name)) for one in rules}
                         if len(texts) == 1 and (text := texts.pop()) is not None:
@@ -450,14 +463,17 @@ class Machine:
 
     def _keeps(self, rule: ir.Rule, place: int) -> bool:
         """Return whether a rule fills a column only with a value that the column already has."""
-        table, value = self._table_of(rule), rule.args[place]
+        table = self._table_of(rule)
+        value = rule.args[place]
         if self._prefix(rule, place) is not None:
             return False
         (name,) = (one.name for one in self.operations.values() if rule.name in one.rules)
         given = {
             n for x in _atoms(rule, name, negated=False) for n, v in enumerate(x.args) if v == value
         }
-        for guard in (r for r in self.program.rules if r.head == f"{name}.refuse"):
+        for guard in self.program.rules:
+            if guard.head != f"{name}.refuse":
+                continue
             for call, row in product(_atoms(guard, name, False), _atoms(guard, table, True)):
                 named = [one for one in call.args if one != ir.Wild()]
                 always = len(guard.body) == 2 and isinstance(guard.args[0], ir.Const)
@@ -514,7 +530,8 @@ class _Reading:
 
     def _fire(self, rule: RuleEvaluator) -> bool:
         """Add the rows of a rule; return whether one was new."""
-        relation, changed = self._known[rule.rule.head], False
+        relation = self._known[rule.rule.head]
+        changed = False
         for row in self.derive(rule):
             try:
                 changed |= relation.insert(row)

@@ -25,7 +25,8 @@ from bloomish.targets.spec import TargetSpec
 
 async def torture_services(settings: TortureSettings, seed: int) -> TortureResult:
     """Run a cluster with services under faults, and judge each service."""
-    declared, work = settings.declared, partial(_work, settings, seed)
+    declared = settings.declared
+    work = partial(_work, settings, seed)
     services = (
         Machine(one.program, one.externals) for one in declared.roles if one.program.service
     )

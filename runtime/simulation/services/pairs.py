@@ -17,7 +17,8 @@ class Pairs:
 
     def refutation(self, state: State, free: Call, other: Call) -> str:
         """Return what goes wrong if `free` is answered while `other` is under way; or ""."""
-        operations, run = self._machine.operations, partial(self._run, state)
+        operations = self._machine.operations
+        run = partial(self._run, state)
         first, second = run(state, free), run(state, other)
         if second.kind != "ok":
             return ""

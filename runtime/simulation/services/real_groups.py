@@ -37,7 +37,8 @@ MICROSECONDS = 1_000_000
 
 def _moments() -> Iterator[int]:
     """Yield rising numbers for events: the time of day, which the nodes share, in microseconds."""
-    last, offset = 0, time.time() - time.monotonic()
+    last = 0
+    offset = time.time() - time.monotonic()
     while True:
         yield (last := max(last + 1, round((time.monotonic() + offset) * MICROSECONDS)))
 
@@ -55,7 +56,8 @@ class RealGroups(RealService):
         self._ran: set[tuple[str, int, str]] = set()
 
     def _note(self, node: str, position: int, now: float, kind: str, row: Any) -> None:
-        history, group = self._history, self._group_of[node]
+        history = self._history
+        group = self._group_of[node]
         if kind == journal.TURN:
             self._positions.setdefault(group, set()).add(position)
         elif (call := call_of(self.machine, row, now)) is None:
@@ -86,7 +88,8 @@ class RealGroups(RealService):
 
         Return None if a replica lags behind, or if a commit is still open.
         """
-        running, found = self._running(), []
+        running = self._running()
+        found = []
         for group in self._groups:
             nodes = {name: self._nodes[name] for name in group if name in running}
             furthest = max([await node.contents(APPLIED) for node in nodes.values()], default=[])

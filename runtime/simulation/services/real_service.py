@@ -32,7 +32,8 @@ FIRST = 2
 """The log position after the log's first turn.  A complete journal begins there."""
 PAUSE = 0.1
 """The average time between two calls of a client.  The judge is too slow for a full load."""
-APPLIED, PENDING = f"{SERVING}.order.log.applied", f"{SERVING}.pending_call"
+APPLIED = f"{SERVING}.order.log.applied"
+PENDING = f"{SERVING}.pending_call"
 
 
 class RealAttempts(Attempts):
@@ -43,7 +44,8 @@ class RealAttempts(Attempts):
     """Whether a reply has ended the call, even if with an error."""
 
     def answer(self, reply: Sequence[Any]) -> Ok[Any] | None:
-        self.request, self.is_over = reply[0], True
+        self.request = reply[0]
+        self.is_over = True
         answer = super().answer(reply)
         self.is_over = answer is not None
         return answer
@@ -56,7 +58,8 @@ class RealService:
         role = groups[0]
         assert role.program.service is not None
         self.machine = Machine(role.program, role.externals)
-        self._names, self._cluster = [node for one in groups for node in one.nodes], cluster
+        self._names = [node for one in groups for node in one.nodes]
+        self._cluster = cluster
         self._escrow = role.program.service.escrow
         self._history = ServiceHistory(free=frozenset(role.program.service.free))
         self._chance = random.Random(f"load/{seed}")
@@ -111,12 +114,15 @@ class RealService:
 
     async def client(self, session: int, settings: TortureSettings, stopped: asyncio.Event) -> None:
         """Make one call after the other, often at another replica."""
-        chance, token, lost = self._chance, NEW, False
+        chance = self._chance
+        token = NEW
+        lost = False
         # Repeating a call at one replica uses up its escrow rights.
         rush: list[tuple[Call, str]] = []
         while not stopped.is_set():
             await asyncio.sleep(chance.uniform(0, 2 * PAUSE))
-            call, running = self._inventor.call(self._belief, time.time()), self._running()
+            call = self._inventor.call(self._belief, time.time())
+            running = self._running()
             if call is None or not running:
                 continue
             node = chance.choice(running)
@@ -135,8 +141,10 @@ class RealService:
                 token = outcome.token
 
     async def _ask(self, exchange: Exchange, token: Token, patience: float) -> object:
-        node, call = self._nodes[exchange.node], exchange.call
-        signature, key = Signature(call.operation, node.collections), f"call {exchange.begin}"
+        node = self._nodes[exchange.node]
+        call = exchange.call
+        signature = Signature(call.operation, node.collections)
+        key = f"call {exchange.begin}"
         arguments = signature.whole(call.args)
         id = "" if signature.is_query else signature.id_of(key, arguments)
         call = exchange.call = self._asked[id or key] = replace(call, id=id or key)
@@ -146,7 +154,8 @@ class RealService:
             outcome: object = await self._retry(exchange, attempts, patience)
         except RequestFailed as error:
             outcome = error
-        exchange.end, exchange.logged = next(self._events), time.time()
+        exchange.end = next(self._events)
+        exchange.logged = time.time()
         exchange.abandoned = attempts.unanswered
         exchange.answer = answer_of(self.machine, call, outcome)
         if signature.is_query and exchange.answer is not None:
@@ -183,7 +192,8 @@ class RealService:
 
     async def history(self) -> ServiceHistory | None:
         """Wait for rest, and return the history; None if the journals lack a part of the log."""
-        history, running = self._history, self._running()
+        history = self._history
+        running = self._running()
         history.bases = [await self._base(name) for name in running]
         await self._read_rest()
         positions = sorted(self._turns)

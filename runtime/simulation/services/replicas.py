@@ -53,7 +53,9 @@ class Replicas:
     """The nodes of one service.  Without partitions, they are one group."""
 
     def __init__(self, world: World, groups: Sequence[Sequence[str]], machine: Machine) -> None:
-        self.world, self.groups, self.machine = world, groups, machine
+        self.world = world
+        self.groups = groups
+        self.machine = machine
         self.nodes = [node for group in groups for node in group]
         service = world.cluster.member(self.nodes[0]).program.service
         free = service.free if service else ()
@@ -105,7 +107,8 @@ class Replicas:
 
     def sight(self, node: str) -> Sight | None:
         """Return the log position, pending calls and time that a node saw in its last tick."""
-        time, moment = self._value(node, "local.now", 0.0), self.world.now / SECOND
+        time = self._value(node, "local.now", 0.0)
+        moment = self.world.now / SECOND
         return Sight(self._position(node), self._pending(node), time, moment)
 
     def view(self, node: str) -> State:
@@ -168,7 +171,9 @@ class Replicas:
 
     def _repair(self, group: Sequence[str]) -> None:
         members = self._members(group)
-        for node in group if members else ():
+        if not members:
+            return
+        for node in group:
             state = self.world.nodes[node]
             if state.never_returns and (node,) in self.rows(members[0], f"{LOG}.members"):
                 self.world.insert(members[0], f"{SERVING}.{LOG}.{REMOVE}", [(node,)])

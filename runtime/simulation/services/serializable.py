@@ -22,8 +22,10 @@ from bloomish.runtime.simulation.linearizability.models import Effect, ObjectMod
 from bloomish.runtime.simulation.services.history import Exchange, Finding, ServiceHistory
 from bloomish.runtime.simulation.services.machine import Call, Machine, State
 
-STATES, STATES_PER_CALL = 80_000, 20
-"""The limit on the states of the search: a base amount, and an amount for each call."""
+STATES = 80_000
+"""The base amount of the limit on the states of the search."""
+STATES_PER_CALL = 20
+"""The states that each call adds to that limit."""
 
 
 def serializable(machine: Machine, history: ServiceHistory) -> tuple[list[Finding], bool]:
@@ -54,7 +56,8 @@ class _Steps:
     """The calls of a history as steps, for which the search must find one order."""
 
     def __init__(self, machine: Machine, history: ServiceHistory) -> None:
-        self._machine, self._history = machine, history
+        self._machine = machine
+        self._history = history
         self._run = cache(machine.run)
 
     def all(self) -> Iterator[ClientOperation]:
@@ -77,7 +80,8 @@ class _Steps:
         self, exchanges: list[Exchange], runs: list[tuple[Call, int]]
     ) -> Iterator[ClientOperation]:
         """Yield the steps of the calls with one id."""
-        call, begin = exchanges[0].call, min(one.begin for one in exchanges)
+        call = exchanges[0].call
+        begin = min(one.begin for one in exchanges)
         is_query = self._machine.declared[call.operation].kind == "query"
         told = sorted((one for one in exchanges if one.answer), key=lambda one: one.end or 0)
         for one in told:
@@ -105,7 +109,8 @@ class _Steps:
 
     def _without_effect(self, exchange: Exchange, begin: int) -> Iterator[ClientOperation]:
         """Yield the step of a query or a failure, unless its answer depends on an unknown time."""
-        call, answer = exchange.call, exchange.answer
+        call = exchange.call
+        answer = exchange.answer
         assert answer is not None
         calls = [call]
         if self._machine.reads_clock(call.operation):

@@ -105,7 +105,8 @@ class ServiceWorld(World):
         Return a description of unfinished work, or "" if there is none.
         """
         replicas = clients.replicas
-        may_recover, position = self._must_recover(replicas), 0
+        may_recover = self._must_recover(replicas)
+        position = 0
         while True:
             left = clients.unsettled() or replicas.unsettled(position)
             if not left and not position and replicas.history.log:

@@ -184,7 +184,8 @@ class _Player:
         """Return the invariants, `eventually` and `converged` that do not hold."""
         failures = []
         for member, collection in self.cluster.collections("invariant", "eventually"):
-            name, node = collection.name, member.node
+            name = collection.name
+            node = member.node
             if name in self.story.told or node not in self.attacked.processes.running:
                 continue
             if collection.kind == "invariant" and (rows := self._handed_over(node, name)):

@@ -128,7 +128,8 @@ def parse_story(text: str, name: str, cluster: SimulatedCluster) -> Story:
     title: list[str] = []
     steps: list[Step] = []
     faults: list[str] = []
-    rates, seeds = FaultRates(), 1
+    rates = FaultRates()
+    seeds = 1
     for number, line in enumerate(text.split("\n"), start=1):
         line = line.strip()
         if line.startswith("#"):

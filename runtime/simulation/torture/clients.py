@@ -165,16 +165,19 @@ class TortureClient:
 
     async def run(self, stopped: asyncio.Event) -> None:
         """Do operations until stopped, and wait for the answer of the last one."""
-        process, count = next(self.numbers), 0
+        process = next(self.numbers)
+        count = 0
         while not stopped.is_set():
             await self.connection.connected()
             count += 1
             if not await self._do_operation(process, count):
-                process, count = next(self.numbers), 0
+                process = next(self.numbers)
+                count = 0
 
     async def _do_operation(self, process: int, count: int) -> bool:
         """Do one operation; return whether the process number can still be used."""
-        load, node = self.load, self.connection.node
+        load = self.load
+        node = self.connection.node
         operation = load.next_operation(process)
         names = dict.fromkeys(NAMES) | dict(operation.names)
         names |= {"process": process, "number": count, "id": next(self.ids), "node": node}

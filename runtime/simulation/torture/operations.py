@@ -50,7 +50,8 @@ from bloomish.runtime.simulation.linearizability.models import MODELS
 from bloomish.targets.roles import Role, Roles
 
 NAMES = ("process", "number", "id", "node", "key", "value", "old", "new", "owner")
-ANSWER, ANYTHING = "answer", "_"
+ANSWER = "answer"
+ANYTHING = "_"
 OWN_NAMES = {"cas": ("old", "new"), "acquire": ("owner", "value"), "release": ("owner", "value")}
 """Which of the placeholders value, old, new and owner each operation has.  A read has none, and
 operations that are not listed have `value`."""
@@ -293,7 +294,8 @@ def _terms(text: str) -> Iterator[Term]:
         found = _TERM.match(text, position)
         if found is None:
             raise ValueError(f"{text[position:].strip()!r} is neither a name nor a value")
-        word, position = found[1].strip(), found.end()
+        word = found[1].strip()
+        position = found.end()
         if word in (*NAMES, ANSWER, ANYTHING):
             yield Placeholder(word)
             continue

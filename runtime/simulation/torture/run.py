@@ -237,7 +237,8 @@ async def _run_clients(
         await process_faults.inject_faults(outcome.schedule, cluster, note)
         note("no more faults")
         waiting |= {id(one) for one in clients}
-        healed, over = time.monotonic_ns(), loop.time()
+        healed = time.monotonic_ns()
+        over = loop.time()
         try:
             await asyncio.wait_for(all_answered.wait(), settings.recovery)
             outcome.recovered = loop.time() - over
@@ -267,7 +268,8 @@ def _clients(
     answered: Callable[[TortureClient, int], None],
 ) -> tuple[list[TortureClient], list[SharedConnection]]:
     """Return the clients of all sections, spread over the nodes of their roles."""
-    numbers, ids = itertools.count(), itertools.count(1)
+    numbers = itertools.count()
+    ids = itertools.count(1)
     outputs: dict[str, dict[str, None]] = {}
     for section in settings.sections:
         for node in section.role.nodes:

@@ -32,7 +32,8 @@ class Comparing:
 
     def look(self, now: int) -> None:
         """Compute the checksums that are due, and compare them with those of the other members."""
-        core, seconds = self.node.core, now / SECOND
+        core = self.node.core
+        seconds = now / SECOND
         if core.checksums.look(seconds):
             self.wake(self.node)
         if core.checksums.unmet and self.node.name in core.members:
@@ -46,7 +47,8 @@ class Comparing:
 
     def _meet(self, now: int) -> None:
         """Bring the logs of all members to one position.  Members with lower names go first."""
-        core, names = self.node.core, sorted(self.node.core.members)
+        core = self.node.core
+        names = sorted(self.node.core.members)
         heard = [one.name for one in self.answering(names)]
         if len(heard) > 1 and core.checksums.unmet > sum(one < self.node.name for one in heard):
             self.at(now + ROUND_TRIP, self._pause, heard, self._pause(heard, None))

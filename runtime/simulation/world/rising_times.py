@@ -37,7 +37,8 @@ class RisingTimes:
         }
         numbers = sorted(abs(float(x)) for x in divisors if isinstance(x, int | float | Decimal))
         spans = sorted(abs(one) for one in divisors if isinstance(one, timedelta))
-        self._chance, self._horizon = chance, horizon
+        self._chance = chance
+        self._horizon = horizon
         self._number = chance.choice([*numbers, *numbers[-1:] * len(numbers)] or [3.0])
         self._span = chance.choice(spans or [timedelta(days=3)])
 
@@ -51,7 +52,8 @@ class RisingTimes:
     def _time(self, type_: ir.Type, moment: int, ahead: float) -> Any:
         windows = round(10 * (1 + WINDOWS * moment / self._horizon + ahead)) / 10  # some are equal
         assert isinstance(type_, ir.Plain)
-        number, span = round(windows * self._number, 2), windows * self._span
+        number = round(windows * self._number, 2)
+        span = windows * self._span
         numbers = {"int": int(number), "float": number, "Decimal": Decimal(str(number))}
         dates = {"timedelta": span, "date": (START + span).date(), "datetime": START + span}
         return {**numbers, **dates}[type_.name]

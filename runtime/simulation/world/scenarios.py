@@ -60,9 +60,13 @@ class Input:
     """One input, or one channel from outside, at all nodes that have it."""
 
     def __init__(self, cluster: SimulatedCluster, makers: Sequence[RowMaker]) -> None:
-        self._nodes, self._makers, self._maker = cluster.nodes, makers, makers[0]
-        collection, nouns = self._maker.collection, cluster.nouns
-        self._columns, self.is_at_one_node = collection.columns, len(makers) == 1
+        self._nodes = cluster.nodes
+        self._makers = makers
+        self._maker = makers[0]
+        collection = self._maker.collection
+        nouns = cluster.nouns
+        self._columns = collection.columns
+        self.is_at_one_node = len(makers) == 1
         places = [(self._maker.member.program, collection, n) for n in range(len(self._columns))]
         self._amounts = {place[2] for place in places if nouns.is_amount(*place)}
         self._row_ids = {place[2] for place in places if nouns.is_row_id(*place)}
@@ -101,7 +105,8 @@ class Input:
         A source and a target trade places.
         """
         values = [*request.values]
-        for column in self._free if columns is None else columns:
+        varied_columns = self._free if columns is None else columns
+        for column in varied_columns:
             is_paired = by == 1 and self._groups.count(self._groups[column]) > 1
             values[column] = values[column] ^ 1 if is_paired else values[column] + by
         return request._replace(values=tuple(values))
@@ -142,7 +147,8 @@ class Input:
 
     def _constants(self, column: int, type_: ir.PlainName) -> list[object]:
         """Return the constants that an ordinary request may have in a column."""
-        group, least = self._maker.constants[column], 1 if column in self._amounts else 0
+        group = self._maker.constants[column]
+        least = 1 if column in self._amounts else 0
         known = constants_of_type(type_, group.named | group.values)
         if type_ == "str":
             return [one for one in known if one][:CONSTANTS]
@@ -150,7 +156,8 @@ class Input:
         return [*islice(numbers, CONSTANTS)]
 
     def _value(self, column: int, number: int) -> PlainValues:
-        noun, step = self._maker.nouns[column], AMOUNT if column in self._amounts else 1
+        noun = self._maker.nouns[column]
+        step = AMOUNT if column in self._amounts else 1
 
         def take(type_: ir.PlainName) -> object:
             if type_ not in ("str", "int", "float"):
@@ -192,7 +199,8 @@ def _pairs(inputs: Sequence[Input], one: Input, other: Input) -> Iterator[Scenar
     def of(first: Request, second: Request) -> Iterator[Scenario]:
         rivals = other.rivals(second)
         for setup in _setups(inputs, [one, other]):
-            for rival in rivals if one is other else rivals[::-1]:
+            ordered_rivals = rivals if one is other else rivals[::-1]
+            for rival in ordered_rivals:
                 yield Scenario(setup, (first, rival))
                 if not other.is_at_one_node:
                     yield Scenario(setup, (first, rival._replace(node=0)))

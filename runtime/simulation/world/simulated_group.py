@@ -29,8 +29,10 @@ from bloomish.runtime.simulation.world.virtual_network import VirtualNetwork
 
 FAILOVER = SECOND
 """For how long the other nodes miss a replicated node whose primary has failed."""
-STEP, STEPS = SECOND // 50, 3_000
-"""The keepers run in steps of this time, and get so many steps for each thing that they must do."""
+STEP = SECOND // 50
+"""The keepers run in steps of this time."""
+STEPS = 3_000
+"""The keepers get this many steps for each thing that they must do."""
 
 
 class World(Protocol):
@@ -72,7 +74,8 @@ class SimulatedGroup(SimulatedDisk):
         self, node: ClusterMember, seed: int, world_of: Callable[[SimulatedCluster], World]
     ) -> None:
         super().__init__()
-        self._node, self._world_of = node, world_of
+        self._node = node
+        self._world_of = world_of
         self._chance = random.Random(f"group/{node.node}/{seed}")
         self._unsent: Writes = []
         """The synced writes that the keepers have not got yet."""
@@ -115,13 +118,12 @@ class SimulatedGroup(SimulatedDisk):
         """Let the member claim whom the rules ask for it.  Return the new reign."""
         _until(world, lambda: any(world.rows(name, VACANCY) for name in able))
         name = next(name for name in able if world.rows(name, VACANCY))
-        ((reign,),), life = world.rows(name, VACANCY), f"{name} {world.now}"
+        ((reign,),) = world.rows(name, VACANCY)
+        life = f"{name} {world.now}"
         world.insert(name, CLAIM, [(reign, life, 0)])
         _until(world, lambda: _head(world, name).life == life)
-        version, stored = (
-            Version(self._node.program, self._node.externals),
-            world.rows(name, STORED),
-        )
+        version = Version(self._node.program, self._node.externals)
+        stored = world.rows(name, STORED)
         disk = GroupDisk(
             version,
             stored_in(stored),

@@ -152,7 +152,8 @@ class SimulatedNode:
         Writes that are recoverable from peers wait for the next sync.  So a crash loses as many of
         them as it could on a real node.
         """
-        core, disk = self.core, self._disk
+        core = self.core
+        disk = self._disk
         is_first = self._has_disk and disk.is_new
         if not (is_due or self._has_half or is_first):
             return []

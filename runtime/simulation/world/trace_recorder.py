@@ -64,7 +64,8 @@ class TraceRecorder:
         if message.sender in self._ticks:
             self._sends.setdefault(message.sender, []).append(send)
         else:
-            sender, number = message.sender, self._numbers[message.sender]
+            sender = message.sender
+            number = self._numbers[message.sender]
             self.records.append(TickRecord(sender, number, now / SECOND, sends=(send,)))
 
     def lost(self, message: VirtualMessage, now: int) -> None:

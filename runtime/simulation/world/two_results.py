@@ -33,7 +33,9 @@ class ResultWatcher:
 
     def begin(self) -> None:
         """Begin a run.  Before the first one, nothing is remembered."""
-        self._known, self._found, self._reported = {}, {}, set()
+        self._known = {}
+        self._found = {}
+        self._reported = set()
 
     def take(self) -> dict[str, str]:
         """Return the functions that have newly given two results, each with an example."""
@@ -65,7 +67,8 @@ class ResultWatcher:
 
     def _note(self, function: Any, shown: str, arguments: object, result: Any, text: str) -> None:
         assert self._known is not None
-        name, known = function.__name__, self._known.get((function, shown))
+        name = function.__name__
+        known = self._known.get((function, shown))
         if known is None:
             if len(self._known) < MOST_CALLS:
                 self._known[function, shown] = arguments, result, text
@@ -88,7 +91,8 @@ class _Watched:
     def __init__(self, function: Callable[..., Any], watcher: ResultWatcher) -> None:
         update_wrapper(self, function)
         self.__globals__ = getattr(function, "__globals__", {})
-        self._function, self._watcher = function, watcher
+        self._function = function
+        self._watcher = watcher
 
     def __call__(self, *arguments: object) -> Any:
         return self._watcher.call(self._function, arguments)

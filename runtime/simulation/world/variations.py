@@ -74,7 +74,8 @@ class Variations:
             maker = draft.maker
             by_name.setdefault(maker.collection.name, {})[maker.member.node] = draft
         found: list[tuple[int, list[Draft]]] = []
-        for drafts in (at_nodes.values() for at_nodes in by_name.values()):
+        for at_nodes in by_name.values():
+            drafts = at_nodes.values()
             first = next(iter(drafts)).maker
             for column in range(first.collection.kind == "channel", len(first.constants)):
                 for rank, values in enumerate(self._values(first, column)):
@@ -163,10 +164,13 @@ def _count(programs: Sequence[ir.Program]) -> bool:
 
 def numbers_in(rules: Iterable[ir.Rule]) -> Iterator[float]:
     """Yield the size of each number in some rules.  A duration counts in seconds."""
-    for part in (part for rule in rules for part in walk(rule) if isinstance(part, ir.Const)):
-        value = part.value.total_seconds() if isinstance(part.value, timedelta) else part.value
-        if isinstance(value, (int, float, Decimal)) and math.isfinite(value):
-            yield abs(float(value))
+    for rule in rules:
+        for part in walk(rule):
+            if not isinstance(part, ir.Const):
+                continue
+            value = part.value.total_seconds() if isinstance(part.value, timedelta) else part.value
+            if isinstance(value, (int, float, Decimal)) and math.isfinite(value):
+                yield abs(float(value))
 
 
 def _counts(part: object) -> bool:

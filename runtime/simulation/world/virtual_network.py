@@ -102,7 +102,8 @@ class VirtualNetwork:
             return message, [(now + LOOPBACK, message)]
         draw = link.chance.random
         latency = FASTEST + int(draw() * (SLOWEST - FASTEST))
-        which_fault, extra_delay = draw(), draw()
+        which_fault = draw()
+        extra_delay = draw()
         faults: Iterable[MessageFault] = ()
         if self._planned_for:
             faults = self._planned_for.get((sender, receiver, link.sent), ())

@@ -113,9 +113,12 @@ def _in_streams(
     keys = [[column.name for column in one.columns if column.key] for one in stores]
     numbers = defaultdict[str, Iterator[int]](count)
     for insert in sorted(inserts, key=lambda one: one.time):
-        program, (row,) = cluster.member(insert.node).program, map(list, insert.rows)
+        program = cluster.member(insert.node).program
+        (row,) = map(list, insert.rows)
         columns = next(c.columns for c in program.collections if c.name == insert.collection)
-        for one in (one for one in watermarks(program) if insert.collection in one.covered):
+        for one in watermarks(program):
+            if insert.collection not in one.covered:
+                continue
             number = next(numbers[insert.collection])
             for place, column in enumerate(columns):
                 if column.type == ir.Plain("int") and [column.name] in keys:

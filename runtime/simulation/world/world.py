@@ -252,9 +252,10 @@ class World:
     def _answering(self, asking: SimulatedNode, names: Iterable[str]) -> list[SimulatedNode]:
         """Return the nodes among `names` that would answer a question of the node `asking` now."""
         passes = self.network.passes
+        named_nodes = [self.nodes[name] for name in names if name in self.nodes]
         return [
             node
-            for node in (self.nodes[name] for name in names if name in self.nodes)
+            for node in named_nodes
             if node.up and not (node.paused or node.stopped)
             if passes(asking.name, node.name, self.now) and passes(node.name, asking.name, self.now)
         ]
@@ -479,7 +480,9 @@ class World:
         self._happened("resumed", node)
         for collection, rows in node.waiting_rows:
             self._deliver(node, collection, rows)
-        frames, node.waiting_rows, node.waiting_frames = node.waiting_frames, [], []
+        frames = node.waiting_frames
+        node.waiting_rows = []
+        node.waiting_frames = []
         for sender, frame in frames:
             self._receive(node, sender, frame)
         self._tick_soon(node)
@@ -499,8 +502,9 @@ class World:
             return
         node.restart(self.now, disk_lost)
         self._test_claims([Crashed(node.name, disk_lost)] if disk_lost else [])
-        for name in membership_inputs(node.member.program, NEW_DISK) if disk_lost else ():
-            node.evaluator.insert(name, [(f"disk of {self.now}",)])
+        if disk_lost:
+            for name in membership_inputs(node.member.program, NEW_DISK):
+                node.evaluator.insert(name, [(f"disk of {self.now}",)])
         if disk_lost and session_tables(node.member.program):
             node.evaluator.insert(NEW_SESSION, [(session_of(node.name, str(self.now)),)])
         self._happened("restarted", node, "with an empty disk" if disk_lost else "")
