@@ -222,7 +222,8 @@ async def fetch_all(
     paths: Sequence[Path],
     progress: Warn,
 ) -> None:
-    total, done = sum(sum(one.sizes) for one in copies if isinstance(one, OpenCopy)), 0
+    total = sum(sum(one.sizes) for one in copies if isinstance(one, OpenCopy))
+    done = 0
 
     def arrived(size: int) -> None:
         nonlocal done
@@ -250,11 +251,12 @@ def _check(
             for group, path in zip(replicas.groups, paths, strict=True)
         ]
         require_one_moment([group.role for group in replicas.groups], sources, pause)
-        for source in (one for one in sources if one.store.lazy_rows().get(VOID)):
-            raise BloomishError(
-                f"{source.replica} has missed a migration, and has no tables yet",
-                cure="start the other replicas, and try again",
-            )
+        for source in sources:
+            if source.store.lazy_rows().get(VOID):
+                raise BloomishError(
+                    f"{source.replica} has missed a migration, and has no tables yet",
+                    cure="start the other replicas, and try again",
+                )
         rows = sum(one.store.count() for one in sources)
         position = position_of(sources[0].program, [one.store.lazy_rows() for one in sources])
     for path in paths:

@@ -27,8 +27,10 @@ from bloomish.runtime.store.tables import quoted
 from bloomish.runtime.store.transfer import import_rows
 from bloomish.runtime.store.upgrade import open_store, saved_note, saved_program
 
-SQLITE, ZIP = b"SQLite format 3\0", b"PK\3\4"
-"""The first bytes of a store, and of a backup of several groups."""
+SQLITE = b"SQLite format 3\0"
+"""The first bytes of a store."""
+ZIP = b"PK\3\4"
+"""The first bytes of a backup of several groups."""
 NODES = "nodes.json"
 """Only a backup of all nodes has this file: see `whole_backup.py`."""
 

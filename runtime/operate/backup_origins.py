@@ -56,7 +56,10 @@ def _marks_of_logs(db: sqlite3.Connection) -> Iterator[str]:
         rows = db.execute(f"SELECT * FROM {quoted(table)}") if table in tables else ()
         return [str(row[0]) for row in rows]
 
-    for log in (name.removesuffix(DISK) for name in tables if name.endswith(DISK)):
+    for name_1_ in tables:
+        if not name_1_.endswith(DISK):
+            continue
+        log = name_1_.removesuffix(DISK)
         if log + CONFIGURATION in tables:
             yield from filter(None, values(log + IDENTITY) + values(log + ADOPTED))
             yield from values(log + SALT) or values(log + IDENTITY) or [UNSALTED]
@@ -68,7 +71,8 @@ def replace_backup(draft: Path, marks: Iterable[Marks], target: Path) -> Path | 
     Raise BloomishError if that is the backup of another cluster.  If the new backup does not
     supersede the file for any other reason, give that file a new name, and return the name.
     """
-    distinct, kept = {*marks}, None
+    distinct = {*marks}
+    kept = None
     place = destination(target)
     if begins_with(ZIP)(draft):
         with ZipFile(draft, "a") as archive:

@@ -52,7 +52,8 @@ def restore_backup(
     for path in stores.values():
         require_no_store(path)
     backup = source if isinstance(source, Path) else source.folder.require_there(source.copy)
-    identity, salt = token_hex(8), token_hex(8) if new_salt else None
+    identity = token_hex(8)
+    salt = token_hex(8) if new_salt else None
     missing = missing_endings(backup)
     drafts: dict[str, Path] = {}
     with restore_drafts(stores[replicas.names[0]].parent) as folder:
@@ -137,7 +138,8 @@ def _sources(
     rows = [(one.program, one.store.lazy_rows()) for one in old]
     shares = regrouped(rows, [group.version for group in groups], backup)
     for group, tables in zip(groups, shares, strict=True):
-        path, version = copies[0].with_name(f"new-{group.role}.sqlite"), group.version
+        path = copies[0].with_name(f"new-{group.role}.sqlite")
+        version = group.version
         layout = (group.role, version.program, version.values, TABLES)
         store = stack.enter_context(closing(Store(path, *layout)))
         store.hand_over(*layout, {**tables, **{table.name: [] for table in TABLES}}, {})
@@ -148,8 +150,11 @@ def _new_stores(
     group: Group, source: OpenedBackup, identity: str, now: float, salt: str | None
 ) -> dict[str, Path]:
     """Make a store for each replica.  The stores differ only in a few small tables."""
-    version, store, disks = group.version, source.store, {n: token_hex(8) for n in group.names}
-    program, notes = version.program, {IDENTITY: identity, DISKS: json.dumps(disks)}
+    version = group.version
+    store = source.store
+    disks = {n: token_hex(8) for n in group.names}
+    program = version.program
+    notes = {IDENTITY: identity, DISKS: json.dumps(disks)}
     tables = {} if store.is_new else cast(Tables, store.lazy_rows())
     # Read the changing tables now, because they cannot be read after the store is rewritten.
     made = [

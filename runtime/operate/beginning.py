@@ -144,7 +144,8 @@ async def _states(
 
     Return the states `of_all` nodes, or else only those of replicas.
     """
-    states, lacking = dict[str, str](), list(names)
+    states = dict[str, str]()
+    lacking = list(names)
 
     async def ask(name: str) -> None:
         with suppress(RequestFailed):

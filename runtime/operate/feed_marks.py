@@ -60,7 +60,9 @@ class FeedMarks:
 
         Unless the end of a feed `closes` it, the feed holds the watermark back after its end, too.
         """
-        self.closes, self._feeds, self._serial = closes, feeds, count()
+        self.closes = closes
+        self._feeds = feeds
+        self._serial = count()
         self.late = Counter[int]()
         """How many rows of each feed were late."""
         self._lateness = lateness or 0.0
@@ -102,7 +104,9 @@ class FeedMarks:
     def after(self, feed: int, has_ended: bool = False) -> list[Mark]:
         """Note that the nodes have the rows of a feed so far.  Return the watermarks that rise."""
         risen = []
-        for one in (one for one in self._marks if feed in one.places):
+        for one in self._marks:
+            if feed not in one.places:
+                continue
             if feed in one.newest:
                 one.latest[feed] = one.newest[feed]
             if has_ended and self.closes:

@@ -197,8 +197,9 @@ async def feed(
                 await nodes[first].insert(PUT_ASIDE, [(entry,)])
         shares: Inserts = {}
         for row, names in zip(passing, turns, strict=False):
-            for name in () if is_held(row, names) else names:
-                shares.setdefault((name, selection.collection), []).append(row)
+            if not is_held(row, names):
+                for name in names:
+                    shares.setdefault((name, selection.collection), []).append(row)
         for (name, collection), rows in shares.items():
             ends.record(name, collection, rows)
         await insert(shares, nodes, report)
@@ -243,7 +244,8 @@ def _in_frames(rows: Sequence[Row]) -> Iterator[Sequence[Row]]:
         length = len(repr(row))
         if size and size + length > MIB:
             yield rows[start:end]
-            start, size = end, 0
+            start = end
+            size = 0
         size += length
     yield rows[start:]
 

@@ -35,7 +35,8 @@ def signed(lines: Iterable[str], store: Path) -> Iterator[str]:
     """Yield the lines of an export.  The line of the disk comes last, with the replica's name."""
     program = saved_program(store)
     disks = membership_inputs(program, DISK) if program is not None else ()
-    starts, last = tuple(json.dumps({"table": name})[:-1] for name in disks), []
+    starts = tuple(json.dumps({"table": name})[:-1] for name in disks)
+    last = []
     for line in lines:
         if line.startswith(starts):
             last.append(json.dumps({**json.loads(line), "node": store.stem}))
@@ -141,9 +142,11 @@ def _survey(
 
     The import itself says what is wrong with other lines.
     """
-    found, counts = [], Counter[str]()
+    found = []
+    counts = Counter[str]()
     for _, value, _ in json_records(enumerate(lines, 1)):
-        for entry in value if isinstance(value, list) else [value]:
+        entries = value if isinstance(value, list) else [value]
+        for entry in entries:
             if isinstance(entry, dict) and isinstance(table := entry.get("table"), str):
                 counts[table] += 1
                 if table in tables:

@@ -165,7 +165,8 @@ async def _logs_at(
 
 async def _connected(file: ClusterFile, name: str, say: Callable[[str], None]) -> RemoteNode:
     """Connect to a node as soon as it answers."""
-    started, told = time.monotonic(), False
+    started = time.monotonic()
+    told = False
     while True:
         try:
             return await as_operator(name, cluster=file.path, wait=False)
@@ -194,7 +195,8 @@ async def remove_member(file: ClusterFile, log: RunningLog, name: str, force: bo
     before = await log.members()
     if name not in before:
         raise BloomishError(f"{name} is no member; the members are: {', '.join(before)}")
-    state, rest = await log.state(), before.keys() - {name}
+    state = await log.state()
+    rest = before.keys() - {name}
     silent = sorted(rest.intersection(state["silent"]))
     if state["quorum"] and 2 * len(silent) >= len(rest) and not force:
         raise BloomishError(
@@ -292,14 +294,16 @@ class _Progress:
 
     async def watch(self) -> None:
         """Report progress while the node is silent after a snapshot, and its port is open."""
-        is_open, probed = False, -START
+        is_open = False
+        probed = -START
         while True:
             await asyncio.sleep(POLL)
             silence = time.monotonic() - self.last_word if self.last_word else 0.0
             if 3 * POLL < silence < LOADING:
                 # Probe rarely, because each probe waits in the node's backlog.
                 if time.monotonic() > probed + START:
-                    is_open, probed = await accepts(*self.address, START), time.monotonic()
+                    is_open = await accepts(*self.address, START)
+                    probed = time.monotonic()
                 if is_open:
                     self.advances()
 
@@ -313,7 +317,8 @@ async def _catch_up(
     node of an earlier release cannot follow without being a member, and neither can one with
     another version of the program.
     """
-    goal, since = (await log.state())["slot"], time.monotonic()
+    goal = (await log.state())["slot"]
+    since = time.monotonic()
 
     async def waits_for() -> str:
         nonlocal goal, since
@@ -334,7 +339,8 @@ async def _catch_up(
         if own["slot"] >= goal:
             if own["slot"] >= theirs["slot"] or time.monotonic() - since < CLOSE:
                 return ""
-            goal, since = theirs["slot"], time.monotonic()
+            goal = theirs["slot"]
+            since = time.monotonic()
         return f"{name} to catch up: it is at slot {own['slot']:,} of {theirs['slot']:,}"
 
     await log.wait(waits_for)

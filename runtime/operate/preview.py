@@ -137,7 +137,8 @@ def _subject(line: str) -> str:
 
 def preview(target: TargetSpec, old: str) -> Preview:
     """Compare a target with an old source, a backup or the cluster in a cluster file."""
-    found, path = Preview(), Path(old)
+    found = Preview()
+    path = Path(old)
     if path.suffix == ".toml" and path.is_file() and not target.coordinate:
         target = replace(ClusterFile.read(path).spec, text=target.text)
     new = _versions(target)
@@ -205,10 +206,13 @@ def _stores(path: Path, folder: Path) -> list[Path] | None:
 
 async def _copies(file: ClusterFile, folder: Path) -> list[Path]:
     """Copy the store of one node of each role: a follower if possible."""
-    copies, opened = [], partial(connect, cluster=file.directory, tls=file.tls, wait=False)
+    copies = []
+    opened = partial(connect, cluster=file.directory, tls=file.tls, wait=False)
     for role in dict.fromkeys(map(role_name, file.nodes)):
         statuses = {}
-        for name in (name for name in file.nodes if role_name(name) == role):
+        for name in file.nodes:
+            if role_name(name) != role:
+                continue
             with suppress(RequestFailed, TimeoutError):
                 async with asyncio.timeout(ANSWER), opened(name) as node:
                     statuses[name] = await node.status()
@@ -229,7 +233,8 @@ def _extend(lines: list[str], more: Iterable[str]) -> None:
 
 def _compare(found: Preview, old: ir.Program, version: Version, tables: Tables | None) -> bool:
     """Record what comparing the two programs shows.  Return whether a node would start."""
-    new, is_source = version.program, tables is None
+    new = version.program
+    is_source = tables is None
     goes_back = is_rollback(old, new, tables or {})
     found.is_rollback |= goes_back
     _extend(found.closed_way_back, () if goes_back else _closed_way_back(old, new))
@@ -282,7 +287,9 @@ def _changed_functions(
     files = {one.span.file for one in new.program.collections if "." not in one.name}
     modules = [name for name, one in sys.modules.items() if getattr(one, "__file__", "") in files]
     declared: list[ir.FunctionDecl | ir.LatticeDecl] = [*old.functions, *old.lattices]
-    for one in (one for one in declared if one.digest and not one.path.startswith(OURS)):
+    for one in declared:
+        if not one.digest or one.path.startswith(OURS):
+            continue
         module, _, name = one.path.partition(":")
         is_shared = (
             not is_source or getattr(sys.modules.get(module), "__file__", "") != old.span.file

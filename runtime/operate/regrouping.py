@@ -61,7 +61,8 @@ def regrouped(
     old: Sequence[tuple[ir.Program, Tables]], new: Sequence[Version], backup: Path
 ) -> Iterator[Tables]:
     """Yield the durable tables of each new group, given the old groups' tables at one moment."""
-    program, first = old[0][0], new[0]
+    program = old[0][0]
+    first = new[0]
     if any(_meaning(other) != _meaning(program) for other, _ in old):
         raise BloomishError(
             f"{backup} was taken during an upgrade, so its groups have different versions",
@@ -183,7 +184,8 @@ def _start_of_log(old: ir.Program, groups: Sequence[Tables], new: ir.Program) ->
 
     They keep the old configuration, identity and salt, and the highest position of all groups.
     """
-    (was,), (log,) = log_prefixes(old), log_prefixes(new)
+    (was,) = log_prefixes(old)
+    (log,) = log_prefixes(new)
     start = {log + name: [*_of(groups[0], was + name)] for name in (CONFIGURATION, IDENTITY, SALT)}
     return start | {log + APPLIED: [max(row for one in groups for row in _of(one, was + APPLIED))]}
 

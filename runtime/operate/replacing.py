@@ -11,8 +11,10 @@ from pathlib import Path
 from bloomish.files import is_stream
 from bloomish.ir.errors import BloomishError
 
-TRACE, PAGE = b'{"kind":"', b'<!doctype html>\n<html lang="en">'
-"""The first bytes of a trace, and of a page that draws a run."""
+TRACE = b'{"kind":"'
+"""The first bytes of a trace."""
+PAGE = b'<!doctype html>\n<html lang="en">'
+"""The first bytes of a page that draws a run."""
 
 
 def require_replaceable(path: Path, kind: str, is_of_kind: Callable[[Path], bool]) -> None:

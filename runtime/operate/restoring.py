@@ -99,7 +99,8 @@ def restored(
             shared[table.name] = [(raised(row[0], now),) for row in tables.get(table.name, ())]
     for name in inserted_clocks(program):
         shared[name] = [(min(row[0], now),) for row in tables.get(name, ())]
-    logs, jump = log_prefixes(program), partial(raised, now=now)
+    logs = log_prefixes(program)
+    jump = partial(raised, now=now)
     for log in logs:
         if not has_state(log, tables):
             raise BloomishError(

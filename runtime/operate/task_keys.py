@@ -69,7 +69,8 @@ def _computed(migration: ir.Migration, before: Written, after: Written) -> Itera
     for rule in migration.rules:
         if (name := written_table(after.service, rule.head)) not in after.tables:
             continue
-        table, atoms = after.collections[name], [one for one in atoms_of(rule) if not one.negated]
+        table = after.collections[name]
+        atoms = [one for one in atoms_of(rule) if not one.negated]
         own = [one for one in atoms if one.collection in shapes]
         if name in before.tables:  # otherwise the rows move here from another table
             own = [one for one in own if stored_name(one.collection) == name]

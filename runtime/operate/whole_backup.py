@@ -53,8 +53,10 @@ from bloomish.runtime.store.disk import make_private
 from bloomish.targets.roles import Role, Roles
 
 FORMAT = 1
-ATTEMPTS, PAUSE = 8, 0.5
-"""How often a backup tries to hold all nodes at once, and the seconds between two attempts."""
+ATTEMPTS = 8
+"""How often a backup tries to hold all nodes at once."""
+PAUSE = 0.5
+"""Seconds between two such attempts."""
 ANSWER = 3.0
 """Seconds that a node may take to begin or to end its hold."""
 SEE_STATUS = "see `bloomish status`. The backup needs each node that has a store"
@@ -101,7 +103,8 @@ async def take_whole_backup(
 def _sources(declared: Roles, statuses: Statuses) -> tuple[list[str], list[str]]:
     """Return the processes whose stores are copied, and the replicas that are left out."""
     up = {name: one for name, one in statuses.items() if not isinstance(one, str)}
-    sources, absent = list[str](), list[str]()
+    sources = list[str]()
+    absent = list[str]()
     for role in declared.roles:
         logs = [log for name in role.nodes if name in up for log in up[name]["logs"]]
         if role.groups:
@@ -221,11 +224,14 @@ def _archive(
 
     Return the number of rows, and the result of `replace_backup`.
     """
-    draft, rows, marks = folder / "all.zip", 0, []
+    draft = folder / "all.zip"
+    rows = 0
+    marks = []
     make_private(draft)
     with ZipFile(draft, "w") as archive, without_warnings():
         for source in sources:
-            path, role = folder / f"{source}.sqlite", declared.of(declared.node_of(source))
+            path = folder / f"{source}.sqlite"
+            role = declared.of(declared.node_of(source))
             path = as_single(path, folder) if is_of_a_member(path) else path
             version = version_of(role.program, role.externals)
             with opened_backup(path, target, version, as_written=True) as opened:

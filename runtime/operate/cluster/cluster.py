@@ -183,7 +183,8 @@ class RunningCluster:
 
     def _are_all(self, statuses: Mapping[str, object]) -> bool:
         """Return whether all running processes have answered, and each group that can run does."""
-        up, groups = {*self.running}, self.roles.groups.items()
+        up = {*self.running}
+        groups = self.roles.groups.items()
         able = (node for node, some in groups if 2 * len(up.intersection(some)) > len(some))
         return statuses.keys() >= {*up, *able}
 
@@ -482,7 +483,8 @@ class RunningCluster:
         `window` seconds no tick has sent, stored or output anything; heartbeats and repeated sends
         of the same rows do not count.
         """
-        loop, rest = asyncio.get_running_loop(), Rest(window)
+        loop = asyncio.get_running_loop()
+        rest = Rest(window)
         while True:
             before = loop.time()
             statuses = await self.status()

@@ -182,7 +182,8 @@ class LocalPlace:
 
     async def start(self, arguments: Sequence[str]) -> LocalProcess:
         """Run `bloomish node` with these arguments, the cluster file and the address."""
-        listener, self._listener = self._listener or self._listen(), None
+        listener = self._listener or self._listen()
+        self._listener = None
         with listener:
             process = await asyncio.create_subprocess_exec(
                 sys.executable,

@@ -115,7 +115,9 @@ class RayPlace:
     """The place of one node; it moves if the machine fails."""
 
     def __init__(self, node: str, durable: bool, role: _Role) -> None:
-        self._node, self._durable, self._role = node, durable, role
+        self._node = node
+        self._durable = durable
+        self._role = role
         self._actor = _Actor(None)
         self._starts = 0
         self._waiting = False
@@ -208,7 +210,8 @@ class _Machine:
     def __init__(self, node: str) -> None:
         self._place = LocalPlace(LocalProcesses(host=ray.util.get_node_ip_address()), node)
         self._process: LocalProcess | None = None
-        self._started, self._starting = 0, asyncio.Lock()
+        self._started = 0
+        self._starting = asyncio.Lock()
 
     async def where(self) -> tuple[str, HostPort]:
         return ray.get_runtime_context().get_node_id(), self._place.address
@@ -223,7 +226,8 @@ class _Machine:
     async def start(self, number: int, arguments: Sequence[str]) -> int:
         async with self._starting:
             if self._process is None or number != self._started:
-                self._process, self._started = await self._place.start(arguments), number
+                self._process = await self._place.start(arguments)
+                self._started = number
             return self._process.pid
 
     async def signal(self, pid: int, number: signal.Signals) -> None:

@@ -36,7 +36,8 @@ class Rest:
             self._first = {}
             if not (self._is_idle(statuses, answered - asked) and _have_arrived(statuses)):
                 return False
-            self._first, self._since = statuses, asked
+            self._first = statuses
+            self._since = asked
         return all(
             not status["pending"] or status["settled"] > self._first[name]["settled"]
             for name, status in statuses.items()

@@ -75,7 +75,8 @@ async def statuses_of(
                 ) as node:
                     if node.identity is None:  # it may not have begun, and then has no status
                         why = await node.why_not_ready()
-                    began, asked = time.monotonic(), time.time()
+                    began = time.monotonic()
+                    asked = time.time()
                     status = await node.status()
                     notice(node.collections)
                     if clock := status.get("clock"):

@@ -23,7 +23,9 @@ class Overloaded(TimeoutError):
 @asynccontextmanager
 async def time_for_answer(seconds: float) -> AsyncIterator[None]:
     """Raise TimeoutError once the block has waited for `seconds` while this process was idle."""
-    loop, waited, delayed = asyncio.get_running_loop(), 0.0, 0.0
+    loop = asyncio.get_running_loop()
+    waited = 0.0
+    delayed = 0.0
 
     async def count() -> None:
         nonlocal waited, delayed

@@ -30,8 +30,9 @@ INSTANT = 0.001
 def rounds_in(batch: Any) -> Iterator[tuple[int, list[Command]]]:
     """Yield the rank of each round of a batch, with its commands."""
     size, rounds = batch
-    for rank, entries in rounds if size else ():
-        yield rank, [Command._make(command) for *_, command in entries]
+    if size:
+        for rank, entries in rounds:
+            yield rank, [Command._make(command) for *_, command in entries]
 
 
 def version_in(batch: Any) -> str | None:
@@ -46,7 +47,8 @@ def events_in(piece: Piece, segment: Segment, epoch: int, setback: float) -> Ite
 
     No epoch begins after the slot `epoch`, so most entries need not be unpacked.
     """
-    version, time = segment.version, segment.time
+    version = segment.version
+    time = segment.time
     for slot, entry in enumerate(piece.entries, piece.first):
         if slot >= epoch and not any(sign in entry for sign in _SIGNS):
             continue

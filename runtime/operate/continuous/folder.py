@@ -35,8 +35,10 @@ from bloomish.runtime.node.replica.log_tail import Piece
 from bloomish.runtime.store.copies import PIECE, sync_file
 from bloomish.runtime.store.disk import make_private, sync_folder
 
-INDEX, FORMAT = "index.json", 1
-COPY, SEGMENT = "backup", "changes"
+INDEX = "index.json"
+FORMAT = 1
+COPY = "backup"
+SEGMENT = "changes"
 _NUMBERED = re.compile(rf"0\d{{5}}\.({COPY}|{SEGMENT})")
 FULL_DISK = (errno.ENOSPC, errno.EDQUOT)
 _HEADER = Struct("<II")
@@ -134,7 +136,8 @@ class Index:
 
     def chain(self, copy: Copy) -> list[Segment]:
         """Return the segments that continue a copy."""
-        found, slot = [], copy.slot
+        found = []
+        slot = copy.slot
         for one in self.segments:
             if one.cluster == copy.cluster and one.first <= slot <= one.end:
                 found.append(one)
@@ -158,7 +161,8 @@ class Folder:
     """The files of a continuous backup.  The methods raise BloomishError or OSError."""
 
     def __init__(self, path: Path, index: Index, disposable: Iterable[str] = ()) -> None:
-        self.path, self.index = path, index
+        self.path = path
+        self.index = index
         self._disposable = set(disposable)
         """The follower's files that no restore needs, because they are unfinished or pruned."""
         self._saved = ""
@@ -175,7 +179,8 @@ class Folder:
         )
         try:
             whole = json.loads((path / INDEX).read_bytes())
-            format_, content = whole["format"], whole["content"]
+            format_ = whole["format"]
+            content = whole["content"]
             disposable = whole.get("disposable", _with_checksum([]))
             is_whole = all(
                 one["checksum"] == _with_checksum(one["content"])["checksum"]
@@ -221,7 +226,9 @@ class Folder:
 
     def pieces_with_ends(self, segment: Segment) -> Iterator[tuple[Piece, int]]:
         """Yield each piece with the position in the file at which the piece ends."""
-        path, slot, cure = self.path / segment.file, segment.first, ", or choose an earlier moment"
+        path = self.path / segment.file
+        slot = segment.first
+        cure = ", or choose an earlier moment"
         if not segment.size:
             return
         if not path.is_file():
@@ -303,7 +310,8 @@ class Folder:
         with (self.path / segment.file).open("r+b") as file:
             file.seek(segment.size)
             file.writelines((_HEADER.pack(len(data), crc32(data)), data))
-        segment.end, segment.size = piece.end, segment.size + _HEADER.size + len(data)
+        segment.end = piece.end
+        segment.size = segment.size + _HEADER.size + len(data)
         self._unsynced.add(segment.file)
 
     def save(self) -> None:
@@ -325,7 +333,8 @@ class Folder:
 
     def prune(self, oldest: float) -> None:
         """Remove the files that no restore to `oldest` or later needs.  The newest copy stays."""
-        index, gone = self.index, list[Copy | Segment]()
+        index = self.index
+        gone = list[Copy | Segment]()
         while len(index.copies) > 1 and index.copies[1].time <= oldest:
             gone.append(index.copies.pop(0))
         if not gone:

@@ -40,8 +40,11 @@ class Follower:
     def __init__(
         self, folder: Folder, every: float, keep: float, warn: Callable[[str], None]
     ) -> None:
-        self.folder, self._index = folder, folder.index
-        self._every, self._keep, self._warn = every, keep, warn
+        self.folder = folder
+        self._index = folder.index
+        self._every = every
+        self._keep = keep
+        self._warn = warn
         self.leader: Report | None = None
         """The last report of a leader.  None until the cluster has proved to be the folder's."""
         self.segment = self._index.segments[-1] if self._index.segments else None
@@ -87,7 +90,8 @@ class Follower:
 
     def wish(self, wants_entries: bool) -> Wish:
         """Return the request to send to a replica."""
-        copies, segment = self._index.copies, self.segment
+        copies = self._index.copies
+        segment = self.segment
         cluster = segment.cluster if segment else copies[-1].cluster if copies else ""
         moment = self._moment if copies and copies[-1].cluster == cluster else 0.0
         patience = LATE if segment else LATE + 2.0 * self._every
@@ -103,7 +107,8 @@ class Follower:
         """Process the report of a replica.  Return the new events."""
         if report.leads:
             self._take_from_leader(report, now)
-        segment, events = self.segment, []
+        segment = self.segment
+        events = []
         if self.leader is None or segment is None:
             return []
         if report.piece is None or report.cluster != segment.cluster:
@@ -127,12 +132,15 @@ class Follower:
                 "not restored from it, or only with --new-salt",
                 cure="name another folder",
             )
-        is_first, self._index.salt, self.leader = self.leader is None, report.salt, report
+        is_first = self.leader is None
+        self._index.salt = report.salt
+        self.leader = report
         if is_first:
             self._resume()
         segment = self.segment
         if report.piece is None:
-            self.segment, self._goals = None, []
+            self.segment = None
+            self._goals = []
             return
         if segment is None or segment.cluster != report.cluster:
             self._begin_anew(report)
@@ -159,11 +167,13 @@ class Follower:
         slot = max(report.slot, report.first)
         self.segment = self.folder.begin_segment(report.cluster, slot, report.version, 0.0)
         self.segment.since = report.clock
-        self._goals, self._lacking_since = [], None
+        self._goals = []
+        self._lacking_since = None
         self.save()
 
     def _note_events(self, piece: Piece, segment: Segment, report: Report) -> list[Event]:
-        index, new = self._index, []
+        index = self._index
+        new = []
         for event in events_in(piece, segment, report.epoch, report.setback):
             if event.kind == "upgrade":
                 segment.version = event.id
@@ -189,7 +199,8 @@ class Follower:
             return False
         if not self._index.copies or self._is_damaged:
             return True
-        copy, segment = self._index.copies[-1], self.segment
+        copy = self._index.copies[-1]
+        segment = self.segment
         if copy.cluster != self.leader.cluster or not 0 <= now - copy.time < self._every:
             return True
         if segment is None or copy.slot > segment.end:

@@ -32,14 +32,18 @@ from bloomish.runtime.operate.continuous.follower import Follower
 from bloomish.runtime.operate.continuous.moments import time_text
 from bloomish.runtime.store.errors import StoreError
 
-PERIOD, GLANCE = 0.5, 0.05
-"""Seconds between two rounds of requests, and seconds that a round waits for one replica."""
+PERIOD = 0.5
+"""Seconds between two rounds of requests."""
+GLANCE = 0.05
+"""Seconds that a round waits for one replica."""
 ANSWER = 10.0
 """Seconds that a replica may take to answer."""
 SILENCE = 10.0
 """After this many seconds without a leader, the follower reports that."""
-RETRY, LONGEST_RETRY = 1.0, 300.0
+RETRY = 1.0
 """Seconds from a failed full copy to the next attempt.  The wait doubles each time."""
+LONGEST_RETRY = 300.0
+"""The longest wait between two attempts at a full copy, in seconds."""
 
 Tell = Callable[[str], None]
 
@@ -85,14 +89,20 @@ class _Following:
         say: Tell,
         warn: Tell,
     ) -> None:
-        self._cluster_file, self._file, self._replicas = cluster_file, file, replicas
-        self._follower, self._say, self._warn = follower, say, warn
+        self._cluster_file = cluster_file
+        self._file = file
+        self._replicas = replicas
+        self._follower = follower
+        self._say = say
+        self._warn = warn
         self._file_text = Path(cluster_file).read_bytes()
         self._nodes: dict[str, RemoteNode] = {}
         self._asking: dict[str, asyncio.Task[None]] = {}
         self._copying: asyncio.Task[None] | None = None
-        self._leader, self._heard = "", time.monotonic()
-        """The last replica that has led, and when it said so."""
+        self._leader = ""
+        """The last replica that has led."""
+        self._heard = time.monotonic()
+        """When that replica said that it leads."""
         self._is_silent = False
         self._why_silent = "no replica leads"
         self._retry = RETRY
@@ -125,7 +135,8 @@ class _Following:
 
         The busy leader is asked for entries only as a last resort.
         """
-        self._has_more, leader = False, self._leader
+        self._has_more = False
+        leader = self._leader
         if leader:
             await self._ask(leader, False, patience)
             await asyncio.sleep(GLANCE)  # the other replicas learn what the leader has proposed
@@ -172,7 +183,8 @@ class _Following:
 
     async def _take(self, name: str, report: Report) -> None:
         if report.leads:
-            self._leader, self._heard = name, time.monotonic()
+            self._leader = name
+            self._heard = time.monotonic()
             self._why_silent = "no replica leads"
         if report.piece and report.piece.entries:
             self._has_more |= report.piece.end < report.slot
@@ -236,7 +248,8 @@ class _Following:
                 # The cluster file has changed.  The new cluster must first show its salt.
                 await asyncio.gather(*(self._nodes.pop(name).close() for name in [*self._nodes]))
                 raise BloomishError(f"the cluster file now leads to the cluster {taken.cluster}")
-            size, checksum = path.stat().st_size, await asyncio.to_thread(checksum_of, path)
+            size = path.stat().st_size
+            checksum = await asyncio.to_thread(checksum_of, path)
         except (BloomishError, StoreError, RequestFailed, TimeoutError, OSError) as fault:
             follower.folder.discard([path.name])
             why = _full_disk(path.parent) if getattr(fault, "errno", 0) in FULL_DISK else fault

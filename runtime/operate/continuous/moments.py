@@ -81,14 +81,18 @@ class Moment:
         if not copies:
             raise BloomishError(f"{folder.path} has no full copy {file or 'yet'}\n{look}")
         if before is not None:
-            for event in (one for one in index.events if one.number == before):
-                for copy in (one for one in reversed(copies) if index.leads_to(one, event)):
-                    return Moment(folder, copy, before=event)
+            for event in index.events:
+                if event.number != before:
+                    continue
+                for copy in reversed(copies):
+                    if index.leads_to(copy, event):
+                        return Moment(folder, copy, before=event)
             raise BloomishError(f"{folder.path} cannot go back to an event {before}\n{look}")
         if until is None:
             return Moment(folder, copies[-1])
-        for copy in (one for one in reversed(copies) if max(one.time, one.agreed) <= until):
-            return Moment(folder, copy, until)
+        for copy in reversed(copies):
+            if max(copy.time, copy.agreed) <= until:
+                return Moment(folder, copy, until)
         first = min(max(one.time, one.agreed) for one in copies)
         raise BloomishError(f"{folder.path} has nothing before {time_text(first, up=True)}\n{look}")
 
@@ -110,7 +114,8 @@ class Moment:
 
         Raise BloomishError if the chain is damaged, or ends before the moment.
         """
-        index, start = self.folder.index, (self.copy.slot, self.copy.rank)
+        index = self.folder.index
+        start = (self.copy.slot, self.copy.rank)
         events = [one for one in index.events if one.cluster == self.copy.cluster]
         # After `reset-time`, the same timestamps can occur twice in the log.  So find the last
         # reset.
@@ -141,18 +146,20 @@ class Moment:
 
     def _chain(self, end: tuple[float, int]) -> Iterator[Entry]:
         """Yield the entries that have rounds before `end`.  Read no file beyond them."""
-        slot, reached = self.copy.slot, self.copy.time
+        slot = self.copy.slot
+        reached = self.copy.time
         try:
             for segment in self.folder.index.chain(self.copy):
                 if (slot, 0) >= end:
                     return
-                for piece in self.folder.pieces(segment) if segment.end > slot else ():
-                    for entry in piece.entries[max(0, slot - piece.first) :]:
-                        given_up = [(at, rank) for at, rank, of in piece.given_up if of == slot]
-                        yield Entry(slot, batch_in(entry), given_up)
-                        slot += 1
-                        if (slot, 0) >= end:
-                            return
+                if segment.end > slot:
+                    for piece in self.folder.pieces(segment):
+                        for entry in piece.entries[max(0, slot - piece.first) :]:
+                            given_up = [(at, rank) for at, rank, of in piece.given_up if of == slot]
+                            yield Entry(slot, batch_in(entry), given_up)
+                            slot += 1
+                            if (slot, 0) >= end:
+                                return
                 reached = max(reached, segment.until)
         except Damaged:
             if reached < self.until:  # otherwise the earlier files have all acknowledged calls

@@ -50,11 +50,14 @@ from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.tables import quoted
 from bloomish.runtime.store.upgrade import open_store, saved_note, saved_program
 
-AT_ONCE, BETWEEN_COMMITS = 50, 20
-"""How many entries the log gets together, and how many such groups share a commit."""
-RENOUNCED, LEAVE_OUT = "renounced", "-leave_out"
-"""The table with the promises of a replica, and the input for a command that all replicas have
-given up."""
+AT_ONCE = 50
+"""How many entries the log gets together."""
+BETWEEN_COMMITS = 20
+"""How many such groups of entries share a commit."""
+RENOUNCED = "renounced"
+"""The table with the promises of a replica."""
+LEAVE_OUT = "-leave_out"
+"""The input for a command that all replicas have given up."""
 _OWN_CALLS = (PENDING_CALLS, f"{SERVING}.bundle")
 """The tables with the free calls that the copied replica had not yet submitted to the log."""
 
@@ -68,7 +71,9 @@ def advance(
     """
     if not moment.copy.slot:
         return
-    node, program, name = saved_note(path, "node"), saved_program(path), moment.copy.version
+    node = saved_note(path, "node")
+    program = saved_program(path)
+    name = moment.copy.version
     assert program is not None
     with without_warnings(), closing(Store(path, node, program, newest.values, TABLES)) as store:
         tables = store.lazy_rows()
@@ -77,7 +82,8 @@ def advance(
         demanded = Configuration(*_value(tables, f"{followed_log(program)}{CONFIGURATION}")).version
     for entry in entries:  # one turn for each version that has an entry to apply
         if demanded != name:
-            program, name = _program_of(demanded, moment, newest), demanded
+            program = _program_of(demanded, moment, newest)
+            name = demanded
         version = _with_functions(path, program, name, newest)
         with (
             without_warnings(),
@@ -102,7 +108,9 @@ def _program_of(name: str, moment: Moment, newest: Version) -> ir.Program:
     """Return the program of the version `name`: `newest`, or else the one in a full copy."""
     if name == newest.name:
         return newest.program
-    for copy in (one for one in moment.folder.index.copies if one.version == name):
+    for copy in moment.folder.index.copies:
+        if copy.version != name:
+            continue
         uri = f"{moment.folder.require_there(copy).absolute().as_uri()}?immutable=1"
         select = f"SELECT value FROM {quoted(META)} WHERE name = ?"
         with suppress(sqlite3.Error), closing(sqlite3.connect(uri, uri=True)) as db:
@@ -150,7 +158,10 @@ class _Replica:
     """The rules of one version, on the rows of an open store."""
 
     def __init__(self, version: Version, name: str, node: str, store: Store) -> None:
-        self._name, self._node, self._store, self._now = name, node, store, time.time()
+        self._name = name
+        self._node = node
+        self._store = store
+        self._now = time.time()
         self._log = log = followed_log(version.program) or ""
         rules, self._suspended = rules_of_node(_replaying(version.program, log))
         rosters = {role_name(node): (node,)}
@@ -168,7 +179,10 @@ class _Replica:
 
     def apply(self, entries: Iterator[Entry], progress: Callable[[str], None]) -> str:
         """Apply entries until they end, or one demands another version.  Return the version."""
-        insert, log, version, done = self._evaluator.insert, self._log, self._name, 0
+        insert = self._evaluator.insert
+        log = self._log
+        version = self._name
+        done = 0
         while version == self._name and (some := self._next_entries(entries)):
             if given_up := [(*row, one.slot) for one in some for row in one.given_up]:
                 insert(log + LEAVE_OUT, given_up)
@@ -176,7 +190,8 @@ class _Replica:
             self._settle()
             if (slot := self._evaluator.contents(log + CURRENT)[0][0]) != some[-1].slot + 1:
                 raise self._failed(f"the rules stop at slot {slot}")
-            version, done = version_in(some[-1].batch) or version, done + len(some)
+            version = version_in(some[-1].batch) or version
+            done = done + len(some)
             if done % (AT_ONCE * BETWEEN_COMMITS) < len(some):
                 self._store.commit()
                 progress(f"{done:,} entries of the log applied")
@@ -199,7 +214,8 @@ class _Replica:
 
     def _settle(self) -> None:
         """Take ticks until nothing changes.  A command that fails is skipped, as it was before."""
-        evaluator, again = self._evaluator, True
+        evaluator = self._evaluator
+        again = True
         watching = WATCH.set(self._stalls.watch)
         try:
             while again:

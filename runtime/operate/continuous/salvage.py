@@ -23,7 +23,8 @@ Tell = Callable[[str], None]
 
 def whole_part(folder: Folder, progress: Tell) -> tuple[Index, list[Damaged]]:
     """Read all files.  Return an index of the parts that are whole, and the damage."""
-    copies, damages = [], []
+    copies = []
+    damages = []
     for copy in folder.index.copies:
         progress(f"checking {copy.file}")
         try:
@@ -47,14 +48,16 @@ def restorable(
         index = moment.folder.index
         segments, more = _whole_segments(folder, index.chain(moment.copy), lambda text: None)
         index = replace(index, segments=segments)
-        moment, damages = Moment(Folder(folder.path, index), moment.copy), damages + more
+        moment = Moment(Folder(folder.path, index), moment.copy)
+        damages = damages + more
         if (last := index.reach(moment.copy)) < folder.index.reach(folder.index.copies[-1]):
-            for damage in (one for one in damages if not one.is_incomplete):
-                raise BloomishError(
-                    damage.problem,
-                    cure="put back that file from another copy of the "
-                    f"folder, or add `--until {time_text(last, up=last == moment.copy.time)}`",
-                )
+            for damage in damages:
+                if not damage.is_incomplete:
+                    raise BloomishError(
+                        damage.problem,
+                        cure="put back that file from another copy of the "
+                        f"folder, or add `--until {time_text(last, up=last == moment.copy.time)}`",
+                    )
     for damage in damages:
         warn(f"{damage.problem}, so the restore does without it")
     return moment
@@ -88,7 +91,8 @@ def _whole_segments(
     folder: Folder, segments: list[Segment], progress: Tell
 ) -> tuple[list[Segment], list[Damaged]]:
     """Return each segment up to its last whole piece, and the damage."""
-    found, damages = [], []
+    found = []
+    damages = []
     for segment in segments:
         progress(f"checking {segment.file}")
         whole, damage = _whole_segment(folder, segment)
@@ -102,10 +106,12 @@ def _whole_segments(
 
 
 def _whole_segment(folder: Folder, segment: Segment) -> tuple[Segment, Damaged | None]:
-    whole, last = replace(segment, end=segment.first, size=0, until=0.0), None
+    whole = replace(segment, end=segment.first, size=0, until=0.0)
+    last = None
     try:
         for last, size in folder.pieces_with_ends(segment):
-            whole.end, whole.size = last.end, size
+            whole.end = last.end
+            whole.size = size
     except Damaged as damage:
         # A call is stamped before it enters the log, so all calls that were acknowledged before
         # that stamp are in earlier slots.

@@ -26,7 +26,9 @@ def _below(
 ) -> Iterator[tuple[str, Pattern]]:
     if name in service.tables:
         yield name, known
-    for rule in service.views.get(name, ()) if name not in above else ():
+    if name in above:
+        return
+    for rule in service.views.get(name, ()):
         values = {rule.args[place]: value for place, value in known.items()}
         if any(isinstance(arg, ir.Const) and arg.value != v for arg, v in values.items()):
             continue

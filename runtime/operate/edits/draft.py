@@ -26,7 +26,9 @@ class Draft:
     """The changes so far.  Reading through the draft shows the tables with these changes."""
 
     def __init__(self, editor: Editor, seconds: float) -> None:
-        self.editor, self.seconds, self._service = editor, seconds, editor.service
+        self.editor = editor
+        self.seconds = seconds
+        self._service = editor.service
         self.values = editor.source.values()
         self.warnings: list[str] = []
         self._pairs: dict[str, dict[object, Pair]] = {}
@@ -103,13 +105,15 @@ class Draft:
     def remove(self, table: str, rows: Iterable[Row]) -> None:
         """Remove rows that were read."""
         for row in rows:
-            pairs, key = self._pairs.setdefault(table, {}), self.key(table, row)
+            pairs = self._pairs.setdefault(table, {})
+            key = self.key(table, row)
             pairs[key] = pairs.get(key, (row, None))[0], None
 
     def add(self, table: str, rows: Iterable[Row]) -> None:
         """Add rows whose keys are free.  Raise BloomishError if two have the same key."""
         for row in rows:
-            pairs, key = self._pairs.setdefault(table, {}), self.key(table, row)
+            pairs = self._pairs.setdefault(table, {})
+            key = self.key(table, row)
             old, other = pairs.get(key, (None, None))
             if other is not None and order_key(other) != order_key(row):
                 raise same_key(table, row, other)
@@ -121,7 +125,8 @@ class Draft:
         for row in rows:
             if order_key(other := present.get(self.key(table, row), row)) != order_key(row):
                 raise same_key(table, row, other)
-        pairs, keys = self._pairs.get(table, {}), (self.key(table, row) for row in rows)
+        pairs = self._pairs.get(table, {})
+        keys = (self.key(table, row) for row in rows)
         again = {key for key in keys if key not in present and key in pairs and pairs[key][0]}
         if again and await self.editor.hides_columns(table):
             self._anew.setdefault(table, set()).update(again)

@@ -85,7 +85,8 @@ def pieces(sizes: Iterable[int], size: int = LARGEST) -> Iterator[tuple[slice, i
 
     A larger row is a piece of its own.
     """
-    before, start = array("q", accumulate(sizes, initial=0)), 0
+    before = array("q", accumulate(sizes, initial=0))
+    start = 0
     while start < len(before) - 1:
         end = max(bisect_right(before, before[start] + size) - 1, start + 1)
         yield slice(start, end), before[end] - before[start]
@@ -170,8 +171,10 @@ class Editor:
     async def _send(self, kind: str, changes: Sequence[PackedChange], note: Note) -> None:
         parts = []
         if sum(one.size for one in changes) > LARGEST:
-            for ahead in (part.as_sent() for one in changes for part in one.parts()):
-                parts.append(await self._call(Edit(PART, self.version, note, [ahead], ())))
+            for one_1_ in changes:
+                for part in one_1_.parts():
+                    ahead = part.as_sent()
+                    parts.append(await self._call(Edit(PART, self.version, note, [ahead], ())))
             changes = [PackedChange(one.table, (), ()) for one in changes]
         sent = [one.as_sent() for one in changes]
         await self._call(Edit(kind, self.version, note, sent, parts))
@@ -181,7 +184,8 @@ class Editor:
 
     def explained(self, refusal: Refused) -> str:
         """Return why an edit was refused."""
-        reason, rows = refusal.reason, refusal.rows
+        reason = refusal.reason
+        rows = refusal.rows
         name = reason.removeprefix(CHANGED)
         if name not in self.service.collections:
             return f"{reason}\n  help: run the command again"

@@ -66,7 +66,8 @@ class File:
     def place(self, number: int) -> str:
         """Return a row's location in the file.  A JSON array's rows all get its first line."""
         line = self.lines[number]
-        first, end = bisect_left(self.lines, line), bisect_right(self.lines, line)
+        first = bisect_left(self.lines, line)
+        end = bisect_right(self.lines, line)
         return f"{self.path}:{line}" + f": item {number - first + 1}" * (end - first > 1)
 
 
@@ -119,8 +120,10 @@ def read_files(
     groups: int = 0,
 ) -> list[File]:
     """Read a file for each table.  Return them in an order in which they can be loaded."""
-    service, values = editor.service, editor.source.values()
-    files, group_of = list[File](), group_of_key.__wrapped__
+    service = editor.service
+    values = editor.source.values()
+    files = list[File]()
+    group_of = group_of_key.__wrapped__
     for table, path in [(editor.table(table), path) for table, path in paths]:
         columns = service.collections[table].columns
         reader = RowReader(path, table, columns, values, for_table=True, times=reading.times)
@@ -143,11 +146,16 @@ def read_files(
 
 def _check_keys(service: Written, files: Sequence[File]) -> None:
     """Raise BloomishError if the files of a table have different rows with one key."""
-    table, size = files[0].table, service.key_size(files[0].table)
+    table = files[0].table
+    size = service.key_size(files[0].table)
     doubtful = repeated([file.keys for file in files])
     first: dict[object, tuple[File, int, Row]] = {}
-    for file in files if doubtful else ():
-        for number in (number for number, key in enumerate(file.keys) if key in doubtful):
+    if not doubtful:
+        return
+    for file in files:
+        for number, key in enumerate(file.keys):
+            if key not in doubtful:
+                continue
             row = file.rows[number]
             other, at, earlier = first.setdefault(order_key(row[:size]), (file, number, row))
             if earlier != row:
@@ -172,7 +180,9 @@ class Load:
     """The files of one `bloomish load`, and how many of their rows the service has received."""
 
     def __init__(self, files: Sequence[File], skips: bool, progress: Progress) -> None:
-        self._files, self._skips, self._progress = files, skips, progress
+        self._files = files
+        self._skips = skips
+        self._progress = progress
         self.total = sum(len(one.rows) for one in files)
         self.loaded = self.skipped = 0
         self._grouped: list[str] = []
@@ -216,7 +226,8 @@ class Load:
 
         If an invariant requires another grouping of the rows, regroup `left` instead, and return 0.
         """
-        end, size = 1, left[0].size
+        end = 1
+        size = left[0].size
         while end < len(left) and ((size := size + left[end].size) <= STEP or left[end].joins):
             end += 1
         while True:
@@ -243,7 +254,10 @@ class Load:
 def _regrouped(left: Sequence[_Piece], columns: Mapping[str, Sequence[int]]) -> list[_Piece]:
     """Split the rows into new pieces, so that rows which agree in `columns` share a step."""
     groups: dict[object, list[tuple[File, int]]] = {}
-    for file, numbers, *_ in (one for one in left if one.file.table in columns):
+    for one_1_ in left:
+        if one_1_.file.table not in columns:
+            continue
+        file, numbers, *_ = one_1_
         for number in numbers:
             key = order_key(tuple(map(file.rows[number].__getitem__, columns[file.table])))
             groups.setdefault(key, []).append((file, number))
@@ -279,13 +293,15 @@ def _as_sent(value: object) -> Any:
 
 def _blamed(editor: Editor, step: Sequence[_Piece], refusal: Refused) -> str:
     """Return why a step was refused, with the lines of the rows that the refusal is about."""
-    service, reason = editor.service, refusal.reason
+    service = editor.service
+    reason = refusal.reason
     wanted: dict[tuple[str, tuple[int, ...]], dict[object, Any]] = {}
-    for evidence in refusal.rows if reason in service.collections else ():
-        for table, pattern in suspects(service, reason, evidence):
-            if pattern:
-                cells = _as_sent(tuple(pattern.values()))
-                wanted.setdefault((table, tuple(pattern)), {}).setdefault(cells, evidence)
+    if reason in service.collections:
+        for evidence in refusal.rows:
+            for table, pattern in suspects(service, reason, evidence):
+                if pattern:
+                    cells = _as_sent(tuple(pattern.values()))
+                    wanted.setdefault((table, tuple(pattern)), {}).setdefault(cells, evidence)
     found = [
         (order, number, evidence)
         for order, (file, numbers, *_) in enumerate(step)
@@ -295,7 +311,8 @@ def _blamed(editor: Editor, step: Sequence[_Piece], refusal: Refused) -> str:
         if (evidence := patterns.get(tuple(row[place] for place in places))) is not None
     ]
     if not found:
-        (first, numbers, *_), (last, others, *_) = step[0], step[-1]
+        first, numbers, *_ = step[0]
+        last, others, *_ = step[-1]
         span = f"from {first.place(numbers[0])} to {last.place(others[-1])}"
         return f"the rows {span} are refused: {editor.explained(refusal)}"
     found.sort(key=itemgetter(0, 1))

@@ -97,12 +97,14 @@ async def _derived(draft: Draft, text: str) -> _Write:
         case ast.Call(ast.Attribute(ast.Call(ast.Name(name), args, keys), "set"), [], values) if (
             operator == "<+"
         ):
-            keywords, operator = [*keys, *values], "set"
+            keywords = [*keys, *values]
+            operator = "set"
         case ast.Name(name):
             return _Write(table := draft.editor.table(name), operator, _listed(draft, table, body))
         case _:
             raise BloomishError(f"`{ast.unparse(head)}` is no head of a rule\n  {_HELP}")
-    table, source = draft.editor.table(name), draft.editor.source
+    table = draft.editor.table(name)
+    source = draft.editor.source
     given = dict(_arguments(draft, table, args, keywords))
     named = ", ".join(f"c{at}={ast.unparse(value)}" for at, value in given.items())
     rule = f"row__({named or 'holds=True'}) <= ({body}\n)"
@@ -152,7 +154,8 @@ def _listed(draft: Draft, table: str, body: str) -> list[Cells]:
 
 def _cells(draft: Draft, table: str, values: Cells) -> Cells:
     """Return values in the types of their columns.  A date or a Decimal may be written as text."""
-    columns, cells = draft.editor.service.collections[table].columns, {}
+    columns = draft.editor.service.collections[table].columns
+    cells = {}
     for at, value in values.items():
         try:
             typed = typed_json(value, columns[at].type) if isinstance(value, str) else value

@@ -25,7 +25,8 @@ class SpilledRows:
 
     def __init__(self, revived: Callable[[Row], Row]) -> None:
         self._file = tempfile.TemporaryFile()  # noqa: SIM115
-        self._pack, self._revived = packer(), revived
+        self._pack = packer()
+        self._revived = revived
         self._starts = array("q", [0])
         """The file offset of each row, followed by the offset after the last row."""
 
@@ -48,7 +49,8 @@ class SpilledRows:
         if not isinstance(numbers, range):
             return [self._read(*self._starts[number : number + 2]) for number in numbers]
         starts = self._starts[numbers.start : numbers.stop + 1]
-        first, data = starts[0], self._read(starts[0], starts[-1])
+        first = starts[0]
+        data = self._read(starts[0], starts[-1])
         return [data[start - first : end - first] for start, end in pairwise(starts)]
 
     def __getitem__(self, number: int) -> Row:
@@ -68,10 +70,12 @@ def repeated(lists: Sequence[array[int]]) -> set[int]:
 
     That set would take too much memory.
     """
-    count, found = sum(map(len, lists)) // AT_ONCE | 1, set[int]()
+    count = sum(map(len, lists)) // AT_ONCE | 1
+    found = set[int]()
     parts = [array("q") for _ in range(count)]
     for number in chain(*lists):
         parts[number % count].append(number)
-    for some in (some for some in parts if len({*some}) < len(some)):
-        found.update(number for number, times in Counter(some).items() if times > 1)
+    for some in parts:
+        if len({*some}) < len(some):
+            found.update(number for number, times in Counter(some).items() if times > 1)
     return found

@@ -70,7 +70,8 @@ def _places(draft: Draft, table: str, names: Sequence[exp.Expr]) -> list[int]:
 
 
 async def _insert(draft: Draft, tree: exp.Expr) -> None:
-    target, given = tree.this, tree.expression
+    target = tree.this
+    given = tree.expression
     names = target.expressions if isinstance(target, exp.Schema) else []
     table = _table(draft, target.this if isinstance(target, exp.Schema) else target)
     columns = draft.editor.service.collections[table].columns
@@ -97,7 +98,8 @@ async def _insert(draft: Draft, tree: exp.Expr) -> None:
 
 async def _change(draft: Draft, tree: exp.Expr) -> None:
     """Run an UPDATE or a DELETE."""
-    table, settings = _table(draft, tree.this), tree.expressions
+    table = _table(draft, tree.this)
+    settings = tree.expressions
     if not all(isinstance(one, exp.EQ) and isinstance(one.this, exp.Column) for one in settings):
         raise BloomishError(f"SET takes one column at a time\n  {_HELP}")
     if isinstance(tree, exp.Update) and not settings:
@@ -115,9 +117,10 @@ async def _change(draft: Draft, tree: exp.Expr) -> None:
     columns = draft.editor.service.collections[table].columns
     answer, read = await _answer(draft, tree, query, [columns[at] for at in places], table)
     new = []
-    for *cells, at in answer if settings else ():
-        changed = _cells(draft, table, places, cells)
-        new.append(tuple(changed.get(place, one) for place, one in enumerate(read[at])))
+    if settings:
+        for *cells, at in answer:
+            changed = _cells(draft, table, places, cells)
+            new.append(tuple(changed.get(place, one) for place, one in enumerate(read[at])))
     draft.remove(table, (read[at] for at in dict.fromkeys(row[-1] for row in answer)))
     # A row that keeps its key also keeps its hidden columns.
     stays = [
@@ -176,7 +179,10 @@ def _check_copies(parts: Sequence[exp.Expr], select: Select, found: Sequence[lis
             if column is _NUMBER or names.isdisjoint((column.name.lower(), "*")):
                 continue
             kept = (*_IN_SQL, Decimal) if sql_type(column.type) == "Decimal" else _IN_SQL
-            for value in (row[at] for row in rows if type(bare(row[at])) not in kept):
+            for row in rows:
+                if type(bare(row[at])) in kept:
+                    continue
+                value = row[at]
                 raise BloomishError(
                     f"{wanted.collection}.{column.name} has {value_text(value)}, which SQL would "
                     "write into a column of type Any as a text or a number",
@@ -195,9 +201,11 @@ def _cells(
     draft: Draft, table: str, places: Sequence[int], values: Sequence[Any]
 ) -> dict[int, object]:
     """Convert SQL values to the types of their columns.  Return them by column position."""
-    columns, cells = draft.editor.service.collections[table].columns, {}
+    columns = draft.editor.service.collections[table].columns
+    cells = {}
     for place, value in zip(places, values, strict=True):
-        column, name = columns[place], sql_type(columns[place].type)
+        column = columns[place]
+        name = sql_type(columns[place].type)
         try:
             if name == "Decimal" and isinstance(value, float):
                 raise ValueError(

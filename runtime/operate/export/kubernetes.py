@@ -155,7 +155,8 @@ def kubernetes_files(
             Path(path).name: one for path, one in certificate_files(file.tls, "client").items()
         }
     export.generate("secret", CLIENT, _below("client", client))
-    companions, secrets = Companions(image, maps), folder / "secrets"
+    companions = Companions(image, maps)
+    secrets = folder / "secrets"
     _add_api(export, companions, declared, api, secrets)
     export.generate("secret", CONSOLE, _below("secrets", web_secrets(secrets, ["console"])), True)
     export.add(CONSOLE, companions.console())

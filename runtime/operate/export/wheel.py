@@ -51,7 +51,8 @@ def _package_files() -> dict[str, bytes]:
     files = {}
     for folder, inner, names in os.walk(PACKAGE, followlinks=True):
         inner[:] = sorted(set(inner).difference(LEFT_OUT))
-        for path in (Path(folder, name) for name in sorted(names)):
+        for name in sorted(names):
+            path = Path(folder, name)
             if path.is_file() and (path.suffix != ".so" or sys.platform == "linux"):
                 files[path.relative_to(PACKAGE.parent).as_posix()] = path.read_bytes()
     return files

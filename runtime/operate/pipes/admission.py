@@ -124,9 +124,12 @@ class Admission:
     def __init__(
         self, source: Source, input: ir.Collection, time: int | None, reading: Reading
     ) -> None:
-        self._source, self._input = source_name(input.name, source.name), input
-        self._place_name, self._skips_blanks = source.place_name, source.skips_blanks
-        self._time, self._reading = time, reading
+        self._source = source_name(input.name, source.name)
+        self._input = input
+        self._place_name = source.place_name
+        self._skips_blanks = source.skips_blanks
+        self._time = time
+        self._reading = reading
         self._readers: dict[str, tuple[RecordReader, Any]] = {}
         """For each header: the reader, and that of the engine or None."""
         self.floor: Any = None
@@ -134,7 +137,8 @@ class Admission:
 
     def admit(self, state: Partition, chunk: Chunk, batch: Batch) -> Partition:
         """Add the records of a chunk to a batch.  Return the state of their partition."""
-        before, first = batch.counts.copy(), state.records + 1
+        before = batch.counts.copy()
+        first = state.records + 1
         if chunk.records:
             places = chunk.places or range(first, first + len(chunk.records))
             state = self._with_records(state, chunk.header, [*chunk.records], places, batch)
@@ -150,10 +154,12 @@ class Admission:
         batch: Batch,
     ) -> Partition:
         """Admit records in the fastest way that works.  All ways have the same result."""
-        (reader, native), after = self._readers_of(header), state.records + len(records)
+        reader, native = self._readers_of(header)
+        after = state.records + len(records)
         if native and isinstance(records[0], str | bytes):
             if found := native.read(records, self._next_id(state), state.newest or 0):
-                data, spread = found[0], Spread(*found[1])
+                data = found[0]
+                spread = Spread(*found[1])
                 if passed := self._if_within(state, spread):
                     span = self._span(state, places)
                     batch.packed.append(Packed(data, len(records), spread.least, span))
@@ -168,7 +174,8 @@ class Admission:
             state = passed
             self._pass(batch, state, rows, places)
         else:  # most parts of the chunk still pass as a whole
-            for part in (slice(start, start + FEW) for start in range(0, len(rows), FEW)):
+            for start in range(0, len(rows), FEW):
+                part = slice(start, start + FEW)
                 state = self._with_some(state, records[part], rows[part], places[part], batch)
         return state._replace(records=after)
 
@@ -209,7 +216,8 @@ class Admission:
     def _with_held(
         self, state: Partition, decide: Callable[[Jumps], Iterable[tuple[Held, bool]]], batch: Batch
     ) -> Partition:
-        before, jumps = batch.counts.copy(), Jumps(self._reading.jump, state.newest, state.held)
+        before = batch.counts.copy()
+        jumps = Jumps(self._reading.jump, state.newest, state.held)
         state = self._with_decided(state, decide(jumps), batch)
         return _counted(state._replace(held=tuple(map(tuple, jumps.held))), batch.counts - before)
 
@@ -266,7 +274,8 @@ class Admission:
         self, state: Partition, decided: Iterable[tuple[Held, bool]], batch: Batch
     ) -> Partition:
         for one, is_plausible in decided:
-            time, (row, place) = one.time, one.item
+            time = one.time
+            row, place = one.item
             if not is_plausible:
                 self._set_aside(batch, state, row, place, "implausible", one.doubt)
             elif state.mark is not None and time < state.mark:

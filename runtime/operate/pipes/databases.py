@@ -57,7 +57,8 @@ class _TableSink(Sink):
     """The placeholder for a parameter."""
 
     def __init__(self, place: str, table: str) -> None:
-        self._place, self._table = place, table
+        self._place = place
+        self._table = table
         self._database: Any = None
 
     @abstractmethod
@@ -103,7 +104,8 @@ class _TableSink(Sink):
             raise self._explained(fault) from None
 
     def open(self, output: str, columns: Sequence[ir.Column]) -> Sequence[Cursor]:
-        self._columns, self._target = columns, self._table or output
+        self._columns = columns
+        self._target = self._table or output
         self._name = ".".join(map(_quoted, self._table.split(".") if self._table else [output]))
         types = (self.TYPES.get(_kind(one.type), self.TYPES[JSON]) for one in columns)
         listed = ", ".join(f"{_quoted(c.name)} {t}" for c, t in zip(columns, types, strict=True))
@@ -153,7 +155,8 @@ class _TableSink(Sink):
         self._database.execute(statement)
 
     def write(self, results: Results, cursors: Sequence[Cursor]) -> None:
-        mark, names = self.MARK, ", ".join(_quoted(one.name) for one in self._columns)
+        mark = self.MARK
+        names = ", ".join(_quoted(one.name) for one in self._columns)
         with self._transaction() as database:
             delete = f"DELETE FROM bloomish_cursors WHERE target = {mark} RETURNING "
             found = database.execute(delete + "node, identity, number, since", [self._target])
@@ -305,7 +308,8 @@ class PostgresqlSink(_TableSink):
         return self._database.execute(select, [table]).fetchone()  # TRUNCATE changes the file
 
     def _count(self) -> int | None:
-        database, errors = self._database, self._driver.errors
+        database = self._database
+        errors = self._driver.errors
         database.execute("SAVEPOINT counting")
         database.execute(f"SET LOCAL statement_timeout = '{COUNT_SECONDS}s'")
         try:

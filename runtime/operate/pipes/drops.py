@@ -17,8 +17,9 @@ from bloomish.runtime.operate.pipes.nodes import Nodes, Notes
 
 DROPPED = "dropped by the nodes"
 """The name under which a command counts these rows."""
-LOOK_EVERY, NAP = 2.0, 0.05
-"""Seconds between two looks at the nodes: while the command runs, and at its end."""
+# Seconds between two looks at the nodes: while the command runs, and at its end.
+LOOK_EVERY = 2.0
+NAP = 0.05
 PATIENCE = 10.0
 """For how many seconds a source that has ended waits until the nodes have processed its rows."""
 
@@ -29,7 +30,9 @@ class DropWatch:
     def __init__(self, nodes: Nodes, notes: Notes, counts: Counter[str]) -> None:
         self.counted_elsewhere: set[tuple[str, DropKey]] = set()
         """The nodes, collections and kinds whose rows the command counts by itself."""
-        self._nodes, self._notes, self._counts = nodes, notes, counts
+        self._nodes = nodes
+        self._notes = notes
+        self._counts = counts
         self._known: dict[str, Counter[DropKey]] = {}
         self._looking = asyncio.Lock()
 
@@ -75,7 +78,8 @@ class DropWatch:
 
     async def look_until_rest(self) -> None:
         """Look until the running nodes have no work left.  A busy cluster may never get there."""
-        rest, end = Rest(NAP), time.monotonic() + PATIENCE
+        rest = Rest(NAP)
+        end = time.monotonic() + PATIENCE
         while (asked := time.monotonic()) < end:
             if rest.is_reached(await self.look(), asked, time.monotonic()):
                 return

@@ -30,8 +30,10 @@ from bloomish.runtime.operate.pipes.interface import (
 from bloomish.runtime.operate.replacing import begins_with, require_replaceable
 from bloomish.runtime.store.disk import sync_folder
 
-BLOCK, TAIL = 1 << 18, 1 << 10
-"""How many bytes one read takes, and by how many bytes before its position a file is recognised."""
+BLOCK = 1 << 18
+"""How many bytes one read takes."""
+TAIL = 1 << 10
+"""A file is recognised by this many bytes before its position."""
 START = 0, 0, blake2b(digest_size=8).hexdigest()
 OWN = ("_node", "_identity", "_number")
 """The keys that the sink adds to each line."""
@@ -45,7 +47,9 @@ class FileSource(Source):
     line without a line break may be half written.  It counts only if the file `is_whole`.
     """
 
-    place_name, lag_unit, skips_blanks = "line", "bytes", True
+    place_name = "line"
+    lag_unit = "bytes"
+    skips_blanks = True
 
     def __init__(self, path: str, is_whole: bool = False) -> None:
         if path.lower().endswith(".gz") or not os.path.isfile(path):
@@ -54,8 +58,11 @@ class FileSource(Source):
                 cure="name a file of JSON lines or CSV, which may "
                 "be empty. `bloomish run --feed` also reads pipes and gzip",
             )
-        self.name, self._path, self._is_whole = os.path.basename(path), path, is_whole
-        self._is_table, self._header = format_of(path) in ("csv", "tsv"), ""
+        self.name = os.path.basename(path)
+        self._path = path
+        self._is_whole = is_whole
+        self._is_table = format_of(path) in ("csv", "tsv")
+        self._header = ""
         self._offset, self._line, self._hash = START
 
     def open(self, positions: Mapping[str, Any]) -> None:
@@ -96,7 +103,8 @@ class FileSource(Source):
                 rest = file.readline(LONGEST)
             if not data or not (rest or self._is_whole):
                 return [], self._offset
-            data, end = data.removesuffix(b"\n"), file.tell()
+            data = data.removesuffix(b"\n")
+            end = file.tell()
         else:
             data = data[: data.rindex(b"\n")]
             end = self._offset + len(data) + 1
@@ -144,7 +152,8 @@ class FileSink(Sink):
     """
 
     def __init__(self, path: str) -> None:
-        self._path, self._cursor_file = Path(path), Path(f"{path}.cursors")
+        self._path = Path(path)
+        self._cursor_file = Path(f"{path}.cursors")
 
     def open(self, output: str, columns: Sequence[ir.Column]) -> Sequence[Cursor]:
         self._columns = columns

@@ -39,7 +39,8 @@ class Source(ABC):
 
     name = "source"
     """The node stores the positions under this name."""
-    place_name, lag_unit = "record", "records"
+    place_name = "record"
+    lag_unit = "records"
     skips_blanks = False
     """Whether an empty text is no record at all.  Otherwise it is an unreadable one."""
 

@@ -61,9 +61,12 @@ except ImportError:
         cure="in the folder of bloomish, run `pip install '.[kafka]'`",
     ) from None
 
-PATIENCE, WAIT, REFRESH = 30.0, 0.2, 2.0
-"""Seconds that a request may take, that a read waits for records, and between two looks for new
-partitions."""
+PATIENCE = 30.0
+"""Seconds that a request may take."""
+WAIT = 0.2
+"""Seconds that a read waits for records."""
+REFRESH = 2.0
+"""Seconds between two looks for new partitions."""
 RECORDS = 10_000
 """How many records one read takes at most."""
 UNKNOWN_TOPIC = (KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._UNKNOWN_TOPIC)
@@ -87,7 +90,8 @@ class _Topic:
 
     def __init__(self, url: str) -> None:
         parts = urlsplit(url)
-        self.name, self.settings = parts.path.strip("/"), dict[str, Any](parse_qsl(parts.query))
+        self.name = parts.path.strip("/")
+        self.settings = dict[str, Any](parse_qsl(parts.query))
         if not (parts.netloc and self.name) or "@" in parts.netloc:
             raise BloomishError(
                 "this is no URL of a topic", cure="write it like kafka://127.0.0.1:9092/clicks"
@@ -116,7 +120,8 @@ class _Topic:
         try:
             yield
         except KafkaException as fault:
-            error, where = fault.args[0], f"Kafka at {self.settings['bootstrap.servers']}"
+            error = fault.args[0]
+            where = f"Kafka at {self.settings['bootstrap.servers']}"
             if error.code() in FENCED:
                 raise BloomishError(
                     f"a newer sink writes to the topic {self.name}, so this one stops"
@@ -165,7 +170,8 @@ class KafkaSource(Source):
         self._positions: dict[int, _Position] = {}
         self._blocked_since: dict[int, float] = {}
         """Since when each partition waits for an open transaction."""
-        self._at_end, self._unread = set[int](), deque[Any]()
+        self._at_end = set[int]()
+        self._unread = deque[Any]()
         with self._topic.errors():
             self._admin = AdminClient(self._topic.settings)
             described = self._topic.ask(self._admin).result()
@@ -213,7 +219,9 @@ class KafkaSource(Source):
     def _look_for_partitions(self) -> None:
         """Ask for the partitions now and then.  After a change, the source is opened again."""
         if self._asked is not None and self._asked.done():
-            asked, self._asked, self._refreshed = self._asked, None, time.monotonic()
+            asked = self._asked
+            self._asked = None
+            self._refreshed = time.monotonic()
             described = asked.result()
             if str(described.topic_id) != self._id:
                 raise Unreachable(f"the topic {self._topic.name} was made anew")
@@ -224,7 +232,8 @@ class KafkaSource(Source):
             self._asked = self._topic.ask(self._admin)
 
     def read(self) -> Sequence[Chunk]:
-        values, places = defaultdict[int, list[Any]](list), defaultdict[int, list[int]](list)
+        values = defaultdict[int, list[Any]](list)
+        places = defaultdict[int, list[int]](list)
         with self._topic.errors():
             self._look_for_partitions()
             self._unread += () if self._unread else self._consumer.consume(RECORDS, WAIT)
@@ -337,7 +346,8 @@ class KafkaSink(Sink):
         self._topic = _Topic(url)
 
     def open(self, output: str, columns: Sequence[ir.Column]) -> Sequence[Cursor]:
-        topic, self._columns = self._topic, columns
+        topic = self._topic
+        self._columns = columns
         self._cursor_topic = f"{topic.name}.{output}.cursors"
         with topic.errors():
             admin = AdminClient(topic.settings)
@@ -364,7 +374,8 @@ class KafkaSink(Sink):
                     raise
 
     def _stored_cursors(self) -> list[Cursor]:
-        consumer, last = self._topic.consumer(), b"[]"
+        consumer = self._topic.consumer()
+        last = b"[]"
         headers: dict[str, bytes] = {}
         try:
             consumer.assign([TopicPartition(self._cursor_topic, 0, OFFSET_BEGINNING)])
@@ -386,7 +397,8 @@ class KafkaSink(Sink):
             consumer.close()
 
     def write(self, results: Results, cursors: Sequence[Cursor]) -> None:
-        producer, keys = self._producer, [one.name for one in self._columns if one.key]
+        producer = self._producer
+        keys = [one.name for one in self._columns if one.key]
         with self._topic.errors():
             producer.begin_transaction()
             for one in json_objects(self._columns, results):

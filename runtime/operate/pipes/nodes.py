@@ -15,15 +15,18 @@ from bloomish.runtime.node.group.keeper import PROGRAM as HOSTED_PROGRAM
 
 T = TypeVar("T")
 Say = Callable[[str], None]
-RETRY, PATIENCE = 0.5, 3.0
-"""Seconds between two attempts, and for which a request waits for a connection that is lost."""
+RETRY = 0.5
+"""Seconds between two attempts."""
+PATIENCE = 3.0
+"""Seconds for which a request waits for a connection that is lost."""
 
 
 class Notes:
     """Tells the user why something waits, without repeating itself."""
 
     def __init__(self, say: Say) -> None:
-        self.say, self._said = say, set[object]()
+        self.say = say
+        self._said = set[object]()
 
     def once(self, subject: object, text: str) -> None:
         """Say something, unless that was done for this subject since it last went on."""
@@ -61,7 +64,9 @@ class Nodes:
     """Connects to a node when it is first needed, and again if it has been replaced."""
 
     def __init__(self, file: ClusterFile, notes: Notes) -> None:
-        self.names, self._file, self._notes = [*file.nodes], file, notes
+        self.names = [*file.nodes]
+        self._file = file
+        self._notes = notes
         self._open: dict[str, RemoteNode] = {}
         self._opening = asyncio.Lock()
 

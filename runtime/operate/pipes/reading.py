@@ -41,9 +41,12 @@ MESSAGES = 64
 QUEUED = 3_000
 """A source waits while a node works on a queue of more rows than this.  A longer queue would be
 written to disk, and leave the processor's cache."""
-LOOK, ROWS_PER_LOOK, NAP = 0.5, 5_000, 0.1
-"""A source looks at the backlogs after LOOK seconds, or so many rows.  If it has found no record,
-it sleeps for NAP seconds."""
+LOOK = 0.5
+"""A source looks at the backlogs after this many seconds."""
+ROWS_PER_LOOK = 5_000
+"""A source also looks at the backlogs after this many rows."""
+NAP = 0.1
+"""Seconds for which a source sleeps if it has found no record."""
 NOTE_EVERY = 60.0
 """Seconds between two notes that a source waits for a backlog."""
 
@@ -115,15 +118,23 @@ class _Reader:
     def __init__(
         self, feeding: Feeding, nodes: Nodes, notes: Notes, stop: Stop, counts: Counter[str]
     ) -> None:
-        self._feeding, self._source, self._in_thread = feeding, feeding.source, Thread()
-        self._nodes, self._notes, self._stop, self._counts = nodes, notes, stop, counts
+        self._feeding = feeding
+        self._source = feeding.source
+        self._in_thread = Thread()
+        self._nodes = nodes
+        self._notes = notes
+        self._stop = stop
+        self._counts = counts
         self.name = source_name(feeding.input, feeding.source.name)
         self.rejected = DropKey(feeding.input, "rejected")
         """The dropped rows that the node names in its replies."""
-        self._version, self._partitions = 0, dict[str, Partition]()
+        self._version = 0
+        self._partitions = dict[str, Partition]()
         self._lags: dict[str, int] = {}
-        self._looked, self._rows_since = -LOOK, 0
-        self._is_open, self._next_note = False, 0.0
+        self._looked = -LOOK
+        self._rows_since = 0
+        self._is_open = False
+        self._next_note = 0.0
 
     async def prepare(self, reading: Reading) -> None:
         """Find the node, and raise BloomishError if the options do not fit its input."""
@@ -169,7 +180,8 @@ class _Reader:
         """Go on from the position that the node has."""
         self._version, stored, floor = await self._nodes.ask(self.node, "position", self.name)
         self._partitions = {row[0]: Partition(*row) for row in stored}
-        self._lags, self._admission.floor = {}, floor
+        self._lags = {}
+        self._admission.floor = floor
         if self._is_open:
             self._is_open = False
             await self._in_thread(self._source.close)
@@ -203,7 +215,9 @@ class _Reader:
         """Move the next records to the node.  Return whether the source goes on."""
         await self._wait_for_room()
         chunks: Sequence[Chunk] = await self._in_thread(self._source.read)
-        batch, partitions, admission = Batch(), dict(self._partitions), self._admission
+        batch = Batch()
+        partitions = dict(self._partitions)
+        admission = self._admission
         for chunk in chunks:
             state = partitions.get(chunk.partition) or Partition(chunk.partition)
             moved = admission.admit(state, chunk, batch)
@@ -256,12 +270,14 @@ class _Reader:
         """Let the node store a batch and the position behind it, or raise RequestFailed."""
         versions = self._version, max(self._version + 1, time.time_ns())
         earliest = None if self._time is None else batch.earliest(self._time)
-        state, aside = [*map(tuple, partitions.values())], batch.aside[-KEPT:]
+        state = [*map(tuple, partitions.values())]
+        aside = batch.aside[-KEPT:]
         arguments = [self.name, versions, state, batch.all_rows(), earliest, aside]
         if DROP in (await self._nodes.get(self.node)).collections:  # earlier releases take no spans
             arguments.append(batch.all_spans())
         rejected, reasons = await self._nodes.ask(self.node, "insert_at", *arguments)
-        self._version, self._partitions = versions[1], partitions
+        self._version = versions[1]
+        self._partitions = partitions
         self._rows_since += batch.size
         for row, reason in reasons[:1]:
             batch.firsts["rejected", ""] = row, f"rejected: {' '.join(reason.split())}"
@@ -289,7 +305,8 @@ class _Reader:
                 self._next_note = time.monotonic() + NOTE_EVERY
             await asyncio.sleep(nap)
             nap = min(2 * nap, NAP)
-        self._looked, self._rows_since = time.monotonic(), 0
+        self._looked = time.monotonic()
+        self._rows_since = 0
 
     async def _backlog(self) -> str:
         """Return why the cluster should get no rows now, or ""."""
@@ -298,10 +315,15 @@ class _Reader:
                 results, messages, queued = await self._nodes.ask(name, "backlog")
             except NodeUnavailable:
                 continue  # its senders have a backlog if that matters
-            for output in (one for one in results if results[one] > self._stop.max_waiting):
-                return f"{name} keeps {counted(results[output], 'result')} for the sink of {output}"
-            for peer in (one for one in messages if messages[one] > MESSAGES):
-                return f"{peer} has not yet taken the rows of {name}"
+            for output in results:
+                if results[output] > self._stop.max_waiting:
+                    return (
+                        f"{name} keeps {counted(results[output], 'result')} for the sink of "
+                        f"{output}"
+                    )
+            for peer in messages:
+                if messages[peer] > MESSAGES:
+                    return f"{peer} has not yet taken the rows of {name}"
             if queued > QUEUED:
                 return f"{name} works on a queue of {counted(queued, 'row')} in the order of time"
         return ""

@@ -27,8 +27,10 @@ from bloomish.runtime.operate.pipes.files import FileSink
 from bloomish.runtime.operate.pipes.interface import Cursor, Incomplete, Results, Sink, Unreachable
 from bloomish.runtime.operate.pipes.nodes import RETRY, Nodes, Notes, Say, Thread
 
-NAP, FEW = 0.25, 1_000
-"""A sink sleeps for NAP seconds if no node has had FEW results, so that more share a commit."""
+NAP = 0.25
+"""Seconds for which a sink sleeps, so that more results share a commit."""
+FEW = 1_000
+"""A sink sleeps only if no node has had this many results."""
 QUIET = 0.5
 """Seconds without news after which a cluster is at rest."""
 LISTED = "`bloomish rejected` prints the latest ones"
@@ -71,14 +73,19 @@ class _Writer:
     def __init__(
         self, output: str, sink: Sink, nodes: Nodes, notes: Notes, counts: Counter[str]
     ) -> None:
-        self._output, self._sink, self._nodes, self._notes = output, sink, nodes, notes
-        self._in_thread, self._is_open = Thread(), False
+        self._output = output
+        self._sink = sink
+        self._nodes = nodes
+        self._notes = notes
+        self._in_thread = Thread()
+        self._is_open = False
         self._cursors: dict[str, Cursor] = {}
         self._counts = counts
 
     async def prepare(self, who: str, since: str) -> None:
         """Find the nodes, and compare them with the cursors.  Raise BloomishError."""
-        output, nodes = self._output, self._nodes
+        output = self._output
+        nodes = self._nodes
 
         def has_sink(node: RemoteNode) -> bool:
             return f"{outbox(output)}.waiting" in node.collections
@@ -111,7 +118,8 @@ class _Writer:
             self._is_open = False
             await self._in_thread(self._sink.close)
         cursors = await self._in_thread(self._sink.open, self._output, self._columns)
-        self._cursors, self._is_open = {one[0]: Cursor(*one) for one in cursors}, True
+        self._cursors = {one[0]: Cursor(*one) for one in cursors}
+        self._is_open = True
 
     def close(self) -> None:
         self._in_thread.end(self._sink.close if self._is_open else tuple)
@@ -155,7 +163,8 @@ class _Writer:
         self._cursors = cursors
 
     async def run(self, until_quiet: bool) -> None:
-        rest, is_in_doubt = Rest(QUIET), False
+        rest = Rest(QUIET)
+        is_in_doubt = False
         while True:
             try:
                 if is_in_doubt:
@@ -205,12 +214,13 @@ class _Writer:
             is_empty = not any(one["lag"] for one in own if one["output"] == self._output)
             if not (rest.is_reached(statuses, asked, time.monotonic()) and is_empty):
                 return False
-            for name in (name for name in statuses if statuses[name].get("suspended")):
-                raise Incomplete(
-                    f"results may be missing: a rule of {name} fails on the stored rows, so "
-                    f"{statuses[name]['suspended'][0]} is suspended",
-                    cure="that node's log names the rule. Change it, and start the node again",
-                )
+            for name in statuses:
+                if statuses[name].get("suspended"):
+                    raise Incomplete(
+                        f"results may be missing: a rule of {name} fails on the stored rows, so "
+                        f"{statuses[name]['suspended'][0]} is suspended",
+                        cure="that node's log names the rule. Change it, and start the node again",
+                    )
             return True
         return False
 
