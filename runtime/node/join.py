@@ -46,7 +46,8 @@ class JoinedNode(RemoteNode):
         super().__init__(self._dial, 10.0)
         self._listener = listener
         self._process = os.getpid()
-        self._file, self._name = file, name
+        self._file = file
+        self._name = name
         self._told_to_stop = asyncio.Event()
         self._node: Node | None = None
         self._starts = asyncio.Event()
@@ -68,7 +69,8 @@ class JoinedNode(RemoteNode):
                 f"{self._name} is a member of the group {group}, which may run its node elsewhere",
                 cure=f"start it with `bloomish node`, and use `connect({group!r}, cluster=...)`",
             )
-        options, told = replace(options, task_loop=loop), self._told_to_stop
+        options = replace(options, task_loop=loop)
+        told = self._told_to_stop
         node = keep_running(self._file, self._name, options, self._listener, told, starts, program)
         running = asyncio.wrap_future(self._thread.start(node))
         # The program may go on after its node has failed.  With an open port, peers and operators

@@ -78,9 +78,14 @@ class Node:
         context = transport.context
         disk = store if isinstance(store, GroupDisk) else None
         store = cast("Store | None", store)  # a `GroupDisk` has all that the parts use of a store
-        self.program, self.evaluator, self.transport = program, evaluator, transport
-        self.address, self.log, self.counters = context.address, context.log, context.counters
-        self.founding, self.greetings = founding, greetings
+        self.program = program
+        self.evaluator = evaluator
+        self.transport = transport
+        self.address = context.address
+        self.log = context.log
+        self.counters = context.counters
+        self.founding = founding
+        self.greetings = greetings
         beginner = founding or greetings
         self.waiting = beginner.waiting if beginner else None
         """Takes the store of a restore, while the node waits with an empty disk."""
@@ -144,9 +149,11 @@ class Node:
         self.administration = Administration(
             program, self, loop, clients, upkeep, repair_files, recorder
         )
-        sources, sinks = Sources(program, evaluator, clients), Sinks(program, core, clients)
+        sources = Sources(program, evaluator, clients)
+        sinks = Sinks(program, core, clients)
         core.dropped_rows.origin_of = sources.origin_of
-        self.administration.sources, self.administration.sinks = sources.status, sinks.status
+        self.administration.sources = sources.status
+        self.administration.sinks = sinks.status
         clients.verbs |= sources.verbs | sinks.verbs
         self.copies = Copies(context.address, self, upkeep, clients.replies)
         self.memory = MemoryWatch(program, self, core, context, loop.wake)

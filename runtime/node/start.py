@@ -177,14 +177,19 @@ def make_node(
     """
     declared, newest = loaded
     restarts = handover is not None
-    handover, prepared = handover or Handover(), None
+    handover = handover or Handover()
+    prepared = None
     if disk is not None:
-        version, store = newest, cast("Store | None", disk)
+        version = newest
+        store = cast("Store | None", disk)
     elif handover.store is None:
         version, store = _open_store(newest, name, options, file.spec.coordinate)
     else:
-        version, prepared, store = newest, handover.evaluator, _take_store(handover, newest)
-    program, handover.running = version.program, version
+        version = newest
+        prepared = handover.evaluator
+        store = _take_store(handover, newest)
+    program = version.program
+    handover.running = version
     process = name if disk is None else disk.path.stem
     context = Context(
         name,
@@ -214,7 +219,8 @@ def make_node(
     evaluator, suspended = prepared or evaluator_of(version)
     handover.trial = trial = MigrationTrial.of(program, newest, evaluator)
     if version is not newest:
-        handover.old, handover.store = (program, evaluator), store
+        handover.old = (program, evaluator)
+        handover.store = store
         handover.evaluator = evaluator_of(newest)
     # A service keeps reporting its changes even without a store, because watched queries need them.
     # So does a keeper, whose member waits for its commits.
@@ -236,14 +242,18 @@ def make_node(
         for collection in membership_inputs(program, input):
             evaluator.insert(collection, [(offered.name,)])
     replicas = next(names for names in declared.values() if name in names)
-    founding, greetings, waits = None, None, options.waits_for_founding
+    founding = None
+    greetings = None
+    waits = options.waits_for_founding
     if membership_inputs(program, NEW_DISK):
         founding = Founding(context, replicas, store, version.name, logs, waits)
     transport = Transport(context)
     if needs is not None:
-        has_log, expected = founding is not None, portable_name(version) if waits else ""
+        has_log = founding is not None
+        expected = portable_name(version) if waits else ""
         context.greeter = greetings = Greetings(context, store, needs, has_log, waits, expected)
-        greetings.on_loss, greetings.on_primary = transport.disconnect_peers, transport.follow
+        greetings.on_loss = transport.disconnect_peers
+        greetings.on_primary = transport.follow
     node = Node(
         program,
         evaluator,
@@ -266,7 +276,9 @@ def make_node(
 
 def _take_store(handover: Handover, newest: Version) -> Store:
     """Return the store of the previous version, with its tables converted to the newest one."""
-    old, store, migrate = handover.old, handover.store, (handover.trial or newest).switched
+    old = handover.old
+    store = handover.store
+    migrate = (handover.trial or newest).switched
     assert old is not None and store is not None
     handover.old = handover.store = handover.evaluator = handover.trial = None
     try:
@@ -293,7 +305,8 @@ def node_program(
     try:
         target = unrefuted(load_target(file.spec))
     except CannotBeCoordinated as error:  # an earlier release may have found a plan
-        target, refusal = load(file.spec.text), error
+        target = load(file.spec.text)
+        refusal = error
     try:
         if data is not None and refusal is None:
             timers = plan_for_store(target, file, name, data)
@@ -416,14 +429,16 @@ def _read_identity(node: Node) -> None:
 
     context = node.transport.context
     if context.identity == "":  # also after `data import`, which brings only the tables
-        context.identity, context.adopted = stored(IDENTITY), stored(ADOPTED)
+        context.identity = stored(IDENTITY)
+        context.adopted = stored(ADOPTED)
     if isinstance(node.transport, Transport):
         node.transport.refuse_foreign()
 
 
 async def _adopt_identity(node: Node) -> None:
     """Let a cluster that has begun without an identity take one through its log."""
-    founding, context = node.founding, node.transport.context
+    founding = node.founding
+    context = node.transport.context
     inputs = present_in_logs(node.program, SUGGESTED)
     if founding is None or not (founding.may_adopt and inputs) or context.origin.name != "":
         return
@@ -530,7 +545,8 @@ async def keep_running(
         needs_its_disk(role.program), fixed_rosters(declared, role), frozenset(declared.groups)
     )
     if role.groups:
-        loaded, logs = ({ROLE: role.groups[group]}, newest), [role.groups[group]]
+        loaded = ({ROLE: role.groups[group]}, newest)
+        logs = [role.groups[group]]
     if options.data is not None:
         check_rosters(store := options.data / f"{name}.sqlite", needs.rosters)
         if role.groups:
@@ -538,7 +554,8 @@ async def keep_running(
             require_fitting_rows(store, hosted_version(declared, role))
         else:
             require_no_group(options.data, name, declared.processes)
-    handover, stopped = Handover(), asyncio.Event()
+    handover = Handover()
+    stopped = asyncio.Event()
     begun: Callable[[], object] = tuple
     with closing(_Watching(options.http)) as watching:
         while True:
@@ -576,11 +593,9 @@ async def keep_running(
                     return node.stopped or ""
                 # Free the old rows, or both states would be in memory.
                 node.evaluator.restore(empty)
-                options, handover, begun = (
-                    replace(options, version=""),
-                    Handover(has_installed=True),
-                    tuple,
-                )
+                options = replace(options, version="")
+                handover = Handover(has_installed=True)
+                begun = tuple
                 continue
             goes_on = bool(node.next_version) and not told_to_stop.is_set()
             keeps_store = goes_on and node.next_version == newest.name
@@ -706,7 +721,8 @@ def _start_tasks(
     from bloomish.runtime.client.service.tasks import run_tasks
 
     assert isinstance(node.transport, Transport)
-    functions, running = newest.externals.functions, node.administration.running_tasks
+    functions = newest.externals.functions
+    running = node.administration.running_tasks
     dial = partial(local_connection, node.transport, loop=loop and asyncio.get_running_loop())
     tasks = run_tasks(dial, service, functions, running, node.log, node.transport.context.log_rows)
     return [asyncio.create_task(in_loop(loop, tasks))]

@@ -65,8 +65,13 @@ class Administration:
         """Returns the state of each of the node's sinks."""
         self.group: Callable[[], GroupStatus] | None = None
         """At a member of a group: returns what it knows of the replicated node."""
-        self._program, self._node, self._loop, self._clients = program, node, loop, clients
-        self._upkeep, self._repair_files, self._recorder = upkeep, repair_files, recorder
+        self._program = program
+        self._node = node
+        self._loop = loop
+        self._clients = clients
+        self._upkeep = upkeep
+        self._repair_files = repair_files
+        self._recorder = recorder
         self.followers = Followers(node, upkeep.store.path if upkeep.store else None)
         self._notices = Notices()
 
@@ -103,10 +108,15 @@ class Administration:
         """Return counters and queues, and whether the node has work to do."""
         import psutil  # takes long to import, and a node starts without it
 
-        core, transport, store = self._node.core, self._node.transport, self._upkeep.store
-        context, evaluator = transport.context, core.evaluator
-        credentials, service = context.credentials, self._program.service
-        usage, sources = self._node.memory.usage, self.sources()
+        core = self._node.core
+        transport = self._node.transport
+        store = self._upkeep.store
+        context = transport.context
+        evaluator = core.evaluator
+        credentials = context.credentials
+        service = self._program.service
+        usage = self._node.memory.usage
+        sources = self.sources()
         peers = [one for one in transport.outbound.items() if one[0] not in context.departed]
         if self._recorder is not None:
             context.counters.trace_records_lost = self._recorder.file.lost
@@ -160,7 +170,8 @@ class Administration:
 
     def _add_optional_keys(self, status: Status) -> None:
         """Add the keys that a status has only if there is something to report."""
-        core, context = self._node.core, self._node.transport.context
+        core = self._node.core
+        context = self._node.transport.context
         if of_logs := sum(row.collection in core.logs.repeated for row in core.rejected_rows.rows):
             status["rejected_log_rows"] = of_logs
         if dropped := core.dropped_rows.status(core.rejected_rows.rows):
@@ -304,7 +315,8 @@ class Administration:
         replies "", unless the order has the argument True.  "version" gets the version of the
         program.  Any other order calls the method of that name in `waiting.py`.
         """
-        founding, waiting = self._node.founding, self._node.waiting
+        founding = self._node.founding
+        waiting = self._node.waiting
         if waiting is None or (founding is None and order == "state" and not any(more)):
             return reply(client, request, "")
         if order == "state":

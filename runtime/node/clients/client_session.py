@@ -20,11 +20,13 @@ LONGEST = 60.0
 """The longest time-out of a call of a service, in seconds."""
 TIMEOUTS = 1_000
 """How many changes of a client's time-out a node keeps."""
-_KEEPING, _NUMBER = 48, 9
-"""_KEEPING: the memory overhead of each kept answer, in bytes.  _NUMBER: the size in bytes of a
-request's number in a message.
-"""
-_REPLY, _ANSWERS = int(Kind.REPLY), int(Kind.ANSWERS)  # a member of an Enum takes long to look up
+_KEEPING = 48
+"""The memory overhead of each kept answer, in bytes."""
+_NUMBER = 9
+"""The size in bytes of a request's number in a message."""
+# A member of an Enum takes long to look up.
+_REPLY = int(Kind.REPLY)
+_ANSWERS = int(Kind.ANSWERS)
 
 
 class ClientSession:
@@ -57,7 +59,8 @@ class ClientSession:
 
         They are not packed, so a large value is in memory once, however many answers have it.
         """
-        self.quota, self.open_questions = Quota(), OpenQuestions(lambda: count_open(self))
+        self.quota = Quota()
+        self.open_questions = OpenQuestions(lambda: count_open(self))
 
     @property
     def quota_now(self) -> int:
@@ -101,7 +104,10 @@ class ClientSession:
 
         Return the output, the numbers of the requests, and the packed rows.
         """
-        unsent, numbers, rows, size = self.unsent, [], list[bytes](), 0
+        unsent = self.unsent
+        numbers = []
+        rows = list[bytes]()
+        size = 0
         output = unsent[0][0]
         while unsent and unsent[0][0] == output:
             size += len(row := pack(unsent[0][2])) + _NUMBER
@@ -134,7 +140,8 @@ class ClientSession:
 
     def begin(self, name: str, answers: int) -> None:
         """Name the session.  `answers` is how many answers the client got before a restart."""
-        self.name, self._confirmed = name, answers
+        self.name = name
+        self._confirmed = answers
         self.prefix = str(name or id(self))
 
     def confirm(self, answers: int) -> None:

@@ -34,7 +34,10 @@ class Copies:
     """The open copies of one node, by their names."""
 
     def __init__(self, address: str, life: Life, upkeep: Upkeep, replies: Replies) -> None:
-        self._address, self._life, self._upkeep, self._replies = address, life, upkeep, replies
+        self._address = address
+        self._life = life
+        self._upkeep = upkeep
+        self._replies = replies
         self._open: dict[str, _Open] = {}
 
     @property

@@ -40,9 +40,13 @@ def _declared_parameters(program: ir.Program) -> dict[str, dict[str, list[Any]]]
     """Return the defaults and former names in the calls of a service, and in their answers."""
     source = program.service.source if program.service else None
     found: dict[str, dict[str, list[Any]]] = {}
-    for one in source.collections if source else ():
+    if not source:
+        return found
+    for one in source.collections:
         if one.kind == "input" or one.name.endswith(f".{ANSWER}"):
-            for column in (column for column in one.columns if column.default or column.was):
+            for column in one.columns:
+                if not column.default and not column.was:
+                    continue
                 default = [*map(encode_value, column.default)]
                 found.setdefault(one.name, {})[column.name] = [json.dumps(default), column.was]
     return found

@@ -67,11 +67,13 @@ class Report(NamedTuple):
 
 def report_of(core: Core, cluster: str, wish: Wish, clock: float) -> Report | None:
     """Return a replica's answer to a backup request, or None if it lacks its log's state."""
-    evaluator, log = core.evaluator, next(core.logs.states(), None)
+    evaluator = core.evaluator
+    log = next(core.logs.states(), None)
     if log is None or not log.members or log.slot < log.epoch:
         return None
 
-    program, piece = evaluator.program, None
+    program = evaluator.program
+    piece = None
 
     def first_value(collection: str, default: Any) -> Any:
         names = present_in_logs(program, collection)
@@ -104,7 +106,8 @@ class Followers:
     """
 
     def __init__(self, node: Host, store: Path | None) -> None:
-        self._node, self._path = node, store and store.with_suffix(".followed")
+        self._node = node
+        self._path = store and store.with_suffix(".followed")
         self._newest: Wish | None = None
         """The backup request with the latest `moment`."""
         self._saved = 0.0
@@ -134,7 +137,8 @@ class Followers:
         return {"age_seconds": age, "late": age > self._newest.patience}
 
     def _follow_log(self, client: ClientConnection, request: int, *fields: Any) -> None:
-        wish, cluster = _checked(fields), self._node.transport.context.origin.name or ""
+        wish = _checked(fields)
+        cluster = self._node.transport.context.origin.name or ""
         if wish.cluster == cluster and wish.moment:
             self._note(wish)
         reply(client, request, report_of(self._node.core, cluster, wish, time.time()))

@@ -57,7 +57,8 @@ class Holds:
 
     def _hold(self, client: ClientConnection, request: int) -> None:
         """Reply with an open copy, and hold.  Reply None if the store or the node is busy."""
-        node, speaker = self._node, self.speaker()
+        node = self._node
+        speaker = self.speaker()
         if speaker is None or speaker.stopped is not None or not node.commits.for_clients():
             raise RequestError(f"{node.address} does not run its node now")
         if speaker.greetings is not None and (why := speaker.greetings.refusal):

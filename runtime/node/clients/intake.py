@@ -19,16 +19,19 @@ from collections.abc import Callable
 from bloomish.runtime.network.context import ClientConnection
 from bloomish.runtime.node.clients.reading import RequestError
 
-FIRST_QUOTA, LARGEST_QUOTA = 128, 2_048
+FIRST_QUOTA = 128
+LARGEST_QUOTA = 2_048
 ANSWER_BYTES = 1 << 20
 """The quota aims at this many bytes of answers for each tick.  Deriving small rows takes 50 times
 as much memory as sending them."""
-OPEN, OPEN_BYTES = 100_000, 128 << 20
-"""Limits on the unanswered questions of one client: their number, and roughly their bytes."""
-LOOK, PATIENCE = 0.05, 2.0
-"""LOOK: seconds between two counts of the unanswered questions.  PATIENCE: seconds for which the
-node stops reading from a client if none of its questions ends.
-"""
+OPEN = 100_000
+"""The limit on the number of unanswered questions of one client."""
+OPEN_BYTES = 128 << 20
+"""The rough limit on the bytes of the unanswered questions of one client."""
+LOOK = 0.05
+"""Seconds between two counts of the unanswered questions."""
+PATIENCE = 2.0
+"""Seconds for which the node stops reading from a client if none of its questions ends."""
 
 
 class Quota:
@@ -43,20 +46,24 @@ class Quota:
     def use(self, questions: int, tick: int) -> bool:
         """Charge `questions` to the quota of this `tick`.  Return whether it is used up."""
         if tick != self._tick:
-            self._tick, self._used = tick, 0
+            self._tick = tick
+            self._used = 0
         self._used += questions
         return self._used >= self.size
 
     def answered(self, answers: int, size: int) -> None:
         """Note the size of some answers."""
-        self._answers, self._bytes = self._answers + answers, self._bytes + size
+        self._answers = self._answers + answers
+        self._bytes = self._bytes + size
 
     def renew(self) -> None:
         """Reset a used-up quota, and adapt its size to the answers since then, if any."""
         if self._answers:
             fitting = self._answers * ANSWER_BYTES // self._bytes
             self.size = max(1, min(fitting, 4 * self.size, LARGEST_QUOTA))
-        self._tick, self._answers, self._bytes = -1, 0, 0
+        self._tick = -1
+        self._answers = 0
+        self._bytes = 0
 
 
 class OpenQuestions:
@@ -73,7 +80,8 @@ class OpenQuestions:
 
     def add(self, client: ClientConnection, questions: int, size: int) -> None:
         """Count questions that the node has taken.  Pause the client if too many are open."""
-        self._new, self._new_bytes = self._new + questions, self._new_bytes + size
+        self._new = self._new + questions
+        self._new_bytes = self._new_bytes + size
         if (self._new > OPEN // 8 or self._new_bytes > OPEN_BYTES // 8) and self._is_full():
             client.hold("open questions")
             self._look(client, time.monotonic())
@@ -97,12 +105,16 @@ class OpenQuestions:
         found = self._count()
         new = min(found, self._new)
         older = self._bytes * (found - new) // max(self._open, 1)
-        self._open, self._bytes = found, older + self._new_bytes * new // max(self._new, 1)
-        self._new, self._new_bytes, self._counted = 0, 0, time.monotonic()
+        self._open = found
+        self._bytes = older + self._new_bytes * new // max(self._new, 1)
+        self._new = 0
+        self._new_bytes = 0
+        self._counted = time.monotonic()
         return found >= OPEN or self._bytes >= OPEN_BYTES
 
     def _look(self, client: ClientConnection, progress: float) -> None:
-        before, now = self._open, time.monotonic()
+        before = self._open
+        now = time.monotonic()
         is_full = self._is_full()
         progress = now if self._open < before else progress
         if is_full and client.open and now - progress < PATIENCE:

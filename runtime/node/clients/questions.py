@@ -75,7 +75,8 @@ class Questions:
         """Returns the questions that only the native loop knows so far."""
         self._behind: dict[ClientSession, None] = {}
         """The sessions with answers that are not sent yet."""
-        self._latency, self._traffic = latency, traffic
+        self._latency = latency
+        self._traffic = traffic
 
     def __bool__(self) -> bool:
         return bool(self.asked)
@@ -90,7 +91,8 @@ class Questions:
             for one in self._program.collections
             if any(column.name == REQUEST for column in one.columns)
         }
-        reached, before = {question}, 0
+        reached = {question}
+        before = 0
         while before != len(reached):
             before = len(reached)
             reached |= carriers.intersection(
@@ -155,7 +157,9 @@ class Questions:
 
     def find_answers(self, ticks: Sequence[Tick]) -> None:
         """Send the answers that these ticks have output."""
-        for tick in ticks if self.asked else ():
+        if not self.asked:
+            return
+        for tick in ticks:
             for output in self.outputs:
                 if output in tick.events:
                     self.answer(output, tick.events[output])

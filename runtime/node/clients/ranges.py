@@ -38,9 +38,10 @@ from bloomish.runtime.node.clients.sorted_rows import SortedRows
 
 KEPT = 300.0
 """Seconds that changes are kept, and that an object is followed after the last request."""
-HISTORY, OVERHEAD = 64 * MIB, 300
-"""The most bytes of changes that are kept for one object, and the bytes that each change costs
-beyond its packed size."""
+HISTORY = 64 * MIB
+"""The most bytes of changes that are kept for one object."""
+OVERHEAD = 300
+"""The bytes that each change costs beyond its packed size."""
 SORTED = 256 * MIB
 """An object with more bytes than this is not kept sorted."""
 SLOW = 0.01
@@ -142,7 +143,8 @@ class _Followed:
 
     def add(self, changes: list[Change]) -> None:
         """Remember the changes of a tick, and forget old ones."""
-        now, size = time.monotonic(), len(pack([row for _, row in changes]))
+        now = time.monotonic()
+        size = len(pack([row for _, row in changes]))
         size += OVERHEAD * len(changes)
         while self._history and (self._size > HISTORY or self._history[0].time < now - KEPT):
             self._size -= self._history.popleft().size
@@ -177,7 +179,8 @@ class Ranges:
         clients: Clients,
     ) -> None:
         self._program = program
-        self._evaluator, self._values = evaluator, values
+        self._evaluator = evaluator
+        self._values = values
         self._reading = reading
         self._clients = clients
         self.followed: dict[str, dict[object, _Followed]] = {}
@@ -244,7 +247,8 @@ class Ranges:
                 yield from map(send, self._rows(asked, limit, least=True))
                 return
             followed = self._follow(asked)
-            cursor, held = (followed.name, followed.last), list[Row]()
+            cursor = (followed.name, followed.last)
+            held = list[Row]()
             for rows in self._rows(asked, None if limit is None else limit + 1, least=False):
                 if limit is not None:
                     held += rows
@@ -305,10 +309,13 @@ class Ranges:
         tests += (Comparison(1, op, value) for op, value in sides if value is not None)
         limit = limit if limit is None or limit <= LIMIT else None
         selection = Selection(_source(self._program, asked.view), tuple(tests), limit)
-        took, count, began = 0.0, 0, time.thread_time()
+        took = 0.0
+        count = 0
+        began = time.thread_time()
         (steps,) = self._evaluator.select([selection], sys.maxsize)
         for rows in steps:
-            took, count = took + time.thread_time() - began, count + len(rows)
+            took = took + time.thread_time() - began
+            count = count + len(rows)
             yield [row[1:] for row in rows]
             began = time.thread_time()
         return took, count
@@ -321,7 +328,9 @@ class Ranges:
         def steps() -> Iterator[int]:
             if not self._clients.commit():
                 return
-            rows, size, applied = SortedRows(), 0, followed.last
+            rows = SortedRows()
+            size = 0
+            applied = followed.last
             for found in self._searched(whole):
                 if (size := size + len(pack(found))) > SORTED:
                     return
@@ -425,7 +434,9 @@ class Ranges:
 
     def _answer_due(self) -> None:
         """Answer all waiting clients at once.  With many clients, each answer has more changes."""
-        began, due, self._due = time.thread_time(), self._due, set()
+        began = time.thread_time()
+        due = self._due
+        self._due = set()
         for followed in due:
             asking: dict[int, list[_WaitingQuestion]] = {}
             for question in followed.questions:
@@ -440,7 +451,8 @@ class Ranges:
         self, followed: _Followed, changes: list[Change] | None, questions: list[_WaitingQuestion]
     ) -> None:
         """Answer each waiting request whose range has one of the `changes`.  The others wait on."""
-        now, known = time.monotonic(), changes or []
+        now = time.monotonic()
+        known = changes or []
         places = sorted(range(len(known)), key=lambda place: known[place][0])
         keys = [known[place][0] for place in places]
         for question in questions:

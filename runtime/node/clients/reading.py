@@ -27,8 +27,10 @@ from bloomish.runtime.network.framing import TOO_BIG
 
 AT_ONCE = 4
 """How many requests may hold copies of rows.  Others wait."""
-SELECTIONS, TESTS = 256, 64
-"""The most selections in a request, and the most tests in a selection."""
+SELECTIONS = 256
+"""The most selections in a request."""
+TESTS = 64
+"""The most tests in a selection."""
 ANSWER_MAXIMUM = 256 * MIB
 """The most bytes in one answer."""
 BRIEF = 0.001

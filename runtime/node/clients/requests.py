@@ -138,9 +138,14 @@ class ClientRequests:
         traffic: Traffic,
         observer: Observer,
     ) -> None:
-        self._program, self._values = program, values
-        self._node, self._core, self._loop, self._commits = node, node.core, loop, commits
-        self._is_traced, self._observed = observer.recorder is not None, observer.outputs
+        self._program = program
+        self._values = values
+        self._node = node
+        self._core = node.core
+        self._loop = loop
+        self._commits = commits
+        self._is_traced = observer.recorder is not None
+        self._observed = observer.outputs
         self._description = Description(program)
         self._early: list[tuple[ClientConnection, tuple[Any, ...]]] = []
         """Requests that came before the first tick."""
@@ -197,7 +202,8 @@ class ClientRequests:
         """The outputs that answer no question, so that only watching clients need their rows."""
         self._watched_queries = WatchedQueries(program)
         if program.service is not None:
-            stated, timeout_of = program.service.seconds, self.questions.timeout_of
+            stated = program.service.seconds
+            timeout_of = self.questions.timeout_of
             node.core.evaluator.stopwatch.enforce(lambda call: stated or timeout_of(call))
 
     def hide_unread_outputs(self) -> None:
@@ -349,7 +355,8 @@ class ClientRequests:
 
     def take_questions(self, client: ClientConnection, buffer: bytearray, span: Span) -> int:
         """Take the leading frames in `span` that hold questions.  Return their size in bytes."""
-        node, session = self._node, self.session_of(client)
+        node = self._node
+        session = self.session_of(client)
         if not node.begun or node.stopped is not None or self._is_traced:
             return 0
         if session is None or self._core.suspended.views or self._refusal:
@@ -391,11 +398,13 @@ class ClientRequests:
 
     def _resume(self, client: ClientConnection, request: int, name: str, answers: int) -> None:
         """Go on with the session of a client whose connection was lost."""
-        new, session = self._clients[client], self._sessions.get(name)
+        new = self._clients[client]
+        session = self._sessions.get(name)
         if session is not None and not session.remembers(answers):
             if session.forgetting is not None:
                 session.forgetting.cancel()
-            session.client, session.name = None, ""
+            session.client = None
+            session.name = ""
             self.questions.forget(session)
             session = None
         if session is None:
@@ -405,7 +414,8 @@ class ClientRequests:
             return
         if session.forgetting is not None:
             session.forgetting.cancel()
-        session.client, self._clients[client] = client, session
+        session.client = client
+        self._clients[client] = session
         session.confirm(answers)
         reply(client, request, session.taken)
         session.send_again()
@@ -591,7 +601,8 @@ class ClientRequests:
 
     def _take_decided(self) -> list[tuple[ClientConnection, int]]:
         """Return the requests whose rows have arrived now, and forget them."""
-        waiting, decided = [], []
+        waiting = []
+        decided = []
         oldest = self._core.delivery.unacknowledged()
         for one in self._undecided:
             is_under_way = any(oldest.get(to, inf) <= last for to, last in one.messages.items())
@@ -673,8 +684,9 @@ class ClientRequests:
         decided = self._take_decided() if self._undecided else ()
 
         def tell() -> None:
-            for tick in ticks if self._watchers else ():
-                self._send_updates(tick)
+            if self._watchers:
+                for tick in ticks:
+                    self._send_updates(tick)
             for insert in inserts:
                 reply(insert.session, insert.request, self._outcome(insert, rejected))
             for entry in rejected:
@@ -700,9 +712,10 @@ class ClientRequests:
                 continue
             if name in self._ranges.followed:
                 self._ranges.changed(name, added, removed)
-            for rest in packed_rows(added, removed, False) if watchers else ():
-                for client, watch in tuple(watchers):
-                    client.send(update(watch, tick.number, rest))
+            if watchers:
+                for rest in packed_rows(added, removed, False):
+                    for client, watch in tuple(watchers):
+                        client.send(update(watch, tick.number, rest))
 
     def _outcome(self, insert: _Insert, rejected: Sequence[RejectedRow]) -> list[object]:
         """Return how many rows of an insert were rejected, and the first of them with reasons."""

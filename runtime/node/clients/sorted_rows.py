@@ -23,7 +23,8 @@ class SortedRows:
     def put(self, key: Key, row: Row | None) -> None:
         """Give a key a row.  None removes the key."""
         part = bisect_right(self._firsts, key)
-        keys, rows = self._keys[part], self._rows[part]
+        keys = self._keys[part]
+        rows = self._rows[part]
         place = bisect_left(keys, key)
         if place < len(keys) and keys[place] == key:
             if row is not None:

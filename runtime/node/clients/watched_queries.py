@@ -21,10 +21,10 @@ from bloomish.runtime.network.context import ClientConnection
 from bloomish.runtime.network.framing import pack
 
 PENDING = f"{SERVING}.pending"
-HELD, ENTRY = 64 << 20, 1_500
-"""About how many bytes the waiting requests of one client may take, and how many bytes each request
-takes in addition to its arguments.
-"""
+HELD = 64 << 20
+"""About how many bytes the waiting requests of one client may take."""
+ENTRY = 1_500
+"""About how many bytes each request takes in addition to its arguments."""
 LARGE = 1 << 20
 """A change of more bytes than this wakes all clients that wait on its table, because unpacking the
 change would take too much memory.
@@ -66,7 +66,8 @@ class WatchedQueries:
         waiters.
         """
         self.remove(waiter)
-        weight, client = ENTRY + len(pack(arguments)), waiter[0]
+        weight = ENTRY + len(pack(arguments))
+        client = waiter[0]
         if (routes := self._routes(query)) is None or self._held[client] + weight > HELD:
             return False
         self._interests[waiter] = interests = {
@@ -104,10 +105,12 @@ class WatchedQueries:
         for name in [one for one in watched if one != PENDING and len(watched[one]) > LARGE]:
             del watched[name]
             found.update(self._concerned_by(name, ()))
-        for name, (removed, added) in unpack_changes(join_changes(watched)) if watched else ():
-            for row in (*removed, *added):
-                for table, known in self._pending_rows(row) if name == PENDING else [(name, row)]:
-                    found.update(self._concerned_by(table, known))
+        if watched:
+            for name, (removed, added) in unpack_changes(join_changes(watched)):
+                for row in (*removed, *added):
+                    changed_rows = self._pending_rows(row) if name == PENDING else [(name, row)]
+                    for table, known in changed_rows:
+                        found.update(self._concerned_by(table, known))
         for waiter in found:
             self.remove(waiter)
         return found

@@ -63,6 +63,7 @@ class Bundles:
             first = self._turn % len(followers)
             self.spare = [*followers[first:], *followers[:first]][: len(followers) // 2]
         elif self.spare:
-            self.spare, self._turn = (), self._turn + 1
+            self.spare = ()
+            self._turn = self._turn + 1
             while self._held:
                 self._write(*self._held.popitem())

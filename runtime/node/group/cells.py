@@ -61,7 +61,8 @@ class Stored(NamedTuple):
 
 def stored_in(cells: Iterable[Any]) -> Stored:
     """Return what some cells hold."""
-    ordered, folding = sorted(cells), dict[bytes, bytes]()
+    ordered = sorted(cells)
+    folding = dict[bytes, bytes]()
     if journal := [content for key, _, content in ordered if len(key) == _NUMBER]:
         note = _key(msgpack.packb(NOTES) + msgpack.packb([PROGRAM]))
         _, (_, text) = _rows(content for key, _, content in ordered if key == note)[0]
@@ -104,8 +105,10 @@ class Writes:
 
     def change(self, table: str, removed: Iterable[Row], added: Iterable[Row]) -> None:
         """Delete some rows of a table, and then put others.  The journal must have none of them."""
-        pack, contents = self._pack, self.contents
-        name, places = pack(table), [0] if table == NOTES else self._tables[table].key_places
+        pack = self._pack
+        contents = self.contents
+        name = pack(table)
+        places = [0] if table == NOTES else self._tables[table].key_places
         for rows, stay in ((removed, False), (added, True)):
             for row in rows:
                 key = _key(name + pack([row[n] for n in places]))
@@ -146,7 +149,8 @@ class Writes:
                 piece = content[start : start + PART]
                 if part and size + len(piece) > PART:
                     yield tuple(part)
-                    part, size = [], 0
+                    part = []
+                    size = 0
                 part.append((key, start // PART if piece else GONE, piece))
                 size += len(piece) + _OVERHEAD
         yield tuple(part)

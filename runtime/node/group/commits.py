@@ -36,7 +36,9 @@ class GroupCommits(Commits):
         on_synced: Callable[[], None],
     ) -> None:
         super().__init__(core, None, counters, latency, on_synced)
-        self._disk, self._is_open, self._is_scheduled = disk, True, False
+        self._disk = disk
+        self._is_open = True
+        self._is_scheduled = False
         self.is_holding = True
         disk.on_note = self._commit_soon
 

@@ -39,7 +39,9 @@ class GroupDisk:
     """
 
     wants_move = is_erasing = False
-    erasure_problem, size, disk_free = "", 0, None
+    erasure_problem = ""
+    size = 0
+    disk_free = None
 
     def __init__(
         self,
@@ -49,7 +51,9 @@ class GroupDisk:
         submit: Callable[[Row], None],
         path: Path,
     ) -> None:
-        self.path, self.reign, self._submit = path, reign, submit
+        self.path = path
+        self.reign = reign
+        self._submit = submit
         self.number = 0
         """How many commits the group has taken in this reign."""
         self.commands = 0
@@ -59,7 +63,8 @@ class GroupDisk:
         """Called when a note needs a commit."""
         self._parts = deque[tuple[Cell, ...]]()
         self._pending: list[Mapping[str, bytes]] = []
-        self._writes, self._notes = Writes(version.program), dict(stored.notes)
+        self._writes = Writes(version.program)
+        self._notes = dict(stored.notes)
         self._rows = tables_for(version, stored, path)
         self.is_new = BEGUN not in stored.notes
         if self._rows is not stored.tables:
@@ -85,7 +90,8 @@ class GroupDisk:
         for name, text in (seed.notes | {BEGUN: "yes"}).items():
             if name != PROGRAM:
                 self.set_note(name, text)
-        self._rows, self.is_new = seed.tables, False
+        self._rows = seed.tables
+        self.is_new = False
 
     # -- what a node needs of its store
 
@@ -129,7 +135,8 @@ class GroupDisk:
         assert not self.is_committing, "one commit at a time"
         pending, self._pending = self._pending, []
         self._writes.append(join_changes(*pending))
-        self._parts, self.is_committing = deque(self._writes.parts()), True
+        self._parts = deque(self._writes.parts())
+        self.is_committing = True
         self._submit_part()
 
     def _submit_part(self) -> None:
@@ -144,5 +151,6 @@ class GroupDisk:
         if self._parts:
             self._submit_part()
             return False
-        self.number, self.is_committing = self.number + 1, False
+        self.number = self.number + 1
+        self.is_committing = False
         return True

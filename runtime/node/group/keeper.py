@@ -23,10 +23,16 @@ from bloomish.runtime.node.replica.versions import Version, version_of
 from bloomish.targets.externals import find_external
 from bloomish.targets.roles import Role, Roles
 
-ROLE, LOG = "replica", "order.log."
-"""The role of the members in the keeper's rules, and the path of its log."""
-CLAIM, COMMIT, HOSTING = "claim", "commit", "hosting"
-HEAD, STORED, VACANCY = "head", "stored", "vacancy"
+ROLE = "replica"
+"""The role of the members in the keeper's rules."""
+LOG = "order.log."
+"""The path of the keeper's log."""
+CLAIM = "claim"
+COMMIT = "commit"
+HOSTING = "hosting"
+HEAD = "head"
+STORED = "stored"
+VACANCY = "vacancy"
 ACCEPT, DECIDE, SUSPECT = (LOG + name for name in ("accept", "decide", "detector.suspect"))
 """The collections of the keeper that the runtime uses."""
 PROGRAM = "hosted_program"
@@ -116,7 +122,8 @@ def hosted_by(keeper: Version, newest: Version) -> Version:
         for name, one in keeper.externals.functions.items()
         if name.startswith(_PREFIX)
     }
-    externals, text = Externals(functions, keeper.externals.lattices), hosted_text(keeper.program)
+    externals = Externals(functions, keeper.externals.lattices)
+    text = hosted_text(keeper.program)
     # Only the program that was loaded from its source knows the lines of its rules.
     is_newest = text == text_of(newest.program)
     return Version(newest.program if is_newest else stored_program(text), externals)

@@ -54,8 +54,10 @@ LOOK = 0.1
 """Seconds between two looks at the keeper."""
 STEP_DOWN = 30
 """A primary steps down if its log has taken none of its commands for this many looks."""
-PATIENCE, ROWS_PER_BEAT = 20, 2_000
-"""A new primary may need this many beats to start its node, and one more for so many rows."""
+PATIENCE = 20
+"""A new primary may need this many beats to start its node."""
+ROWS_PER_BEAT = 2_000
+"""A new primary may need one more beat for this many rows."""
 
 
 @dataclass(frozen=True)
@@ -94,7 +96,8 @@ class Member:
     """One member of a group, for as long as one node runs its keeper."""
 
     def __init__(self, keeper: Node, hosting: Hosting) -> None:
-        self._keeper, self._hosting = keeper, hosting
+        self._keeper = keeper
+        self._hosting = hosting
         self._claim = (0, "")
         """The reign that this member has claimed last, and the name of that claim."""
         self._node: Node | None = None
@@ -119,7 +122,8 @@ class Member:
         return self._node.transport.inbound
 
     def _status(self) -> GroupStatus:
-        head, node = Head.of(self._keeper.evaluator), self._running()
+        head = Head.of(self._keeper.evaluator)
+        node = self._running()
         hosted = node.administration.status() if node else None
         if node and hosted and node.gate.is_syncing:
             hosted["idle_seconds"] = 0.0  # messages may wait for that commit
@@ -181,7 +185,8 @@ class Member:
 
     def _follow(self, head: Head) -> None:
         """Take note of a head that is on this member's disk."""
-        node, disk = self._node, self._disk
+        node = self._node
+        disk = self._disk
         if disk is not None and head.reign > disk.reign:
             self._has_ended.set()
         if node is not None:
@@ -194,7 +199,8 @@ class Member:
 
     async def _reign(self, reign: int) -> None:
         """Run the hosted node until this member is deposed, or loses touch with its group."""
-        keeper, hosting = self._keeper, self._hosting
+        keeper = self._keeper
+        hosting = self._hosting
         self._has_ended = asyncio.Event()
         wires = {one.name: one.wire for one in keeper.program.collections}
         bundles = Bundles(keeper.address, wires[ACCEPT], wires[DECIDE], self._write)
@@ -219,7 +225,9 @@ class Member:
             watching.cancel()
             bundles.look(0, ())
             keeper.sender.bundles = None
-            ended, self._node, self._disk = self._node, None, None
+            ended = self._node
+            self._node = None
+            self._disk = None
             if keeper.stopped is None:
                 self._insert(HOSTING, (0,))
             if ended is not None:
@@ -229,7 +237,8 @@ class Member:
 
     async def _prepared_disk(self, reign: int) -> GroupDisk:
         """Return the disk of a reign, with the changes that must be committed before it begins."""
-        keeper, hosting = self._keeper, self._hosting
+        keeper = self._keeper
+        hosting = self._hosting
         path = (hosting.data or Path()) / f"{keeper.address}.sqlite"
         stored = stored_in(keeper.evaluator.contents(STORED))
         disk = GroupDisk(hosting.version, stored, reign, partial(self._insert, COMMIT), path)
@@ -248,7 +257,8 @@ class Member:
             group = (await other.status())["group"]
             return group is not None and group["has_seed"]
 
-        name, node = self._keeper.address, self._hosting.node
+        name = self._keeper.address
+        node = self._hosting.node
         others = [one for one in self._hosting.members if one != name]
         answers = await ask_all(self._keeper.transport.context, others, has_seed)
         for other in filter(answers.get, answers):
@@ -274,7 +284,9 @@ class Member:
         This counts looks, so that the time in which the process was busy or paused does not count.
         At each look, it also tells the `bundles` how many commits have got through.
         """
-        waiting, looks, commits = None, 0, 0
+        waiting = None
+        looks = 0
+        commits = 0
         while looks < STEP_DOWN:
             await asyncio.sleep(LOOK)
             before, commits = commits, self._disk.number if self._disk else 0

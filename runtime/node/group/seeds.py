@@ -28,7 +28,8 @@ def seed_of(data: Path | None, node: str) -> Path | None:
 def read_seed(path: Path, version: Version) -> Stored | None:
     """Return the rows of a seed, converted to a version; None if its node has never begun."""
     with closing(open_store(path, path.stem, version.program, version.values, TABLES)) as store:
-        tables, notes = store.tables(), store.notes()
+        tables = store.tables()
+        notes = store.notes()
     kept = {name: text for name, text in notes.items() if name == NOTE}
     return None if tables is None else Stored(tables, kept)
 

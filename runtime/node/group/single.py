@@ -39,12 +39,14 @@ def read_member(store: Path) -> Stored:
 
 def as_single(store: Path, folder: Path) -> Path:
     """Write the store NODE.sqlite into a folder, given that of a member.  Return its path."""
-    node, stored = role_name(saved_note(store, "node")), read_member(store)
+    node = role_name(saved_note(store, "node"))
+    stored = read_member(store)
     if BEGUN not in stored.notes:
         raise BloomishError(
             f"this member has no rows of {node} yet", cure="wait until its group has a primary"
         )
-    path, program = folder / f"{node}.sqlite", stored_program(stored.notes[PROGRAM])
+    path = folder / f"{node}.sqlite"
+    program = stored_program(stored.notes[PROGRAM])
     durable = [
         one for one in (*program.collections, *TABLES) if one.kind == "table" and one.durable
     ]

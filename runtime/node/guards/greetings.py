@@ -94,7 +94,9 @@ class Greetings:
         waits: bool,
         version: str,
     ) -> None:
-        self._context, self._store, self._rosters = context, store, needs.rosters
+        self._context = context
+        self._store = store
+        self._rosters = needs.rosters
         self.on_loss: Callable[[], None] = lambda: None
         """Called when a guarded node learns that it has lost its disk."""
         self.on_primary: Callable[[str, Primary], None] = lambda peer, primary: None
@@ -191,7 +193,8 @@ class Greetings:
         """
         if greeting is None:
             return self.refusal
-        disk, yours = str(greeting["disk"]), str(greeting["yours"])
+        disk = str(greeting["disk"])
+        yours = str(greeting["yours"])
         before = dict(self._known), dict(self._lost), self._history
         if why := self._note_history(peer, greeting.get("history")):
             return why
@@ -257,7 +260,8 @@ class Greetings:
         from bloomish.runtime.client.copies import UnknownRequest, request  # takes long to import
 
         async def exchange(node: RemoteNode) -> None:
-            own, peer = self._context.address, node.address
+            own = self._context.address
+            peer = node.address
             try:
                 self.greeted(peer, await request(node, "greet", own, self.greeting(peer)))
             except UnknownRequest:  # an earlier release knows no disks
@@ -303,7 +307,8 @@ class Greetings:
         await self._greet(self._peers)
         if not self._lost:
             return False
-        self._replaces, self._lost = sorted({*self._replaces, *self._lost.values()}), {}
+        self._replaces = sorted({*self._replaces, *self._lost.values()})
+        self._lost = {}
         self._save()
         self._context.log.warning("an operator has accepted the loss of this node's earlier disk")
         await self._greet(self._peers)

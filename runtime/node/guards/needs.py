@@ -152,8 +152,11 @@ class _Views:
 
         A variable that another collection binds does not count: the roster only filters it.
         """
-        found, bound = set[str](), set[str]()
-        for atom in (atom for atom in atoms_of(rule) if not atom.negated):
+        found = set[str]()
+        bound = set[str]()
+        for atom in atoms_of(rule):
+            if atom.negated:
+                continue
             for place, arg in enumerate(atom.args):
                 if place not in self.columns.get(atom.collection, ()):
                     bound |= variables_of(arg)

@@ -56,7 +56,8 @@ def check_rosters(store: Path, rosters: Rosters) -> None:
 
 def keep_rosters(store: Path, rosters: Rosters) -> None:
     """Write down the rosters with which a node begins.  Raise BloomishError if that fails."""
-    path, content = store.with_suffix(ENDING), json.dumps(rosters).encode()
+    path = store.with_suffix(ENDING)
+    content = json.dumps(rosters).encode()
     try:
         if not rosters:
             path.unlink(missing_ok=True)

@@ -81,8 +81,11 @@ def _cells(collection: ir.Collection) -> tuple[ir.Var, ...]:
 
 def _with_sources(program: ir.Program) -> ir.Program:
     """Keep the positions of sources, and set aside each row that the node refuses as late."""
-    names, rules = {one.name for one in program.collections}, []
-    for input in (one for one in program.collections if one.kind == "input"):
+    names = {one.name for one in program.collections}
+    rules = []
+    for input in program.collections:
+        if input.kind != "input":
+            continue
         if (refused := f"{LATE}.{flat(input.name)}") in names:
             row = _cells(input)
             why = ir.Const(BEHIND), ir.Const("late")
@@ -96,7 +99,9 @@ def _with_dropping(program: ir.Program) -> ir.Program:
     names = {collection.name for collection in program.collections}
     if DROP in names:
         return program
-    entry, number, wild = ir.Var("entry"), ir.Var("number"), ir.Wild()
+    entry = ir.Var("entry")
+    number = ir.Var("number")
+    wild = ir.Wild()
     is_replayed = ir.Atom(REPLAYED, (wild, wild, number)), ir.Atom(ASIDE, (number, entry))
     rules = [
         ir.Rule("", f"{PIPES}.entries", (entry,), "<=", (ir.Atom(DROPPED, (entry, wild)),)),
@@ -148,8 +153,10 @@ def _with_outbox(program: ir.Program, output: ir.Collection, is_coordinated: boo
     An event is there for one tick.  So is the result of a wait or a queue, once the table that
     would keep it is emptied after each tick.  Any other row is compared with all earlier ones.
     """
-    path, row = outbox(output.name), _cells(output)
-    shown, new = ir.Atom(output.name, row), ir.Atom(f"{path}.new", row)
+    path = outbox(output.name)
+    row = _cells(output)
+    shown = ir.Atom(output.name, row)
+    new = ir.Atom(f"{path}.new", row)
     lasting = [x for x in program.rules if x.head == output.name and not is_ephemeral(program, x)]
     keeping = [_keeping_table(program, rule) for rule in lasting]
     program = _with_module(program, path, "Outbox", output.columns)

@@ -34,7 +34,9 @@ class Sinks:
     """Answers the sinks of one node.  Create it before the node's first tick."""
 
     def __init__(self, program: ir.Program, core: Core, clients: ClientRequests) -> None:
-        self._core, self._evaluator, self._clients = core, core.evaluator, clients
+        self._core = core
+        self._evaluator = core.evaluator
+        self._clients = clients
         names = {one.name for one in program.collections}
         paths = {one.name: outbox(one.name) for one in program.collections if one.sink}
         self._paths = {name: path for name, path in paths.items() if f"{path}.started" in names}
@@ -74,7 +76,8 @@ class Sinks:
 
         Reply None if the cursor is not from this node's history.
         """
-        path, tests = self._path(output), ((">=", number), ("<=", number + MOST))
+        path = self._path(output)
+        tests = ((">=", number), ("<=", number + MOST))
         wanted = Selection(f"{path}.waiting", tuple(Comparison(0, *one) for one in tests))
         (steps,) = self._evaluator.select([wanted])
         rows: list[Any] = sorted((row for step in steps for row in step), key=itemgetter(0))

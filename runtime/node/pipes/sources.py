@@ -65,7 +65,8 @@ class _Batch:
     """The last rows of one source, and where it has read them."""
 
     def __init__(self, rows: PackedRows, packed_spans: bytes) -> None:
-        self._rows, self._packed_spans = rows, packed_spans
+        self._rows = rows
+        self._packed_spans = packed_spans
 
     @cached_property
     def origins(self) -> dict[Row, Origin]:
@@ -97,7 +98,8 @@ class Sources:
     """Answers the sources of one node."""
 
     def __init__(self, program: ir.Program, evaluator: Evaluator, clients: ClientRequests) -> None:
-        self._evaluator, self._clients = evaluator, clients
+        self._evaluator = evaluator
+        self._clients = clients
         self._names = {one.name for one in program.collections}
         self._ends = [(end, _covered(program, end)) for end in end_inputs(program)]
         self._heard: dict[str, tuple[float, str, Mapping[str, int]]] = {}
@@ -166,11 +168,15 @@ class Sources:
 
     def _marks(self, feeders: Sequence[_Feeder], input: str) -> Iterator[tuple[str, list[Row]]]:
         """Yield the watermark of an input if it rises, or the row that ends the input."""
-        for end, inputs in (pair for pair in self._ends if input in pair[1]):
+        for pair in self._ends:
+            if input not in pair[1]:
+                continue
+            end, inputs = pair
             own = [one for one in feeders if one.input in inputs]
             part: Row | None = () if _has_ended(own) else None
             if end.watermark is not None:
-                mark, passed = _watermark(own, end.watermark.type), self._passed(end)
+                mark = _watermark(own, end.watermark.type)
+                passed = self._passed(end)
                 part = (mark,) if mark is not None and (passed is None or mark > passed) else None
             if part is not None and (row := end.row(part)):
                 yield end.collection.name, [row]
@@ -200,7 +206,9 @@ class Sources:
         `packed_spans` has a list of `Span`, which say where these rows were read.
         """
         self._require_tables()
-        input, (old, new), positions = source.partition(":")[0], versions, self._positions()
+        input = source.partition(":")[0]
+        old, new = versions
+        positions = self._positions()
         if positions.get(source, (0,))[0] != old or new <= old:
             raise RequestError(MOVED_ON)
         if earliest is not None and (floor := self._floor(input)) is not None and earliest < floor:
@@ -218,7 +226,10 @@ class Sources:
         """Put all these rows into the next tick, or none."""
         before = self._evaluator.arrivals()
         try:
-            for collection, rows in (one for one in inserts if one[1]):
+            for one_1_ in inserts:
+                if not one_1_[1]:
+                    continue
+                collection, rows = one_1_
                 self._clients.put(collection, rows)
         except Exception:
             self._evaluator.set_arrivals(before)
@@ -235,7 +246,8 @@ class Sources:
     def _declare_idle(self, session: ClientSession, request: int, name: str) -> None:
         """Let the watermark go on without a partition.  Reply as for an insert."""
         self._require_tables()
-        positions, idle = self._positions(), self._rows(IDLE, DECLARE_IDLE)
+        positions = self._positions()
+        idle = self._rows(IDLE, DECLARE_IDLE)
         found = next((one for one in self._feeders(positions, idle) if one.name == name), None)
         if found is None:
             raise RequestError(f"this node has no source or partition {name!r}")
@@ -321,7 +333,8 @@ def _watermark(feeders: Sequence[_Feeder], type_: ir.Type) -> Any:
 
 def _present(type_: ir.Type) -> Any:
     """Return a time that no stream has passed yet, whatever the unit of its numbers."""
-    now, number = datetime.now(UTC), time.time_ns()
+    now = datetime.now(UTC)
+    number = time.time_ns()
     times = {"datetime": now, "date": now.date(), "timedelta": timedelta(seconds=time.time())}
     return (times | {"int": number, "float": float(number), "Decimal": Decimal(number)})[
         type_.name if isinstance(type_, ir.Plain) else "int"

@@ -24,11 +24,16 @@ ROWS_PER_SECOND = 50_000
 """A snapshot transfers about this many rows per second.  A replica with fewer rows than this does
 not keep its log for absent members.
 """
-LONGEST, LARGEST = 120.0, 256 << 20
-"""A wait ends after LONGEST seconds, or when LARGEST bytes have been written."""
-AWAIT, AWAITED, GONE = "-await", "-awaited", "-gone"
-"""Three collections: the input that begins or ends a wait, the awaited members, and the other
-suspected members."""
+LONGEST = 120.0
+"""A wait ends after this many seconds."""
+LARGEST = 256 << 20
+"""A wait also ends when this many bytes have been written."""
+AWAIT = "-await"
+"""The input that begins or ends a wait."""
+AWAITED = "-awaited"
+"""The collection of the awaited members."""
+GONE = "-gone"
+"""The collection of the other suspected members."""
 
 
 def with_absences(program: ir.Program) -> ir.Program:
@@ -48,7 +53,8 @@ def _with_absence(program: ir.Program, log: str) -> ir.Program:
 
     if log + SUSPECT not in (one.name for one in program.collections):
         return program
-    node, column = (ir.Var("node"),), ir.Column("node", ir.Plain("Address"))
+    node = (ir.Var("node"),)
+    column = ir.Column("node", ir.Plain("Address"))
     begins, ends = (ir.Atom(log + AWAIT, (*node, ir.Const(yes))) for yes in (True, False))
     is_gone = (ir.Atom(log + SUSPECT, node), ir.Atom(log + AWAITED, node, negated=True))
     truncating = [log + name for name in TRUNCATING]
@@ -86,7 +92,9 @@ class Absences:
 
     def look(self, now: float, tables: Sequence[str]) -> None:
         """Tell the next tick which members to await.  `tables` are the tables of a snapshot."""
-        evaluator, before, self._away = self._evaluator, self._away, {}
+        evaluator = self._evaluator
+        before = self._away
+        self._away = {}
         patience = min(sum(map(evaluator.count, tables)) // ROWS_PER_SECOND, LONGEST)
         for log in self._logs:
             awaited = {*evaluator.contents(log + AWAITED)}

@@ -15,11 +15,10 @@ from bloomish.ir.service import ADD, SERVING, Written, part
 from bloomish.programs.serving.records import Call
 from bloomish.runtime.node.replica.log_rules import INT, WILD, LogRules, compared
 
-SHORTAGE, DIRE_SHORTAGE = "-shortage", "-dire_shortage"
-"""Inputs with the reason why no rows may be added from now on. "" ends the shortage.
-
-The first turns away the operations that only add rows, and the second those that also delete some.
-"""
+SHORTAGE = "-shortage"
+"""The input with the reason why operations that only add rows are turned away.  "" ends that."""
+DIRE_SHORTAGE = "-dire_shortage"
+"""The same input for the operations that also delete some rows."""
 NO_MEMORY = "no memory"
 """The outcome of a call that is refused for lack of memory.  Clients raise `NodeUnavailable` for
 any outcome that they do not know."""
@@ -51,14 +50,18 @@ def with_admission(program: ir.Program) -> ir.Program:
     known = ("ready_call", "known_result", "local_result", "fresh_request", "excess_request")
     if not (source and new.finds(*known)):
         return program
-    has, lacks, rule = new.has, new.lacks, new.rule
+    has = new.has
+    lacks = new.lacks
+    rule = new.rule
     request, call, why = map(ir.Var, ("request", "call", "why"))
     new.declare(_TURNED_AWAY, "scratch", request=_STR, why=_STR)
-    refused, facts = has(_TURNED_AWAY, request, why), [*program.facts]
+    refused = has(_TURNED_AWAY, request, why)
+    facts = [*program.facts]
     operation = ir.Field(call, Call._fields.index("operation"), _STR)
     is_new = (has("ready_call", request, call), lacks("known_result", request))
     for given in (SHORTAGE, DIRE_SHORTAGE):
-        short, adding = f"{given}_now", f"{given}_stops"
+        short = f"{given}_now"
+        adding = f"{given}_stops"
         new.declare(given, "input", why=_STR)
         new.declare(short, "table", ir.Column("one", INT, key=True), why=_STR)
         new.declare(adding, "const", operation=_STR)

@@ -50,10 +50,12 @@ skipped that position.
 LONGEST_PAUSE = 0.5
 """After this many seconds, logs that have paused for a checksum go on without it."""
 
-AIM, STOP, PAUSED = "-aim", "-stop", "-paused"
-"""Three collections that hold the round before which the log should pause.  AIM is the input, STOP
-is the table, and the view PAUSED has the round once the log has reached it.
-"""
+AIM = "-aim"
+"""The input with the round before which the log should pause."""
+STOP = "-stop"
+"""The table that holds that round."""
+PAUSED = "-paused"
+"""The view that has that round once the log has reached it."""
 NOWHERE = -1
 
 Sums = Mapping[str, str]
@@ -62,7 +64,8 @@ Sums = Mapping[str, str]
 
 def with_pauses(program: ir.Program) -> ir.Program:
     """Add rules with which each log can pause before a round."""
-    logs, names = log_prefixes(program), {one.name for one in program.collections}
+    logs = log_prefixes(program)
+    names = {one.name for one in program.collections}
     if not all(names >= {log + ROUND, log + STEP} for log in logs):
         return program
     return reduce(_with_pause, logs, program)
@@ -73,7 +76,8 @@ def _with_pause(program: ir.Program, log: str) -> ir.Program:
         absent = (ir.Atom(log + name, rule.args[:1], negated=True) for name in (AIM, STOP))  # type: ignore[arg-type]
         return replace(rule, body=(*rule.body, *absent))
 
-    number, column = ir.Var("number"), ir.Column("number", ir.Plain("int"))
+    number = ir.Var("number")
+    column = ir.Column("number", ir.Plain("int"))
     aim, stop, applied = (ir.Atom(log + name, (number,)) for name in (AIM, STOP, APPLIED))
     any_aim = replace(aim, args=(ir.Wild(),))
     kinds: dict[str, ir.Kind] = {AIM: "input", STOP: "table", PAUSED: "scratch"}
@@ -123,7 +127,9 @@ class Checksums:
     """The checksums of one replica, and how they compare with the other replicas' checksums."""
 
     def __init__(self, program: ir.Program, evaluator: Evaluator, has_disk: bool = False) -> None:
-        self._program, self._evaluator, self._has_disk = program, evaluator, has_disk
+        self._program = program
+        self._evaluator = evaluator
+        self._has_disk = has_disk
         self._logs = log_prefixes(program)
         self._pauses = any(one.name.endswith(AIM) for one in evaluator.program.collections)
         self.signals = [log + PAUSED for log in self._logs if self._pauses]
@@ -186,7 +192,8 @@ class Checksums:
             self._is_corrected |= self._digests.scan_slowly()
         if self._is_summing or abs(now - self._looked) < max(PERIOD, self._cost / SHARE):
             return False
-        before, self._looked = self._rounds, now
+        before = self._rounds
+        self._looked = now
         self._rounds = [self._cell(log + APPLIED) for log in self._logs]
         if not (before and any(self._rounds) and self.tables):
             return False
@@ -222,7 +229,8 @@ class Checksums:
             if len(goal) != len(stops) or not all(is_round):
                 raise ValueError(f"a goal has the number of a round for each of {len(stops)} logs")
             stops = [*map(max, stops, goal)]
-        self.unmet, self._awaits_goal = 0, goal is None
+        self.unmet = 0
+        self._awaits_goal = goal is None
         self._aim(stops)
         return stops
 
@@ -295,7 +303,9 @@ class Checksums:
         scan = self._is_scan_due()
         if scan:
             self._scanned = self._looked
-        self._is_summing, self._is_corrected, self._cost = True, False, 0.0
+        self._is_summing = True
+        self._is_corrected = False
+        self._cost = 0.0
         self._digests.read(partial(self._keep, self._position()), scan)
 
     def _keep(self, position: str, sums: Sums) -> None:
@@ -317,7 +327,8 @@ class Checksums:
             self._asked[other] += 1
             common = [position for position in self.sums if position in theirs]
             for position in common:
-                mine, sums = self.sums[position], theirs[position]
+                mine = self.sums[position]
+                sums = theirs[position]
                 tables = [name for name in mine if sums.get(name, mine[name]) != mine[name]]
                 self.differences[other] = tables
                 votes[position, frozenset(sums.items())] += bool(tables)

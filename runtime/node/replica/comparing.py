@@ -33,7 +33,8 @@ async def compare_for_ever(node: Node) -> None:
 
 
 async def _sum_and_compare(node: Node) -> None:
-    core, asked = node.core, 0.0
+    core = node.core
+    asked = 0.0
     while True:
         await asyncio.sleep(POLL)
         if _timed(node, partial(core.checksums.look, time.monotonic())):
@@ -91,7 +92,8 @@ async def _meet(node: Node) -> None:
 
 
 async def _compare(node: Node, wanted: list[str]) -> None:
-    core, others = node.core, _heard(node, wanted)
+    core = node.core
+    others = _heard(node, wanted)
     answers = await ask_all(node.transport.context, others, lambda other: other.checksums())
     before = dict(core.checksums.differences)
     if core.compare({other: answers.get(other, {}) for other in others}):

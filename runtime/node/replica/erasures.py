@@ -20,10 +20,10 @@ from bloomish.ir.hidden import HIDDEN_ROWS
 from bloomish.ir.service import SERVING, Written
 from bloomish.runtime.evaluate.evaluator import Evaluator
 
-FEED, ANSWERS = f"{SERVING}.change_span", f"{SERVING}.spans"
-"""The tables that hold each holder's first and next number.  Each of the four kinds of remembered
-answers is a holder of its own.
-"""
+# The tables that hold each holder's first and next number.  Each of the four kinds of remembered
+# answers is a holder of its own.
+FEED = f"{SERVING}.change_span"
+ANSWERS = f"{SERVING}.spans"
 _ONLY_ADDS = b"\x92\x90"
 """The first bytes of packed changes that remove no row."""
 
@@ -48,7 +48,8 @@ class Erasures:
 
     def __init__(self, program: ir.Program, evaluator: Evaluator) -> None:
         service = program.service
-        self._evaluator, self._names = evaluator, {one.name for one in program.collections}
+        self._evaluator = evaluator
+        self._names = {one.name for one in program.collections}
         self._tables = frozenset(
             (*Written(service.source or program).tables, HIDDEN_ROWS) if service else ()
         )
@@ -69,7 +70,8 @@ class Erasures:
 
     def look(self) -> bool:
         """Return whether more bytes have become erasable since the last check."""
-        spans, is_due = self._spans(), False
+        spans = self._spans()
+        is_due = False
         if self._shrunk:
             ends = {holder: end for holder, (first, end) in spans.items() if first < end}
             self._removals.append(_Removal(ends, self._shrunk <= self._fed))
@@ -77,7 +79,8 @@ class Erasures:
         for one in self._removals:
             left = {name: end for name, end in one.ends.items() if spans.get(name, (end,))[0] < end}
             is_due |= (one.is_new or left != one.ends) and not (one.is_fed and FEED in left)
-            one.ends, one.is_new = left, False
+            one.ends = left
+            one.is_new = False
         self._removals = [one for one in self._removals if one.ends]
         return is_due
 

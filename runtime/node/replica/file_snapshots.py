@@ -51,15 +51,21 @@ from bloomish.runtime.node.replica.snapshots import (
     sources_of,
 )
 
-ENABLE, FAILS, ARRIVES, OUTDATE = "-enable_files", "-file_fails", "-file_arrives", "-outdate"
-"""Four inputs.  ENABLE says that the driver can fetch files.  FAILS says that this file cannot be
-fetched, and whether to ask for rows instead.  ARRIVES finishes the snapshot in the taker's last
-tick.  OUTDATE says that the giver has closed its file.
-"""
-SETTLE, SETTLING = "-settle", 30
-"""SETTLE is the input that reports a newly installed file.  The report lasts SETTLING heartbeats.
-"""
-_ENABLED, _BY_FILE, _INSTALLED = "-has_files", "-by_file", "-file_installed"
+ENABLE = "-enable_files"
+"""The input that says that the driver can fetch files."""
+FAILS = "-file_fails"
+"""The input that says that this file cannot be fetched, and whether to ask for rows instead."""
+ARRIVES = "-file_arrives"
+"""The input that finishes the snapshot in the taker's last tick."""
+OUTDATE = "-outdate"
+"""The input that says that the giver has closed its file."""
+SETTLE = "-settle"
+"""The input that reports a newly installed file."""
+SETTLING = 30
+"""The report of a newly installed file lasts this many heartbeats."""
+_ENABLED = "-has_files"
+_BY_FILE = "-by_file"
+_INSTALLED = "-file_installed"
 _OF_THE_LOG = (MADE, REPAIR, SHUNNED, "best", "idle", "ended", "finished", "whole", "outdated")
 
 
@@ -71,16 +77,20 @@ def taking_files(program: ir.Program) -> ir.Program:
     logs = log_prefixes(program)
     if program.service is None or len(logs) != 1:
         return program
-    log, new = logs[0], LogRules(program, logs[0], "files")
+    log = logs[0]
+    new = LogRules(program, logs[0], "files")
     if not (new.finds(*_OF_THE_LOG) and _has_only_stored_parts(program, log)):
         return program
-    has, lacks, rule = new.has, new.lacks, new.rule
+    has = new.has
+    lacks = new.lacks
+    rule = new.rule
     for name in (ENABLE, ARRIVES, OUTDATE):
         new.declare(name, "input", yes=BOOL)
     new.declare(FAILS, "input", by_rows=BOOL)
     for name in (_ENABLED, _BY_FILE, _INSTALLED):
         new.declare(name, "table", yes=BOOL)
-    reached, row = ir.Var("reached"), ir.Var("row")
+    reached = ir.Var("reached")
+    row = ir.Var("row")
     rule(has(_ENABLED, YES), "<+", has(ENABLE))
     rule(has(_BY_FILE, YES), "<+", has("best"), has(_ENABLED), lacks(REPAIR))
     rule(has(_BY_FILE, YES), "<-", has(FAILS))
@@ -113,7 +123,9 @@ def _settling(new: LogRules) -> None:
     Old offers may still be on their way, and one member may lack the entries that others keep. A
     replica that stalls or is being repaired cannot use entries, so it still accepts offers.
     """
-    has, giver, left = new.has, ir.Var("giver"), "-settling"
+    has = new.has
+    giver = ir.Var("giver")
+    left = "-settling"
     new.declare(SETTLE, "input", yes=BOOL)
     new.declare(left, "table", ir.Column("one", INT, key=True), beats=INT)
     anew = has(left, ir.Const(0), ir.Const(SETTLING))
@@ -127,7 +139,8 @@ def _settling(new: LogRules) -> None:
 
 def _has_only_stored_parts(program: ir.Program, log: str) -> bool:
     durable = {one.name for one in program.collections if one.durable}
-    parts, copying = passed_on(program, log + PART), passed_on(program, log + COPYING)
+    parts = passed_on(program, log + PART)
+    copying = passed_on(program, log + COPYING)
     left = (atoms_of(rule) for rule in program.rules if rule.head in parts)
     reads_no_rows = all(atom.collection in parts | copying for atoms in left for atom in atoms)
     return reads_no_rows and copied_tables(program) - {log + PART} <= durable
@@ -153,7 +166,8 @@ class FileSnapshots:
     """The runtime's access to the rules for file snapshots in the evaluator of one replica."""
 
     def __init__(self, evaluator: Evaluator, log: str) -> None:
-        self._evaluator, self.log = evaluator, log
+        self._evaluator = evaluator
+        self.log = log
         self.replaced = frozenset(rule.head for rule in _replacing_rules(evaluator.program, log))
         """The tables whose rows come from the giver's store, and replace this replica's rows."""
         evaluator.insert(log + ENABLE, [(True,)])
@@ -167,7 +181,8 @@ class FileSnapshots:
 
     def wanted(self) -> tuple[str, Reached] | None:
         """Return the giver and the log position of the file that this replica awaits, or None."""
-        count, log = self._evaluator.count, self.log
+        count = self._evaluator.count
+        log = self.log
         if not count(log + _BY_FILE) or count(log + FAILS):
             return None
         rows: list[Any] = self._evaluator.contents(log + TAKING)
@@ -196,7 +211,8 @@ class FileSnapshots:
 
     def insert(self, theirs: Mapping[str, Iterable[Row]]) -> None:
         """Let the next tick finish the snapshot, given the durable tables of the giver."""
-        insert, log = self._evaluator.insert, self.log
+        insert = self._evaluator.insert
+        log = self.log
         insert(log + ARRIVES, [(True,)])
         for source, table in sources_of(self._evaluator.program, log).items():
             if table not in self.replaced:

@@ -218,7 +218,8 @@ class Founding:
 
         Return whether this replica may be a founder, and the cluster identity that `other` has.
         """
-        context, has_called = self._context, self._has_called[other]
+        context = self._context
+        has_called = self._has_called[other]
         while True:
             has_called.clear()
             try:

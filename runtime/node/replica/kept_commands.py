@@ -32,16 +32,19 @@ from bloomish.programs.log.interface import (
 
 KEPT = "-kept"
 """A view with the number of commands that the log still holds.  It is empty if there are none."""
-OFFERS, WAITED, AWAY = "-offers", "-waited", "-away"
-"""Three collections.  OFFERS counts the snapshot offers at the current log position.  WAITED says
-that there were enough offers to accept one.  AWAY says that a member is down.
-"""
+OFFERS = "-offers"
+"""The collection that counts the snapshot offers at the current log position."""
+WAITED = "-waited"
+"""The collection that says that there were enough offers to accept one."""
+AWAY = "-away"
+"""The collection that says that a member is down."""
 PATIENCE = 20
 """After this many snapshot offers at one position, a replica concludes that no member has the next
 command.
 """
 
-INT, WILD = ir.Plain("int"), ir.Wild()
+INT = ir.Plain("int")
+WILD = ir.Wild()
 
 
 def keeping_commands(program: ir.Program) -> ir.Program:
@@ -49,7 +52,10 @@ def keeping_commands(program: ir.Program) -> ir.Program:
     logs = behind_logs(program)
     program = without_own_snapshots(program)
     names = {one.name for one in program.collections}
-    for log in (f"{path}.log." for path, behind in logs.items() if behind.needs_every_command):
+    for path, behind in logs.items():
+        if not behind.needs_every_command:
+            continue
+        log = f"{path}.log."
         program = _counting(_waiting_for_all(program, log), log)
         if names >= {log + SHUNNED, log + LACKS_STATE, log + REPAIR}:  # earlier releases lack them
             program = _shunning_offers(program, log)
@@ -106,8 +112,10 @@ def _shunning_offers(program: ir.Program, log: str) -> ir.Program:
         rules.append(ir.Rule(f"{log}-keeping_{len(rules)}", head.collection, head.args, op, body))
 
     giver, member, position, count = map(ir.Var, ("giver", "member", "position", "count"))
-    yes, one = ir.Const(True), ir.Const(1)
-    offered, offers = has(OFFER, WILD, giver, WILD, WILD), has(OFFERS, position, count)
+    yes = ir.Const(True)
+    one = ir.Const(1)
+    offered = has(OFFER, WILD, giver, WILD, WILD)
+    offers = has(OFFERS, position, count)
     counts = (offered, has(APPLIED, position), lacks(AWAY, WILD))
     rule(has(AWAY, yes), "<=", has(MEMBERS, member), has(SUSPECT, member))
     rule(has(OFFERS, position, one), "<+", *counts, lacks(OFFERS, position, WILD))

@@ -35,7 +35,8 @@ from bloomish.targets.load import load
 from bloomish.targets.roles import roles
 
 log = logging.getLogger("bloomish.coordination")
-ORDER, COMMIT = "coordination: order", "coordination: atomic commit"
+ORDER = "coordination: order"
+COMMIT = "coordination: atomic commit"
 KEPT = "keeps the coordination that its data was written with ({}), unlike a new cluster"
 
 
@@ -192,7 +193,9 @@ def _has_plain_queue(program: ir.Program) -> bool:
 def _commands(program: ir.Program) -> set[str]:
     """Return the kinds of commands that a program submits to an inserted log, or reads from one."""
     found: set[str] = set()
-    for rule in (rule for rule in program.rules if rule.origin == ORDER):
+    for rule in program.rules:
+        if rule.origin != ORDER:
+            continue
         submits = rule.head.endswith((".submit", ".keep"))
         if submits or any(atom.collection.endswith(".deliver") for atom in atoms_of(rule)):
             found |= _texts(rule)

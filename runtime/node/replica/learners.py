@@ -30,10 +30,10 @@ from bloomish.runtime.node.replica.log_rules import (
 )
 from bloomish.runtime.node.replica.membership import log_prefixes
 
-INVITE, KEEP = "-invite", "-keep_log"
-"""Two inputs.  INVITE names a member to learn from.  KEEP names a replica, the first slot that it
-needs, and for how many heartbeats to keep that slot.
-"""
+INVITE = "-invite"
+"""The input that names a member to learn from."""
+KEEP = "-keep_log"
+"""The input with a replica, the first slot that it needs, and the heartbeats to keep that slot."""
 INVITATION = 50
 """An invitation lasts for this many heartbeats."""
 FULL = 100
@@ -61,16 +61,22 @@ def _with_learners(program: ir.Program, log: str) -> ir.Program:
 
 def _learning(new: LogRules) -> None:
     member, beats, slot, number = map(ir.Var, ("member", "beats", "slot", "number"))
-    has, lacks, rule, here = new.has, new.lacks, new.rule, ir.Here()
+    has = new.has
+    lacks = new.lacks
+    rule = new.rule
+    here = ir.Here()
     new.declare(INVITE, "input", member=ADDRESS)
     new.declare(_INVITED, "table", ir.Column("member", ADDRESS, key=True), beats=INT)
     new.declare(_LEARNER, "scratch", yes=BOOL)
-    invited, beat, at = has(_INVITED, member, beats), has(BEAT), has(CURRENT, slot)
+    invited = has(_INVITED, member, beats)
+    beat = has(BEAT)
+    at = has(CURRENT, slot)
     rule(has(_INVITED, member, ir.Const(INVITATION)), "<+-", has(INVITE, member))
     new.count_down(invited, lacks(INVITE, member))
     rule(has("progress", member, here, slot), "<~", beat, invited, at, lacks(VOTING))
 
-    learner, idle = has(_LEARNER, YES), (lacks("acting"), lacks("halted"))
+    learner = has(_LEARNER, YES)
+    idle = (lacks("acting"), lacks("halted"))
     rule(learner, "<=", has(_INVITED), *idle)
     rule(learner, "<=", has(MEMBERS, here), *idle)
     others = (has(MEMBERS, member), compared(member, "!=", here))
@@ -95,12 +101,16 @@ def _learning(new: LogRules) -> None:
 
 def _keeping(new: LogRules) -> None:
     replica, slot, beats, later = map(ir.Var, ("replica", "slot", "beats", "later"))
-    has, lacks, rule, key = new.has, new.lacks, new.rule, ir.Column("replica", ADDRESS, key=True)
+    has = new.has
+    lacks = new.lacks
+    rule = new.rule
+    key = ir.Column("replica", ADDRESS, key=True)
     new.declare(KEEP, "input", replica=ADDRESS, slot=INT, beats=INT)
     new.declare(_KEPT, "table", key, slot=INT, beats=INT)
     back = f"{_KEPT}_ends"
     new.declare(back, "scratch", replica=ADDRESS)
-    kept, asked = has(_KEPT, replica, slot, beats), has(KEEP, replica, slot, beats)
+    kept = has(_KEPT, replica, slot, beats)
+    asked = has(KEEP, replica, slot, beats)
     longest = (replica, ir.Aggregate("max", slot), ir.Aggregate("max", beats))
     new.derive(_KEPT, longest, "<+-", asked)
     new.count_down(kept, lacks(KEEP, replica), lacks(back, replica))

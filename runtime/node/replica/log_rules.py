@@ -10,14 +10,17 @@ from bloomish import ir
 
 INT, BOOL, ANY, ADDRESS = map(ir.Plain, ("int", "bool", "Any", "Address"))
 BEAT = "detector.beat"
-WILD, YES = ir.Wild(), ir.Const(True)
+WILD = ir.Wild()
+YES = ir.Const(True)
 
 
 class LogRules:
     """New collections and rules for one log.  All names are without the prefix of the log."""
 
     def __init__(self, program: ir.Program, log: str, purpose: str) -> None:
-        self._program, self._log, self._purpose = program, log, purpose
+        self._program = program
+        self._log = log
+        self._purpose = purpose
         self.declared = {one.name: one for one in program.collections}
         self.collections: list[ir.Collection] = []
         self.rules: list[ir.Rule] = []

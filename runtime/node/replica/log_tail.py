@@ -25,8 +25,12 @@ from bloomish.runtime.evaluate.changes import (
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.node.replica.membership import log_prefixes, present_in_logs
 
-ENTRIES, FLOOR, GIVEN_UP = "log", "floor", "given_up"
-"""Three tables of a log: its entries, its first kept slot, and the commands that were given up."""
+ENTRIES = "log"
+"""The table with the entries of a log."""
+FLOOR = "floor"
+"""The table with the first slot that a log keeps."""
+GIVEN_UP = "given_up"
+"""The table with the commands that a log has given up."""
 LARGEST = 64 << 20
 """A replica keeps about this many bytes for a reader."""
 OVERHEAD = 400
@@ -73,7 +77,8 @@ class LogTail:
         self.log = followed_log(program)
         self.first = 0
         """From this slot on, the tail has every entry that the replica has applied."""
-        self._table, self._given_up_table = f"{self.log}{ENTRIES}", f"{self.log}{GIVEN_UP}"
+        self._table = f"{self.log}{ENTRIES}"
+        self._given_up_table = f"{self.log}{GIVEN_UP}"
         self._readers: dict[str, int] = {}
         """The slot that each reader needs next."""
         self._entries: dict[int, bytes] = {}
@@ -95,7 +100,10 @@ class LogTail:
 
     def forget(self) -> None:
         """Drop all entries and readers.  After a snapshot, the entries have a gap."""
-        self._readers, self._entries, self._given_up, self._size = {}, {}, set(), 0
+        self._readers = {}
+        self._entries = {}
+        self._given_up = set()
+        self._size = 0
 
     def read(self, evaluator: Evaluator, reader: str, needed: int, wanted: int) -> Piece:
         """Return the applied entries from the slot `wanted` on, if the replica still has that slot.
@@ -108,14 +116,16 @@ class LogTail:
             self._begin(evaluator)
         self._readers[reader] = min(needed or end, end)
         self._trim()
-        entries, size = [], 0
-        for slot in range(wanted, end) if wanted >= self.first else ():
-            if slot not in self._entries:
-                self.forget()
-                return Piece(wanted, [], [])
-            entries.append(join_changes({"": self._entries[slot]}))
-            if (size := size + len(entries[-1])) > PIECE:
-                break
+        entries = []
+        size = 0
+        if wanted >= self.first:
+            for slot in range(wanted, end):
+                if slot not in self._entries:
+                    self.forget()
+                    return Piece(wanted, [], [])
+                entries.append(join_changes({"": self._entries[slot]}))
+                if (size := size + len(entries[-1])) > PIECE:
+                    break
         given_up = [row for row in self._given_up if wanted <= row[2] < wanted + len(entries)]
         return Piece(wanted, entries, sorted(given_up))
 
@@ -138,11 +148,12 @@ class LogTail:
 
     def _keep(self, entries: bytes | None, given_up: bytes | None) -> None:
         """Store new entries.  If a new epoch has refilled a slot, its entry replaces the old."""
-        for slot, entry in added_rows(entries) if entries else ():
-            self._drop(slot)
-            if slot >= self.first:
-                self._entries[slot] = entry
-                self._size += _weight(entry)
+        if entries:
+            for slot, entry in added_rows(entries):
+                self._drop(slot)
+                if slot >= self.first:
+                    self._entries[slot] = entry
+                    self._size += _weight(entry)
         if given_up:
             ((_, (_, added)),) = unpack_changes(join_changes({"": given_up}))
             self._given_up.update(added)

@@ -128,7 +128,8 @@ class RepairFiles:
     """The files with the rows that repairs have replaced.  Without a store, they are temporary."""
 
     def __init__(self, node: str, store: Path | None) -> None:
-        self._prefix, self._folder = f"{node}.repair-", store and store.parent
+        self._prefix = f"{node}.repair-"
+        self._folder = store and store.parent
         self._files = sorted(self._folder.glob(f"{self._prefix}*{SUFFIX}")) if self._folder else []
 
     def save(self, repaired: Repaired) -> Path:
@@ -157,7 +158,8 @@ class RepairFiles:
         for path in self._files:
             try:
                 with path.open(encoding="utf-8", errors="replace") as file:
-                    tables, age = file.readline()[1:].strip(), time.time() - path.stat().st_mtime
+                    tables = file.readline()[1:].strip()
+                    age = time.time() - path.stat().st_mtime
             except OSError:
                 continue
             found.append({"file": str(path.absolute()), "tables": tables, "seconds_ago": age})

@@ -60,7 +60,8 @@ def with_sessions(program: ir.Program) -> ir.Program:
 
 def _with_input(program: ir.Program, name: str, column: ir.Column, tables: list[str]) -> ir.Program:
     """Return the program with an input whose rows go into these tables."""
-    given, row = ir.Collection(name, "input", (column,)), (ir.Var(column.name),)
+    given = ir.Collection(name, "input", (column,))
+    row = (ir.Var(column.name),)
     rules = (ir.Rule(f"-{table}", table, row, "<=", (ir.Atom(name, row),)) for table in tables)
     return replace(
         program, collections=(*program.collections, given), rules=(*program.rules, *rules)

@@ -43,15 +43,18 @@ from bloomish.runtime.node.replica.log_rules import ADDRESS, ANY, INT, WILD, Log
 from bloomish.runtime.node.replica.membership import log_prefixes, present_in_logs
 from bloomish.runtime.store.invariants import require
 
-COPIED, SERVED, NUMBERS = "-copied", "-served", "-numbers"
-"""Three inputs.  COPIED: the tables are copied.  SERVED: a block goes to a taker.  NUMBERS: the
-numbers of that block's rows."""
+COPIED = "-copied"
+"""The input that says that the tables are copied."""
+SERVED = "-served"
+"""The input that says that a block goes to a taker."""
+NUMBERS = "-numbers"
+"""The input with the numbers of that block's rows."""
 SOURCE = "-source"
 """The prefix of the inputs for rows of the copy.  The name of the rows' table follows it."""
-ASKED, MADE = "-asked", "-made"
-"""Two collections.  ASKED has the blocks that receivers of a snapshot wait for.  MADE has the
-snapshot parts that were made from this tick's rows.
-"""
+ASKED = "-asked"
+"""The collection of the blocks that receivers of a snapshot wait for."""
+MADE = "-made"
+"""The collection of the snapshot parts that were made from this tick's rows."""
 NO_PART = ("",)
 """A placeholder part, for a row that a condition of its rule leaves out.  Receivers ignore it."""
 
@@ -69,7 +72,11 @@ def giving_in_steps(program: ir.Program) -> ir.Program:
 
 def _in_steps(program: ir.Program, log: str) -> ir.Program:
     new = LogRules(program, log, "giving")
-    declare, has, lacks, rule, declared = new.declare, new.has, new.lacks, new.rule, new.declared
+    declare = new.declare
+    has = new.has
+    lacks = new.lacks
+    rule = new.rule
+    declared = new.declared
     taker, reached, rows, copy, block, number, row = map(
         ir.Var, "taker reached rows copy block -number row".split()
     )
@@ -86,7 +93,8 @@ def _in_steps(program: ir.Program, log: str) -> ir.Program:
     declare(NUMBERS, "input", block=INT, number=INT)
     declare(ASKED, "table", taker=ADDRESS, block=INT)
     declare(MADE, "scratch", number=INT, row=ANY)
-    giving, asked = has(GIVING, WILD, reached), has(ASKED, taker, block)
+    giving = has(GIVING, WILD, reached)
+    asked = has(ASKED, taker, block)
     rule(has(COPYING, taker), "<+", has(COPYING, taker), lacks(COPIED))
     rule(has(GIVING, ir.Const(0), reached, rows), "<+", has(COPIED, reached, rows))
     rule(asked, "<=", has(MORE, WILD, taker, reached, block), giving)
@@ -101,7 +109,8 @@ def _in_steps(program: ir.Program, log: str) -> ir.Program:
         rule(has(PIECE, taker, reached, block, number, part, copy), "<~", *served, made)
     rule(has(MADE, number, row), "<=", source(log + PART, (row,)))
 
-    parts, copying = passed_on(program, log + PART), passed_on(program, log + COPYING)
+    parts = passed_on(program, log + PART)
+    copying = passed_on(program, log + COPYING)
     for old in program.rules:
         others = [x for x in old.body if not isinstance(x, ir.Atom) or x.collection not in copying]
         tests = [x for x in others if isinstance(x, ir.Condition)]
@@ -216,15 +225,15 @@ class Snapshots:
 
     def __init__(self, evaluator: Evaluator, stream: str) -> None:
         self._evaluator = evaluator
-        self._name, self._made = stream, 0
+        self._name = stream
+        self._made = 0
         names = [one.name for one in evaluator.program.collections]
-        self._sources = {
-            log: sources_of(evaluator.program, log)
-            for log in (name.removesuffix(COPIED) for name in names if name.endswith(COPIED))
-        }
+        logs = [name.removesuffix(COPIED) for name in names if name.endswith(COPIED)]
+        self._sources = {log: sources_of(evaluator.program, log) for log in logs}
         self._copies: dict[str, _Copy] = {}
         self.files: Files | None = None
-        self._taking, self._was_taking = present_in_logs(evaluator.program, TAKING), False
+        self._taking = present_in_logs(evaluator.program, TAKING)
+        self._was_taking = False
         giving = [log + name for log in self._sources for name in (COPYING, GIVING)]
         self.signals = giving + self._taking
         """The node need only call the methods while one of these collections has rows, and once
@@ -242,7 +251,9 @@ class Snapshots:
 
         Return whether this has inserted rows, so that the node must tick.
         """
-        count, inserted, files = self._evaluator.count, False, self.files
+        count = self._evaluator.count
+        inserted = False
+        files = self.files
         if files is not None:
             files.look()
         for log, sources in self._sources.items():
@@ -287,7 +298,8 @@ class Snapshots:
 
     def copy(self, log: str) -> None:
         """Copy the tables for a snapshot, and tell the next tick that the copy exists."""
-        evaluator, sources = self._evaluator, self._sources[log]
+        evaluator = self._evaluator
+        sources = self._sources[log]
         tables = [*sources.values()]
         steps = evaluator.select([Selection(table) for table in tables], maxsize)
         rows = (
@@ -302,7 +314,8 @@ class Snapshots:
         evaluator.insert(log + COPIED, [(reached, size)])
 
     def _send(self, log: str, taker: object, block: Any) -> None:
-        copy, insert = self._copies[log], self._evaluator.insert
+        copy = self._copies[log]
+        insert = self._evaluator.insert
         insert(log + SERVED, [(taker, copy.name, block)])
         for number, (source, row) in enumerate(copy.block(block), block * BLOCK):
             insert(log + NUMBERS, [(block, number)])

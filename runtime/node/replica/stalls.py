@@ -100,7 +100,8 @@ class Stalls:
         return [self._row(skip, rank, fault) for rank, fault in (tried or faults).items()]
 
     def _row(self, skip: str, rank: int, failure: TickFailed) -> Arrival:
-        cause, pause = self.watch.cause_of(failure.message), 0.0
+        cause = self.watch.cause_of(failure.message)
+        pause = 0.0
         if cause in (Cause.RESTART, Cause.UNTRIED):
             pause = AFTER_RESTART
         elif cause is Cause.OVERDUE and not self._limit:
@@ -111,9 +112,11 @@ class Stalls:
 
     def end_search(self) -> None:
         """Forget the faults of a tick, so that the next one calls the functions again."""
-        self.watch.faults, self.watch.interrupts = [], True
+        self.watch.faults = []
+        self.watch.interrupts = True
         if self._pause:
-            self.watch.seconds, self._pause = 2 * self._pause, 0.0
+            self.watch.seconds = 2 * self._pause
+            self._pause = 0.0
 
     def look(self, now: float) -> None:
         """Reset the time limit once the logs have moved past a stalled command.
@@ -121,7 +124,8 @@ class Stalls:
         Call this from time to time.
         """
         self._started = self._started or now
-        before, contents = self._applied, self._evaluator.contents
+        before = self._applied
+        contents = self._evaluator.contents
         self._applied = [contents(log + APPLIED) for log in self._logs]
         has_stalled, self._has_stalled = self._has_stalled, False
         if has_stalled or any(contents(log + STALLED) for log in self._logs):

@@ -24,8 +24,10 @@ from bloomish.runtime.store.translating import Translator
 Digests = Mapping[str, str]
 """The digest of each table."""
 
-STEP_BYTES, SCAN_BYTES = 1 << 16, 1 << 18
-"""How many bytes of changes one step reads, and how many bytes of rows in a scan."""
+STEP_BYTES = 1 << 16
+"""How many bytes of changes one step reads."""
+SCAN_BYTES = 1 << 18
+"""How many bytes of rows one step of a scan reads."""
 SLOW_STEPS = 2
 """How many steps a later scan takes in each call of `scan_slowly`."""
 
@@ -129,4 +131,5 @@ def _in_steps(commits: Sequence[Mapping[str, bytes]]) -> Iterator[Sequence[Mappi
         size += size_of(commit)
         if size >= STEP_BYTES or end == len(commits):
             yield commits[start:end]
-            start, size = end, 0
+            start = end
+            size = 0

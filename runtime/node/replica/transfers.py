@@ -41,18 +41,21 @@ from bloomish.runtime.store.store import Store
 if TYPE_CHECKING:
     from bloomish.runtime.client.client import RemoteNode
 
-FEW_ROWS, FEW_BYTES = 2_000, 32 << 20
-"""A state with fewer rows and fewer bytes than this travels as rows, because that needs no
-restart."""
-POLL, RETRY, NEWS = 0.005, 1.0, 5.0
-"""In seconds.  POLL: the wait before a busy store is asked again.  RETRY: the wait before the next
-giver is tried.  NEWS: the interval between progress lines in the node's log.
-"""
+# A state with fewer rows and fewer bytes than this travels as rows, because that needs no restart.
+FEW_ROWS = 2_000
+FEW_BYTES = 32 << 20
+POLL = 0.005
+"""Seconds before a busy store is asked again."""
+RETRY = 1.0
+"""Seconds before the next giver is tried."""
+NEWS = 5.0
+"""Seconds between two progress lines in the node's log."""
 DIAL = 10.0
 """Seconds that a giver may take to accept a connection."""
-START, START_PER_CHECK = 30.0, 20
-"""While the taker restarts, the members keep their log for START seconds, plus START_PER_CHECK
-times as long as the check took."""
+START = 30.0
+"""While the taker restarts, the members keep their log for this many seconds."""
+START_PER_CHECK = 20
+"""They keep it longer by this many times as long as the check took."""
 
 
 class _TakeRows(Exception):
@@ -63,7 +66,10 @@ class Transfers:
     """The snapshots of one replica that travel as files."""
 
     def __init__(self, node: Node, files: FileSnapshots, store: Store, values: Values) -> None:
-        self._node, self._files, self._store, self._values = node, files, store, values
+        self._node = node
+        self._files = files
+        self._store = store
+        self._values = values
         self._prefix = f".{store.path.stem}.snapshot-"
         self._given: str | None = None
         """The name of the copy that belongs to the snapshot which this replica offers."""
@@ -105,7 +111,9 @@ class Transfers:
         return self._is_opening
 
     def _open_file(self) -> None:
-        node, snapshots, log = self._node, self._node.core.snapshots, self._files.log
+        node = self._node
+        snapshots = self._node.core.snapshots
+        log = self._files.log
         if node.commits.for_clients() and snapshots.waits_for_copy(log):
             self.drop_file()
             try:
@@ -132,7 +140,8 @@ class Transfers:
 
         The reply is None if the snapshot must be sent as rows, and False if it is outdated.
         """
-        node, given = self._node, self._given
+        node = self._node
+        given = self._given
         if node.core.snapshots.offered(self._files.log) != (position, slot):
             reply(client, request, False)
         elif given is None:
@@ -153,7 +162,8 @@ class Transfers:
             self._taking = asyncio.get_running_loop().create_task(self._take(*wanted))
 
     async def _take(self, giver: str, reached: Reached) -> None:
-        node, by_rows = self._node, False
+        node = self._node
+        by_rows = False
         try:
             if self._files.is_ahead(reached):
                 await self._fetch_and_stop(giver, reached)
@@ -180,7 +190,8 @@ class Transfers:
     async def _fetch_and_stop(self, giver: str, reached: Reached) -> None:
         from bloomish.runtime.client import copies  # the client takes long to import
 
-        node, context = self._node, self._node.transport.context
+        node = self._node
+        context = self._node.transport.context
         async with dialled(context, giver, DIAL) as other:
             try:
                 state = node.address, reached.position, reached.slot
@@ -218,7 +229,8 @@ class Transfers:
             nonlocal told
             progress.done += size
             if time.monotonic() - told > NEWS:
-                told, sizes = time.monotonic(), map(in_bytes, (progress.done, progress.total))
+                told = time.monotonic()
+                sizes = map(in_bytes, (progress.done, progress.total))
                 self._node.log.info("the snapshot has %s of %s", *sizes)
 
         return count
@@ -262,7 +274,8 @@ class Transfers:
 
     def install(self) -> None:
         """Replace the store of the closed node by the one that has arrived, and close both."""
-        arrived, own = self.arrived, self._store
+        arrived = self.arrived
+        own = self._store
         assert arrived is not None
         try:
             with closing(arrived), closing(own):
@@ -279,7 +292,9 @@ class Transfers:
 
         If so, write this node's own tables into the store that has `arrived`.
         """
-        node, files, theirs = self._node, self._files, arrived.lazy_rows()
+        node = self._node
+        files = self._files
+        theirs = arrived.lazy_rows()
         own.empty_journals()
         writes = node.core.last_tick(node.loop.now(), partial(files.insert, theirs))
         if not files.is_installed:

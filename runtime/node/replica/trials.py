@@ -24,9 +24,10 @@ from bloomish.runtime.store.upgrade import upgraded
 
 LONGEST = 1000
 """How many characters of a problem the log keeps."""
-PER_ROW, COPIES = 400, 4
-"""Until the switch has ended, each row of a migration's tables takes about this many bytes more,
-and this many copies of its values."""
+PER_ROW = 400
+"""Until the switch has ended, each row of a migration's tables takes about this many bytes more."""
+COPIES = 4
+"""Until the switch has ended, each such row also takes this many copies of its values."""
 SAMPLE = 1000
 """The size of a table's rows is estimated from this many rows."""
 SMALL = 16 << 20
@@ -37,7 +38,9 @@ class MigrationTrial:
     """The migrations between the version that a replica runs, and the one that it offers."""
 
     def __init__(self, running: ir.Program, offered: Version, evaluator: Evaluator) -> None:
-        self._old, self._new, self._evaluator = running, offered, evaluator
+        self._old = running
+        self._new = offered
+        self._evaluator = evaluator
         facts = (one for one in offered.program.facts if one.collection == f"{SERVING}.version")
         ((mark,),) = next(facts).rows
         evaluator.insert(f"{SERVING}.migration_offer", [(offered.name, mark)])
@@ -73,7 +76,8 @@ class MigrationTrial:
         return [str(problem) for _, mark, problem in ended if problem and mark == self._mark]
 
     def _problem(self, attempt: object) -> str:
-        new, self._result = self._new, None
+        new = self._new
+        self._result = None
         stored = durable_tables(self._old).values()
         tables = {table.name: LazyRows.of(self._evaluator, table) for table in stored}
         if lack := self._lack_of_memory(tables):

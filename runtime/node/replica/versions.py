@@ -168,7 +168,8 @@ def open_version(
     offered[digest(text)] = text
     if demanded:
         offered = {runs: offered[runs]}
-    version, lost = newest, None
+    version = newest
+    lost = None
     if runs != newest.name:
         running = stored_program(offered[runs])
         if is_format_2(path):  # once the store is opened, its own release cannot read it
@@ -269,7 +270,8 @@ def _check_successor(
 
 def _is_blank(old: ir.Program, new: ir.Program, store: Store) -> bool:
     """Return whether this is a new replica of a service, which has never had the state."""
-    logs, tables = log_prefixes(old), cast("Any", store.lazy_rows())
+    logs = log_prefixes(old)
+    tables = cast("Any", store.lazy_rows())
     is_service = bool(old.service and new.service) and logs == log_prefixes(new)
     return is_service and not any(has_state(one, tables) for one in logs)
 

@@ -55,8 +55,12 @@ class Waiting:
         is_on: bool,
         version: str,
     ) -> None:
-        self._context, self._others, self._neighbours = context, others, neighbours
-        self._path, self.is_on, self.version = path, is_on, version
+        self._context = context
+        self._others = others
+        self._neighbours = neighbours
+        self._path = path
+        self.is_on = is_on
+        self.version = version
         self._silent = list(others)
         self._is_ordered = False
         self.restored: Path | None = None

@@ -16,7 +16,9 @@ from bloomish.runtime.node.replica.membership import log_prefixes
 
 BEATS = 3_000
 """For how many heartbeats after its start a replica keeps announcing a withdrawn offer."""
-_OFFERING, _CONSENTS, _IN_USE = "offering", "consents", "in_use"
+_OFFERING = "offering"
+_CONSENTS = "consents"
+_IN_USE = "in_use"
 
 
 def with_withdrawals(program: ir.Program) -> ir.Program:
@@ -26,7 +28,8 @@ def with_withdrawals(program: ir.Program) -> ir.Program:
         new = LogRules(program, log, "withdrawing")
         if not new.finds(ABLE, NEWEST, _OFFERING, _CONSENTS, _IN_USE):
             continue
-        has, differs = new.has, compared(other, "!=", version)
+        has = new.has
+        differs = compared(other, "!=", version)
         # To withdraw its offers, a replica offers the version that is in use.
         new.rule(
             has(_OFFERING, replica, ir.Here(), version),

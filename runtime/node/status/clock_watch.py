@@ -21,9 +21,10 @@ if TYPE_CHECKING:
 
 AT_START = 1.0
 """How many seconds the first tick of a node may wait for the clocks."""
-SOON, SELDOM = 2.0, 60.0
-"""Seconds between two comparisons: SOON while this node's clock is not confirmed, and SELDOM once
-it is."""
+SOON = 2.0
+"""Seconds between two comparisons while this node's clock is not confirmed."""
+SELDOM = 60.0
+"""Seconds between two comparisons once this node's clock is confirmed."""
 
 
 def timekeepers(declared: Roles, name: str) -> list[str]:
@@ -42,8 +43,10 @@ class ClockWatch:
     """Compares the clock of a node with the clocks of its timekeepers."""
 
     def __init__(self, node: Node, keepers: Sequence[str]) -> None:
-        self._node, self._keepers = node, keepers
-        self._is_starting, self._has_compared = asyncio.Event(), asyncio.Event()
+        self._node = node
+        self._keepers = keepers
+        self._is_starting = asyncio.Event()
+        self._has_compared = asyncio.Event()
 
     async def before_first_tick(self) -> None:
         """Begin to compare, and wait a moment, because the first tick may date a command."""
@@ -67,7 +70,8 @@ class ClockWatch:
                     break
 
     async def _compare(self) -> None:
-        node, began = self._node, uptime()
+        node = self._node
+        began = uptime()
         keepers = node.core.members or self._keepers
         offsets = [time.time() - began] if node.address in keepers else []
         node.loop.clock.hear(offsets, len(keepers))

@@ -68,7 +68,8 @@ def clock_status(program: ir.Program, evaluator: Evaluator, now: float) -> Clock
 
     if program.service is None:
         clocks = [row for table in inserted_clocks(program) for row in evaluator.contents(table)]
-        agreed, set_back = greatest(clocks), 0.0
+        agreed = greatest(clocks)
+        set_back = 0.0
     else:
         agreed, set_back = (greatest(serving_rows(evaluator, x)) for x in ("agreed", "setbacks"))
     return {"time": now, "agreed": agreed - set_back if agreed else None, "set_back": set_back}
@@ -97,7 +98,8 @@ class TrustedClock:
         if replicas < 2:  # one clock is no better than another
             self._offset = None
             return True
-        ranked, least = sorted(offsets), replicas // 2 + 1
+        ranked = sorted(offsets)
+        least = replicas // 2 + 1
         runs = [ranked[first : first + least] for first in range(len(ranked) - least + 1)]
         closest = min(runs, key=lambda run: run[-1] - run[0], default=None)
         if closest is None or closest[-1] - closest[0] > NOTICED:

@@ -11,7 +11,9 @@ from bloomish.ir.waits import is_inserted
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.network.node_status import FrontierStatus, SourceStatus
 
-INPUT, MARKS, ROUNDS = "stream_input_", "stream_marks_", "stream_rounds."
+INPUT = "stream_input_"
+MARKS = "stream_marks_"
+ROUNDS = "stream_rounds."
 LATE = "stream_late.rows_in_all"
 
 
@@ -24,7 +26,10 @@ def frontiers(
     of its `sources` that hold it back.  Without sources, only the node's clients can do that.
     """
     found = []
-    for name in (one.name for one in program.collections if is_inserted(program, one.name)):
+    for one_1_ in program.collections:
+        if not is_inserted(program, one_1_.name):
+            continue
+        name = one_1_.name
         path, _, own = name.rpartition(".")
         if path.startswith(INPUT) and own == "passed":
             feeding = [one for one in sources if one["watermark"] == path[len(INPUT) :]]

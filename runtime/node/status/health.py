@@ -205,8 +205,9 @@ def logs_in(statuses: Statuses) -> dict[tuple[str, str], dict[str, LogStatus]]:
     """Return each log's state at every replica that has answered, by the log's role and path."""
     logs: dict[tuple[str, str], dict[str, LogStatus]] = defaultdict(dict)
     for name, status in statuses.items():
-        for log in () if isinstance(status, str) else status["logs"]:
-            logs[role_name(name), log["path"]][name] = log
+        if not isinstance(status, str):
+            for log in status["logs"]:
+                logs[role_name(name), log["path"]][name] = log
     return logs
 
 
@@ -571,7 +572,9 @@ def _of_stall(stall: StallStatus) -> tuple[str, str]:
 
 def snapshot_text(snapshot: SnapshotStatus) -> str:
     """Return a text with the progress of a snapshot that a replica is receiving."""
-    done, total, unit = snapshot["done"], snapshot["total"], snapshot["unit"]
+    done = snapshot["done"]
+    total = snapshot["total"]
+    unit = snapshot["unit"]
     far = (
         f"{decimal(done)} of {decimal(total)}" if unit == "bytes" else f"{done:,} of {total:,} rows"
     )
@@ -616,7 +619,9 @@ def _warnings_of(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]
     if copied := sorted({one for log in status["logs"] for one in log.get("copied_tables", ())}):
         yield lost_rows_warning(copied)
     for log in status["logs"]:
-        for silent, cure in _awaited(status, log, statuses) if log.get("kept_commands") else ():
+        if not log.get("kept_commands"):
+            continue
+        for silent, cure in _awaited(status, log, statuses):
             yield (
                 f"keeps {counted(log['kept_commands'], 'command')} in its log until {silent} is "
                 f"back, because no snapshot can bring {', '.join(log['kept_for'])}",
@@ -663,7 +668,9 @@ def _awaited(status: Status, log: LogStatus, statuses: Statuses) -> Iterator[tup
 
     The cure suggests a removal only for a member that is down.
     """
-    for name in log["silent"] if log["leads"] else ():
+    if not log["leads"]:
+        return
+    for name in log["silent"]:
         other = statuses.get(name, "unlisted")
         if isinstance(other, str) and not is_unknown(other):
             yield name, f"start {name}, or `bloomish members remove {name}` if it is gone for good"
@@ -673,7 +680,9 @@ def _awaited(status: Status, log: LogStatus, statuses: Statuses) -> Iterator[tup
 
 def _of_logs(statuses: Statuses) -> tuple[list[Finding], set[str]]:
     """Return what is wrong with the logs, and the nodes that no log needs."""
-    found, spare, logs = list[Finding](), set[str](), logs_in(statuses)
+    found = list[Finding]()
+    spare = set[str]()
+    logs = logs_in(statuses)
     for (role, path), states in logs.items():
         members = members_in(states)
         others = [name for name in statuses if role_name(name) == role and name not in members]
@@ -685,7 +694,9 @@ def _of_logs(statuses: Statuses) -> tuple[list[Finding], set[str]]:
             text = f"with {counted(len(members), 'member')}, no replica{of_role} may fail"
             cure = "add replicas with `bloomish members add NAME`"
             found.append(Finding(text, cure, is_warning=True))
-        for name in (one for one in others if members and one not in unknown):
+        for name in others:
+            if not members or name in unknown:
+                continue
             is_spare = len(members) >= SURVIVES or isinstance(statuses[name], str)
             spare |= {name} if is_spare else set()
             if not unknown:
@@ -707,7 +718,9 @@ def _of_log(
     """Yield what is wrong with a log.  `states` has the log's state at each running replica."""
     voters = [name for name in members if name in states and states[name].get("votes", True)]
     unknown = _unknown_of(role_name(min(states)), statuses)
-    for name in (one for one in members if one in statuses or not unknown):
+    for name in members:
+        if name not in statuses and unknown:
+            continue
         if not isinstance(status := statuses.get(name), str):
             yield from (Finding(*one, name) for one in _of_member(name, status, states, voters))
     late = {tuple(pair) for one in states.values() for pair in one.get("voted_stale", ())}

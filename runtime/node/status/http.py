@@ -75,7 +75,8 @@ class HttpServer:
     """The HTTP server of one node.  It outlasts the restarts of that node within its process."""
 
     def __init__(self, node: Node, host: str, port: int) -> None:
-        self._loop, self._has_node = asyncio.get_running_loop(), Event()
+        self._loop = asyncio.get_running_loop()
+        self._has_node = Event()
         self.watch(node)
         self._registry = CollectorRegistry()
         self._registry.register(self)
@@ -136,7 +137,9 @@ class HttpServer:
 
     def _readings(self) -> list[_Reading]:
         """Read the node.  At the primary of a group, also read the node that it runs."""
-        node, speaker = self._node, cast("Node | None", self._node.holds.speaker())
+        node = self._node
+        speaker = cast("Node | None", self._node.holds.speaker())
+        nodes = [node] if speaker is None or speaker is node else [node, speaker]
         return [
             _Reading(
                 one.administration.status(),
@@ -146,16 +149,19 @@ class HttpServer:
                 one.administration.table_sizes(),
                 deepcopy(one.latencies),
             )
-            for one in ([node] if speaker is None or speaker is node else [node, speaker])
+            for one in nodes
         ]
 
 
 def _metrics(reading: _Reading) -> Iterator[Metric]:
     """Yield the metrics of one node."""
-    status, latencies = reading.status, reading.latencies
+    status = reading.status
+    latencies = reading.latencies
     for name, value in status["counters"].items():
         yield CounterMetricFamily(f"bloomish_{name}", name.replace("_", " "), value)
-    snapshot, usage, group = status["snapshot"], status["memory_usage"], status.get("group")
+    snapshot = status["snapshot"]
+    usage = status["memory_usage"]
+    group = status.get("group")
     gauges: dict[str, float | None] = {
         "taking_snapshot": snapshot is not None,
         "snapshot_progress": snapshot["done"] / max(snapshot["total"], 1) if snapshot else 0,

@@ -21,12 +21,16 @@ from bloomish.runtime.node.replica.peers import ask_all
 if TYPE_CHECKING:
     from bloomish.runtime.client.client import RemoteNode
 
-STORE, SNAPSHOT, DONE = "its store", "a snapshot", ""
-"""What a node loads.  DONE withdraws its notice."""
+# What a node loads.  DONE withdraws its notice.
+STORE = "its store"
+SNAPSHOT = "a snapshot"
+DONE = ""
 LARGE = 32 << 20
 """Fewer bytes load so quickly that they need no notice."""
-START, SLOWEST = 30.0, 2e6
-"""A notice lasts for START seconds, plus the time that its bytes take at SLOWEST bytes a second."""
+START = 30.0
+"""A notice lasts for this many seconds, plus the time for its bytes."""
+SLOWEST = 2e6
+"""The bytes a second from which the time for the bytes of a notice is computed."""
 DELAY = 0.5
 """A notice delays the work by at most this many seconds, because the others may be loading, too."""
 

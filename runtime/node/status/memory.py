@@ -11,10 +11,12 @@ from typing import NamedTuple
 
 from bloomish.ir.errors import in_bytes
 
-WARNING, SHORT, FULL = 0.7, 0.85, 0.95
-"""Shares of the memory limit.  At WARNING, a node warns.  At SHORT, it accepts no more rows, unless
-many were deleted (see `FREED`).  At FULL, it accepts none in any case.
-"""
+WARNING = 0.7
+"""At this share of the memory limit, a node warns."""
+SHORT = 0.85
+"""At this share, a node accepts no more rows, unless many were deleted (see `FREED`)."""
+FULL = 0.95
+"""At this share, a node accepts no more rows in any case."""
 DIRE = 0.89
 """From this share on, a service also refuses the operations that both add and delete rows.  Below
 it they pass, because they may be the only ones that delete.
@@ -33,7 +35,8 @@ SHRUNK = 0.97
 falls to this share of its peak.
 """
 CURE = "delete rows, or start the node with more memory"
-CGROUPS, OWN_CGROUPS = Path("/sys/fs/cgroup"), Path("/proc/self/cgroup")
+CGROUPS = Path("/sys/fs/cgroup")
+OWN_CGROUPS = Path("/proc/self/cgroup")
 _STATM = Path("/proc/self/statm")
 
 
@@ -103,7 +106,8 @@ def _cgroup_limits() -> Iterator[int]:
     lines: list[str] = []
     with suppress(OSError):
         lines = OWN_CGROUPS.read_text().splitlines()
-    for _, controllers, path in (line.split(":", 2) for line in lines):
+    for line in lines:
+        _, controllers, path = line.split(":", 2)
         if not controllers or "memory" in controllers.split(","):
             # Above `memory.high`, the kernel slows the process down until it is of no use.
             names = ["memory.limit_in_bytes"] if controllers else ["memory.max", "memory.high"]

@@ -22,12 +22,16 @@ from bloomish.runtime.node.step.life import Life
 if TYPE_CHECKING:
     from bloomish.runtime.client.client import RemoteNode
 
-CLOSE_LOOK, LOOK, RELAXED_LOOK = 0.05, 0.25, 1.0
-"""Seconds between two checks: from the warning on, above half of the limit, and below that."""
-TELL, BELIEVED = 1.0, 5.0
-"""A replica reports its shortage again every TELL seconds.  The other replicas believe a report for
-BELIEVED seconds.
-"""
+CLOSE_LOOK = 0.05
+"""Seconds between two checks from the warning on."""
+LOOK = 0.25
+"""Seconds between two checks above half of the limit."""
+RELAXED_LOOK = 1.0
+"""Seconds between two checks below half of the limit."""
+TELL = 1.0
+"""Seconds after which a replica reports its shortage again."""
+BELIEVED = 5.0
+"""Seconds for which the other replicas believe such a report."""
 WITH_FEED = 3
 """The factor by which a write needs more memory if a feed keeps its old and its new row."""
 
@@ -58,7 +62,10 @@ class MemoryWatch:
         context: Context,
         wake: Callable[[], None],
     ) -> None:
-        self._life, self._core, self._context, self._wake = life, core, context, wake
+        self._life = life
+        self._core = core
+        self._context = context
+        self._wake = wake
         self._levels = (
             _Level(SHORTAGE, "short_of_memory", "add rows", memory.Shortage()),
             _Level(
@@ -68,7 +75,8 @@ class MemoryWatch:
                 memory.Shortage(memory.DIRE),
             ),
         )
-        service, names = program.service, (one.name for one in core.evaluator.program.collections)
+        service = program.service
+        names = (one.name for one in core.evaluator.program.collections)
         self._admits = f"{SERVING}.{SHORTAGE}" in names
         self._tables = Written(service.source).tables if service and service.source else []
         self._has_warned = False
@@ -114,7 +122,9 @@ class MemoryWatch:
             return usage.share
         rows = sum(map(self._core.evaluator.count, self._tables))
         self._save_memory(usage.share, rows)
-        for level in self._levels if self._admits else ():
+        if not self._admits:
+            return usage.share
+        for level in self._levels:
             if level.shortage.holds(usage.share, rows):
                 level.short[self._context.address] = str(usage), time.monotonic()
                 self._tell(level, str(usage))

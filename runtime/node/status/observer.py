@@ -46,8 +46,10 @@ class Observer:
         switch: Callable[[str], None],
     ) -> None:
         self.recorder = recorder
-        self._context, self._core = context, core
-        self._repair_files, self._switch = repair_files, switch
+        self._context = context
+        self._core = core
+        self._repair_files = repair_files
+        self._switch = switch
         self._switches = membership_inputs(program, SWITCH)
         self._invariants = {c.name for c in program.collections if c.kind == "invariant"}
         self._channels = {c.wire for c in program.collections if c.kind == "channel"}
@@ -150,7 +152,8 @@ class Observer:
         self._context.log.error("took the rows of %s in %s; %s", repaired.giver, tables, kept)
 
     def _report_suspended(self) -> None:
-        views, warn = self._core.suspended.views, self._context.warn
+        views = self._core.suspended.views
+        warn = self._context.warn
         for view in views.keys() - self._suspended:
             warn("suspended", f"suspended {view}: {self.explained(views[view])}")
         for view in self._suspended - views.keys():
@@ -158,8 +161,11 @@ class Observer:
         self._suspended = set(views)
 
     def _report_recovery(self, recovery: Recovery) -> Sequence[RejectedRow]:
-        context, rejected, failures = self._context, recovery.rejected, recovery.failures
-        counters, warn = context.counters, context.warn
+        context = self._context
+        rejected = recovery.rejected
+        failures = recovery.failures
+        counters = context.counters
+        warn = context.warn
         counters.ticks_failed += len(failures)
         if (skipped := recovery.skipped) is not None:
             counters.ticks_failed += 1

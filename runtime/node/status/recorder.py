@@ -22,7 +22,8 @@ class Recorder:
         self.file = file
         self.tick_number = 0
         """The last tick that is committed."""
-        self._evaluator, self._context = evaluator, context
+        self._evaluator = evaluator
+        self._context = context
         self._table_changes = TableChanges(program)
         self._frames_to_self = 0
         self._inserts: dict[str, list[Row]] = {}
@@ -50,7 +51,8 @@ class Recorder:
     def sent_to_self(self, body: bytes) -> None:
         """Note a frame that leaves and arrives at once."""
         self._frames_to_self += 1
-        address, rows = self._context.address, rows_in_frame(body)
+        address = self._context.address
+        rows = rows_in_frame(body)
         frame = self._frame_id(address, self._frames_to_self)
         self._sends.append(tracing.Send(frame, address, rows))
         self._receives.append(tracing.Receive(frame, address, rows))
@@ -83,7 +85,9 @@ class Recorder:
                 self._table_changes.taken(self._evaluator),
             )
         )
-        self._inserts, self._receives, self._sends = {}, [], []
+        self._inserts = {}
+        self._receives = []
+        self._sends = []
 
     def event(self, what: str, text: str = "", ids: Sequence[str] = ()) -> None:
         """Write the record of an event other than a tick."""

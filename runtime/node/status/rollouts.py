@@ -23,8 +23,10 @@ class Rollout:
     """Decides for one node whether a rolling restart may go on.  `path` is its cluster file."""
 
     def __init__(self, path: Path | None, log: logging.Logger) -> None:
-        self._path, self._log = path, log
-        self._has_passed, self._told = False, ""
+        self._path = path
+        self._log = log
+        self._has_passed = False
+        self._told = ""
 
     def why_not(self, status: Status) -> str:
         """Return why the rollout must wait, or "".  The node's log gets each new reason."""
@@ -42,11 +44,13 @@ class Rollout:
         if len(members) < SURVIVES or 2 * (len(members - gone) - 1) > len(members):
             return ""
         if unlisted:
-            what, cure = "deleted from the cluster file", unlisted_cure(min(unlisted))
+            what = "deleted from the cluster file"
+            cure = unlisted_cure(min(unlisted))
         elif self._has_passed or not log["votes"]:
             return ""
         else:
-            what, cure = "down or without a vote", "`bloomish status` has the cure for each"
+            what = "down or without a vote"
+            cure = "`bloomish status` has the cure for each"
         return (
             "this replica is not ready, because one more restart would take away the majority. "
             f"These members are {what}: {', '.join(sorted(unlisted or gone))}{HELP}{cure}"

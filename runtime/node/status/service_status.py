@@ -47,7 +47,8 @@ def service_status(evaluator: Evaluator, running: Mapping[str, int] | None = Non
             still_due[operation] = (rows + 1, max(most, calls))
     errors = dict(serving_rows(evaluator, "last_error"))
     pending = len(serving_rows(evaluator, "pending_call"))
-    rights, commits = _rights(evaluator), _commits(evaluator)
+    rights = _rights(evaluator)
+    commits = _commits(evaluator)
     return {
         "pending": pending,
         "lost": [id_ for _, id_, _ in serving_rows(evaluator, "lost")],

@@ -42,11 +42,13 @@ class Traffic:
     """The traffic counters of one node, which only grow."""
 
     def __init__(self, program: ir.Program, latencies: Latencies) -> None:
-        self._service, self.latencies = program.service, latencies
+        self._service = program.service
+        self.latencies = latencies
         self.counts_calls = self.counts_rows = False
+        operations = self._service.operations if self._service else ()
         self._operations = {
             input_: one.name
-            for one in (self._service.operations if self._service else ())
+            for one in operations
             for input_ in (one.name, *(of(one.name) for of in _OTHER_INPUTS))
         }
         self._names = {one.wire: one.name for one in program.collections if one.wire}
@@ -66,7 +68,8 @@ class Traffic:
         If `id` differs from that of an earlier report, the counts have restarted from zero.
         """
         service = self._service
-        self.counts_calls, self.counts_rows = service is not None, service is None
+        self.counts_calls = service is not None
+        self.counts_rows = service is None
         if self._end is not None:
             self._end.cancel()
         self._end = asyncio.get_running_loop().call_later(LEASE, self._pause)

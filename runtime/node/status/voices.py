@@ -11,14 +11,16 @@ from bloomish import ir
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.network.node_status import VoiceStatus
 
-SPEECH, MARKS = "Speech.said", "Marks.mark"
-"""The ends of the names that a channel of each of these modules has on the wire."""
+# The ends of the names that a channel of each of these modules has on the wire.
+SPEECH = "Speech.said"
+MARKS = "Marks.mark"
 ACCEPT = "accept_gaps"
 
 
 def voice_status(program: ir.Program, evaluator: Evaluator) -> VoiceStatus | None:
     """Return the entry "voice" of a node's status, or None if the node has no voice and no ear."""
-    voices, ears = _paths(program, "limit"), _paths(program, "missed")
+    voices = _paths(program, "limit")
+    ears = _paths(program, "missed")
     shared = _paths(program, "outbox")
     outboxes: dict[str, list[int]] = {}
 
@@ -27,7 +29,8 @@ def voice_status(program: ir.Program, evaluator: Evaluator) -> VoiceStatus | Non
 
     for path in voices:
         if path in shared:
-            ends, starts = dict(rows(path, "next")), dict(rows(path, "oldest"))
+            ends = dict(rows(path, "next"))
+            starts = dict(rows(path, "oldest"))
         else:
             ends, starts = ({to: n for _, to, n in rows(path, one)} for one in ("sent", "taken"))
         for (limit,) in rows(path, "limit"):

@@ -28,8 +28,12 @@ class CommitSchedule:
         counters: Counters,
         always_waits: bool,
     ) -> None:
-        self._life, self._commits, self._sender, self._upkeep = life, commits, sender, upkeep
-        self._counters, self._always_waits = counters, always_waits
+        self._life = life
+        self._commits = commits
+        self._sender = sender
+        self._upkeep = upkeep
+        self._counters = counters
+        self._always_waits = always_waits
         self._scheduled: dict[float, bool] = {}
         """Maps the delay of each pending timer to whether later changes need another timer with the
         same delay.

@@ -42,8 +42,11 @@ class Commits:
         latency: Histogram,
         on_synced: Callable[[], None],
     ) -> None:
-        self._core, self._store, self._on_synced = core, store, on_synced
-        self._counters, self._latency = counters, latency
+        self._core = core
+        self._store = store
+        self._on_synced = on_synced
+        self._counters = counters
+        self._latency = latency
         self.is_holding = False
         """Whether outgoing messages now depend on a commit that is not on disk yet."""
         self.is_paused = False
@@ -68,7 +71,8 @@ class Commits:
 
         With `wait`, the disk has everything afterwards, and nothing is held any more.
         """
-        core, store = self._core, self._store
+        core = self._core
+        store = self._store
         is_needed = core.must_sync or core.delivery.unfinished
         if wait or (self._syncing is not None and time.monotonic() - self._syncing > AHEAD):
             self._finish()
@@ -77,7 +81,8 @@ class Commits:
                 store.apply(packed)
         self._is_due = False
         if store is not None and store.uncommitted:
-            last, self._is_due = store.number, self._syncing is not None
+            last = store.number
+            self._is_due = self._syncing is not None
             if not self._is_due:
                 self._start(store, wait or not store.is_slow)
             if is_needed and self._syncing is not None:
@@ -112,7 +117,8 @@ class Commits:
     def close(self) -> None:
         """Stop all further work, because the node has failed or its store will be closed."""
         self._held.clear()
-        self._store, self._syncing = None, None
+        self._store = None
+        self._syncing = None
         if self._watched is not None:
             asyncio.get_running_loop().remove_reader(self._watched)
             self._watched = None
@@ -123,7 +129,8 @@ class Commits:
             store.commit()
             self._count(began)
         else:
-            file, self._syncing = store.start_commit(), began
+            file = store.start_commit()
+            self._syncing = began
             if self._watched is None:
                 self._watched = file
                 asyncio.get_running_loop().add_reader(file, self._on_synced)

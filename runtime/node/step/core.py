@@ -177,7 +177,8 @@ class Core:
         trial: MigrationTrial | None = None,
         is_lent: bool = False,
     ) -> None:
-        self.evaluator, self.stream = evaluator, stream
+        self.evaluator = evaluator
+        self.stream = stream
         self.delivery: DurableDelivery | NativeDelivery
         if is_lent:
             from bloomish.runtime.node.step import native_delivery
@@ -203,7 +204,8 @@ class Core:
         """Whether unsynced changes must reach the disk before anything leaves the node."""
         self.commits_series = self.delivery.sends or (has_disk and works_in_steps(program))
         """Whether all effects of a row are committed together, although they take several ticks."""
-        self._program, self._nodes = program, nodes
+        self._program = program
+        self._nodes = nodes
         self._has_fifo = bool(fifo_channels(program))
         self._frame_limit = LARGEST if self._has_fifo else FRAME_LIMIT
         """The rows that a tick sends on FIFO channels arrive together, so they need one frame."""
@@ -298,7 +300,8 @@ class Core:
         self.tick_number = done.number
         again = done.again or bool(delivery.waiting)
         ready = Ready(done, _NO, again, recovery, refused, self._rows_early, changes=self._changes)
-        self._rows_early, self._changes = 0, []
+        self._rows_early = 0
+        self._changes = []
         is_asked = any(map(self.evaluator.count, self._signals))
         if is_asked or self._was_asked or self._trial is not None:
             self._was_asked = is_asked
@@ -368,7 +371,9 @@ class Core:
         later = self.delivery.due() if self.commits_series else self.evaluator.frames()
         if not (self._early or self._held):
             return later
-        held, self._early, self._held = self._early + self._held, [], []
+        held = self._early + self._held
+        self._early = []
+        self._held = []
         return sorted(held + later, key=itemgetter(0))
 
     # -- the native core
@@ -417,8 +422,9 @@ class Core:
         """
         self.tick_number = number
         self.must_sync, self._unsynced, self._has_voted, writes = unsaved
-        for packed in writes if self.has_disk else ():
-            self._follow(packed)
+        if self.has_disk:
+            for packed in writes:
+                self._follow(packed)
         del self._writes[:saved]
         held, self._early, self._rows_early = waiting
         self._held = self.delivery.keep(held)
@@ -489,12 +495,14 @@ class Core:
 
         Each message of a FIFO channel needs a tick of its own, but they share the commit.
         """
-        limit, timer = self._limit, self._timer
+        limit = self._limit
+        timer = self._timer
         end = timer() + WHOLE_SERIES_SECONDS if timer else 0.0
         done = self.evaluator.series(now, limit, WHOLE_SERIES_SECONDS if timer else _FOR_EVER, True)
         self._keep(done)
         while (done.again or self._may_take_more()) and done.count < 2 * limit:
-            ticks, seconds = limit - done.count, end - timer() if timer else _FOR_EVER
+            ticks = limit - done.count
+            seconds = end - timer() if timer else _FOR_EVER
             if ticks <= 0 or seconds <= 0:
                 if not (done.again and any(map(self.evaluator.contents, self._command_steps))):
                     break

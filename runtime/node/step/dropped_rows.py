@@ -83,7 +83,9 @@ class DroppedRows:
         """Returns where a source has read a row that has just arrived."""
         self.in_memory: deque[DroppedRow] = deque(maxlen=KEPT)
         """The latest rows of a node without the tables, except those that it has rejected."""
-        self._program, self._evaluator, self._logs = program, evaluator, logs
+        self._program = program
+        self._evaluator = evaluator
+        self._logs = logs
         self._counts = Counter[tuple[str, str]]()
         self._serials = count(1)
 
@@ -96,7 +98,9 @@ class DroppedRows:
 
     def insert(self, dropped: Sequence[DroppedRow]) -> None:
         """Put some rows into the next tick, if the node has the tables.  That tick may fail."""
-        for row in _latest(dropped) if self.has_tables else []:
+        if not self.has_tables:
+            return
+        for row in _latest(dropped):
             try:
                 self._evaluator.insert(DROP, [(row.entry, row.rows)])
             except RowRefused:  # such as a value that is nested too deeply
@@ -169,7 +173,9 @@ class DroppedRows:
         return not (self._program.service or name in self._logs.repeated or name.startswith(PIPES))
 
     def _of_rejected(self, rejected: RejectedRow) -> DroppedRow:
-        name, row, reason = rejected.collection, rejected.row, rejected.reason
+        name = rejected.collection
+        row = rejected.row
+        reason = rejected.reason
         dropped = DroppedRow(rejected.number, name, row, reason, "rejected")
         if (origin := self.origin_of(name, row)) is None:
             return dropped
@@ -177,7 +183,8 @@ class DroppedRows:
         return dropped._replace(reason=reason, partition=origin.partition, place=origin.place)
 
     def _of_skipped(self, commands: SkippedCommands) -> Iterator[DroppedRow]:
-        scope, reason = commands.skip.removesuffix(SKIP), _why_skipped(commands)
+        scope = commands.skip.removesuffix(SKIP)
+        reason = _why_skipped(commands)
         if not any(c.name == f"{scope}candidate" for c in self._program.collections):
             return  # the rules of an early release do not show their commands
         candidates: list[Any] = self._evaluator.contents(f"{scope}candidate")

@@ -66,7 +66,8 @@ Frames = list[tuple[str, bytes]]
 Channels = dict[str, tuple[Row, ...]]
 """Rows by the name of their channel on the wire."""
 
-_ADDRESS, _INT = ir.Plain("Address"), ir.Plain("int")
+_ADDRESS = ir.Plain("Address")
+_INT = ir.Plain("int")
 OUTBOX = ir.Collection(
     "-outbox",
     "table",
@@ -204,7 +205,9 @@ class DurableDelivery:
         """All nodes of the cluster.  Messages to anyone else are not kept."""
         self._stream = stream
         self._least_number = 1
-        self._outbox, self._sent, self._taken = StoredRows(), StoredRows(), StoredRows()
+        self._outbox = StoredRows()
+        self._sent = StoredRows()
+        self._taken = StoredRows()
         self._outgoing = defaultdict[str, Outgoing](Outgoing)
         self.waiting: dict[tuple[str, str, int], Waiting] = {}
         """The messages that wait for a tick, by sender, stream and number."""
@@ -265,7 +268,8 @@ class DurableDelivery:
         """Return the messages to send now.  Their rows must have been committed."""
         due = []
         for receiver, outgoing in self._outgoing.items():
-            stream, numbers = self._sent[receiver][1], outgoing.numbers
+            stream = self._sent[receiver][1]
+            numbers = outgoing.numbers
             while outgoing.sent < min(len(numbers), WINDOW):
                 number = numbers[outgoing.sent]
                 outgoing.sent += 1
@@ -418,7 +422,8 @@ class DurableDelivery:
 
         Return the tables that belong to the program.
         """
-        tables, self._least_number = dict(stored), int(now * 1e6)
+        tables = dict(stored)
+        self._least_number = int(now * 1e6)
         self._outbox.update({row[:2]: row for row in tables.pop(OUTBOX.name, ())})
         self._sent.update({row[0]: row for row in tables.pop(SENT.name, ())})
         self._taken.update({row[0]: row for row in tables.pop(TAKEN.name, ())})

@@ -64,7 +64,8 @@ class Lender:
     """The callbacks of the native loop.  During a run, Python's other state is out of date."""
 
     def __init__(self, transport: Transport, clients: ClientRequests, core: Core) -> None:
-        self._transport, self._clients = transport, clients
+        self._transport = transport
+        self._clients = clients
         self.has_called = core.has_called
         self._lent: dict[int, FramedConnection] = {}
         self._sessions: dict[int, ClientSession] = {}
@@ -80,7 +81,8 @@ class Lender:
         connection = self._transport.connection_with(socket)
         if connection is None or not connection.is_quiet():
             return None
-        self._lent[socket], records = connection, connection.records
+        self._lent[socket] = connection
+        records = connection.records
         tls = records is not None and (records.engine or True)
         if isinstance(connection, OutboundConnection):
             defers_acks = not connection.outbound.measures_round_trip
@@ -102,7 +104,8 @@ class Lender:
 
     def take_older(self, names: Sequence[str]) -> list[Question | None]:
         """Give the native loop the questions with these `names` that Python took before the run."""
-        asked, found = self._clients.questions.asked, list[Question | None]()
+        asked = self._clients.questions.asked
+        found = list[Question | None]()
         for name in names:
             if name not in asked:
                 found.append(None)
@@ -120,7 +123,8 @@ class Lender:
 
     def watchers(self, output: str) -> list[tuple[int, int]] | None:
         """Return the socket and the request of each watcher; None if Python must tell them."""
-        watchers, found = self._clients.watchers_of(output), []
+        watchers = self._clients.watchers_of(output)
+        found = []
         for client, watch in watchers or ():
             if not (isinstance(client, FramedConnection) and client.works()):
                 return None  # another connection may have its socket by now
@@ -157,7 +161,8 @@ class Lender:
 
     def take_back(self, use: Use) -> None:
         """Record a connection's traffic during the run, and write its unsent bytes."""
-        connection, counters = self._lent[use.socket], self._transport.context.counters
+        connection = self._lent[use.socket]
+        counters = self._transport.context.counters
         if use.unwritten:
             connection.write_rest(use.unwritten)
         if isinstance(connection, OutboundConnection):

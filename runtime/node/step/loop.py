@@ -47,7 +47,9 @@ the event loop.
 """
 LOOK_AGAIN = 0.1
 """This many seconds after the last progress, a node checks whether it still sends anything new."""
-_NO, _NOW = Sync.NO, Sync.NOW  # a member of an Enum takes long to look up
+# A member of an Enum takes long to look up.
+_NO = Sync.NO
+_NOW = Sync.NOW
 
 
 class Audience(Protocol):
@@ -104,9 +106,14 @@ class Loop:
         self.on_changes: Callable[[], Callable[[], None]] | None = None
         """Called after ticks that have changed durable tables.  Its result is called when these are
         committed.  While this is set, the native loop takes no step."""
-        self._life, self._context, self._core = life, context, core
-        self._commits, self._sender, self._repeats = commits, sender, repeats
-        self._observer, self._latency = observer, latency
+        self._life = life
+        self._context = context
+        self._core = core
+        self._commits = commits
+        self._sender = sender
+        self._repeats = repeats
+        self._observer = observer
+        self._latency = latency
         self._ticks_at_once = not core.has_disk and len(context.directory.nodes) <= FEW_NODES
         self._has_new_rows = False
         self._last_progress = time.monotonic()
@@ -249,7 +256,9 @@ class Loop:
 
     def give_tick(self) -> bool:
         """Return whether a tick is wanted, and clear that flag.  The caller must take the tick."""
-        is_wanted, self.tick_wanted, self._has_new_rows = self.tick_wanted, False, False
+        is_wanted = self.tick_wanted
+        self.tick_wanted = False
+        self._has_new_rows = False
         return is_wanted
 
     def tick_now(self) -> None:
@@ -280,16 +289,17 @@ class Loop:
 
         If the native loop has already ticked, `ticked` is its result, and `now` is the tick's time.
         """
-        core, audience, observer = self._core, self.audience, self._observer
-        began, now = time.monotonic(), self.time_of_tick() if ticked is None else now
+        core = self._core
+        audience = self.audience
+        observer = self._observer
+        began = time.monotonic()
+        now = self.time_of_tick() if ticked is None else now
         ready = core.tick(now, audience.concerned_by, ticked)
         ended = time.monotonic()
         self._latency.add(ended - began)
-        done, counters, is_traced = (
-            ready.done,
-            self._context.counters,
-            observer.recorder is not None,
-        )
+        done = ready.done
+        counters = self._context.counters
+        is_traced = observer.recorder is not None
         rejected = observer.before_commit(ready)
         if core.suspended.views:
             self._retry_suspended_soon()

@@ -52,7 +52,9 @@ class NativeDelivery(_engine.Delivery):
         limits = protocol.WINDOW, protocol.STREAMS, protocol.LARGEST
         fifo = set(protocol.fifo_channels(program))
         self = super().__new__(cls, Terms(evaluator.node, stream, channels, fifo, *limits))
-        self.sends, self._evaluator, self._nodes = bool(channels), evaluator, nodes
+        self.sends = bool(channels)
+        self._evaluator = evaluator
+        self._nodes = nodes
         return self
 
     def keep(self, frames: Iterable[tuple[str, bytes]]) -> Frames:

@@ -101,7 +101,8 @@ class Run:
     def of(cls, fields: dict[str, Any]) -> Run:
         """Return a `Run` from the engine's report, turning its plain tuples into named tuples."""
         run = cls(**fields)
-        run.unsaved, run.waiting = Unsaved._make(run.unsaved), Waiting._make(run.waiting)
+        run.unsaved = Unsaved._make(run.unsaved)
+        run.waiting = Waiting._make(run.waiting)
         run.used = [*map(Use._make, run.used)]
         return run
 
@@ -116,11 +117,13 @@ def native_steps(node: Node) -> Iterator[None]:
         and hasattr(_engine, "NativeLoop")
         and node.observer.recorder is None
     ):
-        loop.selector.waiter, node.loop.is_lent = NativeLoop(node).wait, True
+        loop.selector.waiter = NativeLoop(node).wait
+        node.loop.is_lent = True
         try:
             yield
         finally:
-            loop.selector.waiter, node.loop.is_lent = None, False
+            loop.selector.waiter = None
+            node.loop.is_lent = False
             node.loop.tick_soon()
     else:
         yield
@@ -132,7 +135,8 @@ class NativeLoop:
     def __init__(self, node: Node) -> None:
         assert isinstance(node.evaluator, NativeEvaluator) and isinstance(node.transport, Transport)
         assert isinstance(node.core.delivery, NativeDelivery)
-        self._node, self._questions = node, node.clients.questions
+        self._node = node
+        self._questions = node.clients.questions
         self._lender = Lender(node.transport, node.clients, node.core)
         self._rest = self._next_rest = 0
         self._asked = asked = _engine.Asked()
@@ -168,7 +172,8 @@ class NativeLoop:
             self._rest -= 1
             return None
         node = self._node
-        core, store = node.core, node.upkeep.store
+        core = node.core
+        store = node.upkeep.store
         if node.stopped is not None or not core.is_ordinary:
             return None
         if node.gate.is_paused or node.loop.on_changes is not None:
@@ -178,12 +183,14 @@ class NativeLoop:
         now = node.loop.time_of_tick()
         if (look := core.seconds_until_look(now)) <= 0:
             return None
-        timeout, commit = inf if timeout is None else timeout, commit_schedule.COMMIT_DELAY
+        timeout = inf if timeout is None else timeout
+        commit = commit_schedule.COMMIT_DELAY
         return Times(timeout, look, LINGER, WORK, commit, now, node.loop.give_tick()), awaited
 
     def _run(self, poller: int, times: Times, awaited: Awaited) -> bool:
         """Let the engine run.  Return whether it has left some sockets to Python."""
-        core, store = self._node.core, self._node.upkeep.store
+        core = self._node.core
+        store = self._node.upkeep.store
         journal = None if store is None or store.is_slow else store.lend()
         self._lender.begin()
         watching = WATCH.set(core.watch)
@@ -237,7 +244,8 @@ class NativeLoop:
                 node.clients.congestion_changed()
 
     def _count(self, run: Run) -> None:
-        counters, latencies = self._node.counters, self._node.latencies
+        counters = self._node.counters
+        latencies = self._node.latencies
         counters.ticks += run.ticks
         counters.native_ticks += run.ticks
         counters.rows_in += run.rows_in

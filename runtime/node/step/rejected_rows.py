@@ -55,8 +55,10 @@ replica."""
 BLAME = "blame"
 """An input that a service has beside each `SKIP`.  It receives the rank and the message of a
 failure."""
-PREPARE, UNTRIED = "prepare", "untried"
-"""The request for a vote on a transaction, and the tickets whose votes have failed."""
+PREPARE = "prepare"
+"""The request for a vote on a transaction."""
+UNTRIED = "untried"
+"""The tickets whose votes have failed."""
 NEEDS = " needs "
 """A rule that fails on purpose is named `RULE needs VIEW`, where VIEW is a suspended view."""
 ALL = 1 << 32
@@ -267,8 +269,11 @@ class _Remedies:
         suspend: Suspend,
         stalls: Stalls | None,
     ) -> None:
-        self._evaluator, self._now, self._skips = evaluator, now, skips
-        self._suspend, self._stalls = suspend, stalls
+        self._evaluator = evaluator
+        self._now = now
+        self._skips = skips
+        self._suspend = suspend
+        self._stalls = stalls
         self._suspending: list[Arrival] = []
         self._faulty_view: TickFailed | None = None
         """The local fault, such as lack of memory, that has suspended a view needed by commands."""
@@ -415,9 +420,11 @@ def _to_blame(succeeds: Callable[[list[tuple[int, int]]], bool]) -> list[tuple[i
         if len(skipped) == LIMIT:
             return [*skipped, (skipped[-1][1], ALL)]
         start = skipped[-1][1] if skipped else 0
-        good, step = start, 1  # the commands before `good` do no harm
+        good = start  # the commands before `good` do no harm
+        step = 1
         while succeeds([*skipped, (good + step, ALL)]):
-            good, step = good + step, 2 * step
+            good = good + step
+            step = 2 * step
         bad = good + step
         while bad - good > 1:
             middle = (good + bad) // 2
@@ -436,12 +443,14 @@ def _shortest_failing_prefix(
     Such a prefix exists, because the tick fails with all arrivals (with `failure`), and succeeds
     with none.
     """
-    succeeds, fails = 0, len(arrivals)
+    succeeds = 0
+    fails = len(arrivals)
     while fails - succeeds > 1:
         middle = (succeeds + fails) // 2
         found = probe(arrivals[:middle])
         if found is None:
             succeeds = middle
         else:
-            fails, failure = middle, found
+            fails = middle
+            failure = found
     return fails, failure

@@ -35,8 +35,10 @@ class Repeats:
         recorder: Recorder | None,
         has_standing_sends: bool,
     ) -> None:
-        self._core, self._transport = core, transport
-        self._sender, self._recorder = sender, recorder
+        self._core = core
+        self._transport = transport
+        self._sender = sender
+        self._recorder = recorder
         waits = self.first_wait, transport.context.limits.resend_last
         self._durable = Resend(self._find_unacknowledged, self._repeat_unacknowledged, *waits)
         self._oldest: dict[str, int] = {}
@@ -101,7 +103,8 @@ class Repeats:
     def _find_unacknowledged(self) -> int | None:
         """Find the durable messages that are due again.  This is the `look` of `Resend`."""
         before, self._oldest = self._oldest, self._core.delivery.unacknowledged()
-        now, self._stuck = asyncio.get_running_loop().time(), {}
+        now = asyncio.get_running_loop().time()
+        self._stuck = {}
         for receiver, number in self._oldest.items():
             if before.get(receiver, number) != number:
                 self._busy_until[receiver] = now + BUSY

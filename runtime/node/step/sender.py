@@ -33,8 +33,11 @@ class Sender:
         """Holds some frames back, at the primary of a group."""
         self.on_undeliverable: Callable[[bytes, str], None] = lambda body, why: None
         """Gets each frame that cannot be sent, and the reason."""
-        self._transport, self._commits = transport, commits
-        self._traffic, self._recorder, self._to_self = traffic, recorder, to_self
+        self._transport = transport
+        self._commits = commits
+        self._traffic = traffic
+        self._recorder = recorder
+        self._to_self = to_self
 
     def send(self, frames: Frames, resend: bool = False) -> None:
         """Send frames now, or after the sync that is under way."""
@@ -44,7 +47,8 @@ class Sender:
             self._send_now(frames, resend)
 
     def _send_now(self, frames: Frames, resend: bool) -> None:
-        transport, context = self._transport, self._transport.context
+        transport = self._transport
+        context = self._transport.context
         counters = context.counters
         if self._traffic.counts_rows:
             self._traffic.sent(frames)

@@ -57,11 +57,15 @@ from bloomish.runtime.node.replica.sessions import senders
 from bloomish.runtime.node.step.rejected_rows import NEEDS, is_too_large, skip_inputs
 
 SCOPE = "-views"
-SUSPEND, RESUME = f"{SCOPE}.suspend", f"{SCOPE}.resume"
-"""Two inputs with the name of a view."""
-HELD, TRIED, SUSPENDED = f"{SCOPE}.held", f"{SCOPE}.tried", f"{SCOPE}.suspended"
-"""Three collections: the suspended views, the views that this tick tries again, and the views that
-it leaves out."""
+# Two inputs with the name of a view.
+SUSPEND = f"{SCOPE}.suspend"
+RESUME = f"{SCOPE}.resume"
+HELD = f"{SCOPE}.held"
+"""The collection of the suspended views."""
+TRIED = f"{SCOPE}.tried"
+"""The collection of the views that this tick tries again."""
+SUSPENDED = f"{SCOPE}.suspended"
+"""The collection of the views that this tick leaves out."""
 FAILING = f"{SCOPE}.failing"
 """The head of the rules that make a tick fail."""
 BARRIER = f"{PREFIX}rounds.failing"
@@ -234,7 +238,8 @@ class _Graph:
 
     def alone(self, view: str, own: Iterable[ir.Rule]) -> _Suspension | None:
         """Return how to suspend a view on which no protocol and no replica's state depends."""
-        found, work = _Suspension(), list(own)
+        found = _Suspension()
+        work = list(own)
         while work:
             rule = work.pop()
             if _reads(rule) & self._delivered and self._may_fail(rule):
@@ -257,11 +262,13 @@ class _Graph:
         """Return how to suspend a view that a protocol or a replica's state needs, or None."""
         if self._protocol_of(view) is not None:
             return None
-        found, work = _Suspension(), list(own)
+        found = _Suspension()
+        work = list(own)
         paused: set[str] = set()
         while work:
             rule = work.pop()
-            head, protocol = rule.head, self._protocol_of(rule.head)
+            head = rule.head
+            protocol = self._protocol_of(rule.head)
             if rule.name in found.stopped:
                 continue
             if head != view and self._triggers(rule, paused):
@@ -432,7 +439,8 @@ def _holding(graph: _Graph, needed: Iterable[str], brief: Iterable[str]) -> Iter
     def any_row(name: str) -> ir.Atom:
         return ir.Atom(name, (ir.Wild(),) * len(graph.declared[name].columns))
 
-    numbers, view = count(), ir.Var("view")
+    numbers = count()
+    view = ir.Var("view")
     held, suspend, resume = (ir.Atom(name, (view,)) for name in (HELD, SUSPEND, RESUME))
     yield rule(HELD, view, "<=", suspend)
     yield rule(HELD, view, "<-", held, resume)

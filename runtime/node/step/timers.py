@@ -80,7 +80,8 @@ class Resend:
         first = self._first()
         soon = asyncio.get_running_loop().time() + first / 2
         if self._timer is None:
-            self._wait, self._due = first, soon
+            self._wait = first
+            self._due = soon
         else:
             self._timer.cancel()
         self._looks_soon = True
@@ -103,7 +104,8 @@ class Resend:
         self._looks_soon = False
         standing = self._look()
         if standing is None:
-            self._timer, self._seen = None, None
+            self._timer = None
+            self._seen = None
             return
         now = loop.time()
         if standing == 0:

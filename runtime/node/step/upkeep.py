@@ -20,8 +20,10 @@ minutes within which deleted rows are promised to be gone.
 """
 LOOKS = 10
 """How often the node looks for rows to erase during ERASE_DELAY."""
-TIDY_DELAY, TIDY_PAUSE = 5.0, 0.02
-"""Seconds from a commit to the first step of shrinking the store, and seconds between two steps."""
+TIDY_DELAY = 5.0
+"""Seconds from a commit to the first step of shrinking the store."""
+TIDY_PAUSE = 0.02
+"""Seconds between two steps of shrinking the store."""
 HOUR = 3600.0
 WRITES = 3
 """An erasure writes each page three times: to a copy, to SQLite's log, and back."""
@@ -38,7 +40,8 @@ class Upkeep:
         self, life: Life, store: Store | None, service: ir.Service | None, erasures: Erasures
     ) -> None:
         self.store = store
-        self._life, self._erasures = life, erasures
+        self._life = life
+        self._erasures = erasures
         self._tidy_scheduled = False
         self._erases = service is not None and store is not None
         self._delay = (service and service.erase_hours * HOUR / 2) or ERASE_DELAY
@@ -111,7 +114,8 @@ class Upkeep:
         If that file is missing, the next start assumes that any row may have been removed, and
         erases.
         """
-        text, path = f"{number}\n{self._erasures.text()}", store.path.with_suffix(".erase")
+        text = f"{number}\n{self._erasures.text()}"
+        path = store.path.with_suffix(".erase")
         if text != self._saved:
             with suppress(OSError):
                 make_private(path)
