@@ -135,7 +135,8 @@ def _path(folder: Path, name: str, kind: str) -> Path:
 
 def _is_there(folder: Path, name: str) -> bool:
     """Tell whether a certificate and its key exist.  Raise BloomishError if only one does."""
-    certificate, key = _path(folder, name, "pem"), _path(folder, name, "key")
+    certificate = _path(folder, name, "pem")
+    key = _path(folder, name, "key")
     if certificate.exists() == key.exists():
         return key.exists()
     there, gone = (certificate, key) if certificate.exists() else (key, certificate)

@@ -57,7 +57,8 @@ def _signers(own: x509.Certificate, known: list[x509.Certificate]) -> list[x509.
 
 
 def _check_uses(certificate: x509.Certificate, is_client: bool, signs: bool) -> None:
-    name, known = certificate.subject.rfc4514_string(), ExtendedKeyUsageOID
+    name = certificate.subject.rfc4514_string()
+    known = ExtendedKeyUsageOID
     purposes = _extension(certificate, x509.ExtendedKeyUsage)
     if purposes and (known.CLIENT_AUTH if is_client else known.SERVER_AUTH) not in purposes:
         raise ValueError(f"{name} is not for a {'client' if is_client else 'server'}")

@@ -472,7 +472,8 @@ class FramedConnection(asyncio.BufferedProtocol):
         buffer = bytearray(size)
         held = self._end - self._start
         buffer[:held] = self._view[self._start : self._end]
-        self._buffer, self._view = buffer, memoryview(buffer)
+        self._buffer = buffer
+        self._view = memoryview(buffer)
         self._start, self._end = 0, held
 
     def buffer_updated(self, nbytes: int) -> None:

@@ -295,7 +295,8 @@ class InboundConnection(FramedConnection):
         if hello.get("hosted") is True and self.context.hosted is not None:
             if hello["to"] == self.context.address:
                 return self._pass_on(self.context.hosted(), hello, body)
-        context, directory = self.context, self.context.directory
+        context = self.context
+        directory = self.context.directory
         if hello.get("checksums") is True and self.records is None:
             self._checked_hello = body
         claimed = str(hello["from"])
@@ -334,7 +335,8 @@ class InboundConnection(FramedConnection):
             self.close()
             return
         self.inbound.connections.remove(self)
-        self.inbound, self.context = hosted, hosted.context
+        self.inbound = hosted
+        self.context = hosted.context
         hosted.connections.add(self)
         self._hello((Kind.HELLO, hello | {"to": ""}), body)
 

@@ -48,7 +48,8 @@ class NativeContext(ssl.SSLContext):
         from bloomish._engine import TlsSettings
         from bloomish.runtime.network.chains import proved_names  # takes long to import
 
-        context, roots = cls(ssl.PROTOCOL_TLS_CLIENT), dict(_valid_roots(usual))
+        context = cls(ssl.PROTOCOL_TLS_CLIENT)
+        roots = dict(_valid_roots(usual))
         context.roots = [*roots]
         try:
             chain, key = (
@@ -77,7 +78,8 @@ class Contexts:
     """The settings of both libraries, for one version of the files of a node or client."""
 
     def __init__(self, credentials: Credentials) -> None:
-        self._server, self._client = credentials.server(), credentials.client()
+        self._server = credentials.server()
+        self._client = credentials.client()
         self._native = NativeContext.beside(self._client, credentials)
         if self._native is not None:
             self._client.set_alpn_protocols([OFFER])
@@ -126,8 +128,10 @@ class NativeSession:
         outgoing: ssl.MemoryBIO,
     ) -> None:
         self.engine = context.settings.session(server_side)
-        self._roots, self._server_side = context.roots, server_side
-        self._incoming, self._outgoing = incoming, outgoing
+        self._roots = context.roots
+        self._server_side = server_side
+        self._incoming = incoming
+        self._outgoing = outgoing
         self._names: list[str] = []
         self._plain = ssl.MemoryBIO()
         self._has_ended = False

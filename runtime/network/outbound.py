@@ -82,13 +82,16 @@ class OutboundConnection(FramedConnection):
         # Frames that the kernel does not take wait in the queue, whose size is known and bounded.
         self.transport.set_write_buffer_limits(high=1)
         give_up_early(self.transport.get_extra_info("socket"))
-        context, peer, process = self.outbound.context, self.outbound.peer, self.outbound.process
+        context = self.outbound.context
+        peer = self.outbound.peer
+        process = self.outbound.process
         if context.credentials is not None:
             wrong = wrong_name(self.transport.get_extra_info("peercert"), process)
             if wrong:
                 self._fail(wrong)
                 return
-        cluster, more = context.directory.cluster, context.origin._asdict() | {"checksums": True}
+        cluster = context.directory.cluster
+        more = context.origin._asdict() | {"checksums": True}
         more["greeting"] = context.greeting(peer)
         if process != peer:
             more["hosted"] = True
@@ -100,7 +103,8 @@ class OutboundConnection(FramedConnection):
     def frame_received(self, body: bytes) -> None:
         """Handle a message of the peer: WELCOME, ACK or REFUSED."""
         self.heard += 1
-        context, peer = self.outbound.context, self.outbound.peer
+        context = self.outbound.context
+        peer = self.outbound.peer
         try:
             message = unpack(body)
             kind = message[0]
@@ -273,9 +277,11 @@ class Outbound:
 
     async def _connect(self) -> None:
         """Retry until connected, and then continue after the last frame that the peer has got."""
-        context, limits = self.context, self.context.limits
+        context = self.context
+        limits = self.context.limits
         loop = asyncio.get_running_loop()
-        failures, warns_at = 0, loop.time() + ELECTION * self._is_group
+        failures = 0
+        warns_at = loop.time() + ELECTION * self._is_group
         if self._connected_at is None or loop.time() - self._connected_at > limits.backoff_last:
             self._backoff = limits.backoff_first
         else:  # the last connection broke soon, so reconnecting at once would not help
@@ -296,7 +302,8 @@ class Outbound:
                     self._has_warned = True
                     reason = str(fault) or "it does not answer"
                     context.warn("dial", f"cannot reach {self.peer}, retrying: {reason}")
-                self.unreachable, self._silent = True, False
+                self.unreachable = True
+                self._silent = False
                 self._trim()
                 self._update_congestion()
             await self._back_off()
@@ -331,7 +338,8 @@ class Outbound:
 
     async def _open_any(self) -> tuple[OutboundConnection, int]:
         """Open a connection to the peer.  In a group, only the primary accepts it."""
-        seconds, first = self.context.limits.handshake, self.process
+        seconds = self.context.limits.handshake
+        first = self.process
         others = [one for one in self.context.directory.processes(self.peer) if one != first]
         faults: dict[str, str] = {}
         while True:
@@ -352,11 +360,9 @@ class Outbound:
         """Give up the connection or the attempt that is under way, unless it leads to `member`."""
         if member == self.process and not self._is_resting:
             return
-        self.process, self._connected_at, self._is_resting = (
-            member,
-            self._connected_at and 0.0,
-            False,
-        )
+        self.process = member
+        self._connected_at = self._connected_at and 0.0
+        self._is_resting = False
         if self._dialing is not None and self._dialing.cancel():
             self._dialing = None
             self._dial()

@@ -17,12 +17,17 @@ from typing import Any, TypeVar
 
 UNACKNOWLEDGED = 2.0
 """Seconds after which a connection between nodes is closed if TCP has not acknowledged its data."""
-SLOW_CONNECT, PROBE = 1.0, 0.5
-"""After SLOW_CONNECT seconds, a pending attempt to connect also probes the host with new
-connections.  Each probe waits for PROBE seconds.
+SLOW_CONNECT = 1.0
+"""After this many seconds, a pending attempt to connect also probes the host with new connections.
 """
-IDLE, INTERVAL, PROBES = 4, 2, 3
-"""The keepalives of the kernel: seconds until the first, seconds between two, and their number."""
+PROBE = 0.5
+"""Seconds for which each probe waits."""
+IDLE = 4
+"""Seconds until the kernel's first keepalive."""
+INTERVAL = 2
+"""Seconds between two keepalives of the kernel."""
+PROBES = 3
+"""The number of keepalives that the kernel sends."""
 LONG_PAUSE = 0.8
 """A client reconnects once TCP's pause between two retransmissions reaches this many seconds."""
 TCP_INFO = struct.Struct("2xB5xI")

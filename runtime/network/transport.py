@@ -50,7 +50,8 @@ def open_listener(host: str, port: int) -> socket.socket:
 
 
 async def _readable(one: socket.socket) -> None:
-    loop, ready = asyncio.get_running_loop(), asyncio.Event()
+    loop = asyncio.get_running_loop()
+    ready = asyncio.Event()
     loop.add_reader(one, ready.set)
     try:
         await ready.wait()
@@ -130,9 +131,11 @@ class Transport:
     async def _handshake(
         self, connection: socket.socket, name: str, tls: AcceptedTls | None
     ) -> None:
-        protocol, seconds = InboundConnection(self.inbound), self.context.limits.handshake
+        protocol = InboundConnection(self.inbound)
+        seconds = self.context.limits.handshake
         try:
-            loop, settings = asyncio.get_running_loop(), None
+            loop = asyncio.get_running_loop()
+            settings = None
             end = loop.time() + seconds
             if tls is not None:
                 if not (first := await _first_bytes(connection, seconds)):
