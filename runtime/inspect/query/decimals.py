@@ -70,7 +70,8 @@ _FUNCTIONS: dict[str, Callable[..., Any]] = {
 
 class _Sum:
     def __init__(self) -> None:
-        self.total, self.count = Decimal(0), 0
+        self.total = Decimal(0)
+        self.count = 0
 
     def step(self, cell: Any, sign: int = 1) -> None:
         if cell is not None:

@@ -36,9 +36,10 @@ def statements_in(text: str, kind: str = "query", help_: str = HELP) -> list[exp
         errors = getattr(fault, "errors", None)
         what = f"{errors[0]['description']}, at `{errors[0]['highlight']}`" if errors else fault
         raise BloomishError(f"the {kind} cannot be read: {what}\n  {help_}") from None
-    for call in (one for tree in trees for one in tree.find_all(exp.Anonymous)):
-        if call.name == _MOD:
-            call.set("this", "mod")
+    for tree_1_ in trees:
+        for call in tree_1_.find_all(exp.Anonymous):
+            if call.name == _MOD:
+                call.set("this", "mod")
     for tree in trees:
         for node in reversed([*tree.find_all(exp.Interval, exp.DateAdd, exp.ToChar)]):
             _keep_time(node, kind)
@@ -51,7 +52,8 @@ def _keep_time(node: exp.Expr, kind: str) -> None:
         return
     if isinstance(node.parent, exp.DataType):
         return
-    sum_, unit = node.parent, node.text("unit").lower().removesuffix("s")
+    sum_ = node.parent
+    unit = node.text("unit").lower().removesuffix("s")
     if isinstance(node, exp.Interval) and isinstance(sum_, (exp.Add, exp.Sub)):
         form = r"-?\d{1,9}" if unit in MONTHS else r"-?\d{1,12}(\.\d+)?"
         is_plain = unit in (*MONTHS, *SECONDS) and re.fullmatch(form, node.name, re.ASCII)

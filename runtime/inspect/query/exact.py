@@ -61,10 +61,8 @@ def exact(tree: exp.Query, types: Mapping[str, Mapping[str, str]]) -> str:
     tree = tree.copy()
     for rows in tree.find_all(exp.Values):  # sqlglot would give the columns other names
         if isinstance(rows.parent, (exp.From, exp.Join)):
-            name, columns = (
-                exp.to_identifier(rows.alias or None),
-                map(exp.to_identifier, _names(rows)),
-            )
+            name = exp.to_identifier(rows.alias or None)
+            columns = map(exp.to_identifier, _names(rows))
             rows.set("alias", exp.TableAlias(this=name, columns=[*columns]))
     try:
         tree = qualify(tree, dialect="sqlite", schema=schema, validate_qualify_columns=False)
@@ -243,9 +241,11 @@ class _Exact(Walker[Kind]):
         return self._call(name, node, Kind.OTHER if name == "sign" else kind, *arguments)
 
     def _cast(self, node: exp.Cast) -> exp.Expr:
-        value, target = node.this, node.to
+        value = node.this
+        target = node.to
         if target.is_type("DECIMAL"):
-            value, scale = self._convert(value, Kind.DECIMAL), target.expressions[1:]
+            value = self._convert(value, Kind.DECIMAL)
+            scale = target.expressions[1:]
             if scale:
                 return self._call("round", node, Kind.DECIMAL, value, scale[0].this)
             return self._call("of", node, Kind.DECIMAL, value)
@@ -308,7 +308,8 @@ class _Exact(Walker[Kind]):
 
     def _check_frame(self, node: exp.Window) -> None:
         """Refuse a window whose RANGE frame has an offset, if it is ordered by Decimals."""
-        frame, order = node.args.get("spec"), node.args.get("order")
+        frame = node.args.get("spec")
+        order = node.args.get("order")
         if frame and frame.text("kind").upper() == "RANGE" and frame.find(exp.Literal):
             keys: Iterable[exp.Expr] = order.expressions if order else ()
             if not keys or any(self._of(key.this) == Kind.DECIMAL for key in keys):

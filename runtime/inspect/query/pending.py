@@ -66,7 +66,8 @@ def with_pending(
     writes = [(number, *write[1:]) for number, write in unlogged if write[0] == table]
     if not writes:
         return base
-    schema, size = CollectionSchema(service.collections[table], values()), service.key_size(table)
+    schema = CollectionSchema(service.collections[table], values())
+    size = service.key_size(table)
     rows: dict[object, Any] = {order_key(row[:size]): row for row in base}
     for _, kind, *cells in sorted(writes, key=lambda one: (one[0], _STAGES.index(one[1]))):
         if kind == "drop":

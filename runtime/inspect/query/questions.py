@@ -83,7 +83,9 @@ class PreparedQuery:
         warn: Callable[[str], None] = lambda text: None,
     ) -> None:
         self._answer_of = partial(QueryResult.of, tagged=tagged)
-        self._source, self._limit, self._seconds = source, limit, seconds
+        self._source = source
+        self._limit = limit
+        self._seconds = seconds
         self._asked = None if limit is None else limit + 1
         self._selection: Selection | None = None
         self._warn = warn
@@ -101,8 +103,11 @@ class PreparedQuery:
             self._ask = self._of_sql(text) if SQL.match(text) else self._of_rule(text)
 
     def _check_holds_rows(self, name: str) -> None:
-        kind, service = self._source.collection(name).kind, self._source.program.service
-        for one in service.operations if service and kind == "input" else ():
+        kind = self._source.collection(name).kind
+        service = self._source.program.service
+        if not service or kind != "input":
+            return
+        for one in service.operations:
             if one.name == name.partition(".")[0]:
                 raise BloomishError(
                     f"{name} is no table and no view, but belongs to the {one.kind} {one.name}",
@@ -169,7 +174,8 @@ class PreparedQuery:
         An output of events yields every event.  Any other answer is asked for again and again, so a
         row that comes and goes in between is not seen.
         """
-        source, selection = self._source, self._selection
+        source = self._source
+        selection = self._selection
         if source.remote is None:
             raise BloomishError("a stopped store never changes", cure="leave out `--follow`")
         if selection and source.program.service is None:
@@ -181,7 +187,8 @@ class PreparedQuery:
         while True:
             began = time.monotonic()
             now = await self.answer()
-            lost, gained = _without(before or (), now.rows), _without(now.rows, before or ())
+            lost = _without(before or (), now.rows)
+            gained = _without(now.rows, before or ())
             if before is None or lost or gained:
                 yield replace(now, rows=lost), replace(now, rows=gained)
             before = now.rows
@@ -189,15 +196,18 @@ class PreparedQuery:
 
     async def _events(self, selection: Selection) -> AsyncIterator[QueryResult]:
         """Yield the events of an output, up to the limit."""
-        node, name = self._source.remote, selection.collection
+        node = self._source.remote
+        name = selection.collection
         assert node is not None
-        collection, values = self._source.collection(name), Values(self._source.program.lattices)
+        collection = self._source.collection(name)
+        values = Values(self._source.program.lattices)
         if collection.kind not in ("output", "invariant"):
             raise BloomishError(
                 f"the rows of {name} last for one tick, and it is no output",
                 cure="follow an output or a table, or write a trace with `--trace`",
             )
-        watch, left = node.watch(name), self._limit
+        watch = node.watch(name)
+        left = self._limit
         await node.why_not_ready()  # this answer proves that the node has begun the watch
         yield QueryResult.of(collection.columns, [])
         async for cells in watch:
@@ -212,7 +222,8 @@ class PreparedQuery:
 
 def _without(rows: Sequence[Sequence[Any]], others: Sequence[Sequence[Any]]) -> list[Sequence[Any]]:
     """Return `rows` minus `others`, counting repetitions, which an answer of SQL may have."""
-    left, found = Counter(map(repr, others)), []
+    left = Counter(map(repr, others))
+    found = []
     for row in rows:
         left[key := repr(row)] -= 1
         if left[key] < 0:

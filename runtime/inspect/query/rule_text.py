@@ -116,7 +116,8 @@ def _with_rule(program: ir.Program, tree: ast.expr) -> ir.Program:
     rule = ir.Rule("query", ANSWER, tuple(arg for _, arg in given), "<=", literals)
     view, rule = _typed(program, [name or _name(arg) for name, arg in given], rule)
     stated = Stated(Collection(view), rule.args, "<=", literals, body._uses, ir.Span())
-    views, rules = [view], [rule]
+    views = [view]
+    rules = [rule]
     if (more := zeros.with_zeros(stated, reader.collections)) is not None:
         views.append(more[0])
         for number, one in enumerate(more[1:]):
@@ -150,14 +151,18 @@ def _typed(program: ir.Program, names: list[str], rule: ir.Rule) -> tuple[ir.Col
     """Infer the column types of a rule's head.  Return that collection, and the adapted rule."""
     rule = _plain(program, rule)
     order_body(rule)
-    checker, taken = RuleChecker(Schema(program)), set[str]()
-    known, columns, args = checker.rule(rule), [], []
+    checker = RuleChecker(Schema(program))
+    taken = set[str]()
+    known = checker.rule(rule)
+    columns = []
+    args = []
     for name, arg in zip(names, rule.args, strict=True):
         try:
             if isinstance(arg, ir.Aggregate):
                 type_ = checker.aggregate(arg, known)
             elif isinstance(type_ := checker.expr(arg, known), ir.Lattice):
-                type_, arg = ir.TupleOf((type_,), ANSWER), ir.TupleExpr((arg,))
+                type_ = ir.TupleOf((type_,), ANSWER)
+                arg = ir.TupleExpr((arg,))
         except Clash as clash:
             raise clash.at(rule.span) from None
         columns.append(ir.Column(unique(name, taken), type_))

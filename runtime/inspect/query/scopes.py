@@ -23,7 +23,9 @@ class Walker(ABC, Generic[T]):
     """
 
     def __init__(self, tables: Mapping[str, Columns[T]], nothing: T, unknown: Columns[T]) -> None:
-        self._tables, self._nothing, self._unknown = dict(tables), nothing, unknown
+        self._tables = dict(tables)
+        self._nothing = nothing
+        self._unknown = unknown
         self._in_sight: list[dict[str, Columns[T]]] = []
         """The visible columns by the name of their table, from the outermost query to the
         innermost."""
@@ -109,7 +111,8 @@ class Walker(ABC, Generic[T]):
         return found
 
     def _column(self, node: exp.Column) -> T:
-        table, name = node.table.lower(), node.name.lower()
+        table = node.table.lower()
+        name = node.name.lower()
         # In ORDER BY, the name of a result column wins over that of a table's column.
         is_sorted_by = isinstance(node.parent, exp.Ordered)
         for own in reversed(self._in_sight):

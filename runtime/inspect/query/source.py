@@ -57,7 +57,8 @@ class Source:
     async def of_node(node: RemoteNode, given: Callable[[], Externals] = Externals) -> Source:
         """Return the rows of a running node, with the program that it runs."""
         program = from_json(await node.program_text())
-        values, known = Values(program.lattices), node.collections
+        values = Values(program.lattices)
+        known = node.collections
 
         async def read(selections: Sequence[Selection]) -> list[list[Row]]:
             found = await _selected(node, selections)
@@ -179,10 +180,12 @@ class Source:
 
     async def count(self, name: str) -> int | None:
         """Return the number of rows that a running node holds; None if it cannot count them."""
-        node, service = self.remote, self._service
+        node = self.remote
+        service = self._service
         if node is None or not self.holds(name):
             return None
-        asked, writes = [Selection(SIZE + self._held_name(name))], list[Any]()
+        asked = [Selection(SIZE + self._held_name(name))]
+        writes = list[Any]()
         if service is not None and name in self._pending:
             (writes,) = await self.read([UNLOGGED])
             if (of_keys := under_pending_keys(service, name, writes)) is None:
@@ -228,7 +231,8 @@ class Source:
         return name if is_base else f"{SERVING}.view.{name}"
 
     async def _held_rows(self, wanted: Sequence[Selection], spare: int = SPARE) -> list[list[Row]]:
-        service, pending = self._service, self._pending
+        service = self._service
+        pending = self._pending
         asked = [one._replace(collection=self._held_name(one.collection)) for one in wanted]
         if service is None or pending.isdisjoint(one.collection for one in asked):
             return await self.read(asked)

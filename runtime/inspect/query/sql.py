@@ -62,7 +62,8 @@ class Select:
     """
 
     def __init__(self, text: str, collections: Mapping[str, ir.Collection], values: Values) -> None:
-        self._text, self._values = text, values
+        self._text = text
+        self._values = values
         self._tree = _parsed(text)
         name_quoted_expressions(self._tree)
         by_name = {name.lower(): one for name, one in collections.items()}
@@ -100,11 +101,13 @@ class Select:
 
     def _selection(self, table: exp.Table, collection: ir.Collection) -> Selection:
         """Return the rows to fetch for one use of a table, narrowed by its WHERE and LIMIT."""
-        select, (conjuncts, names) = _select_of(table), _tests_of(table)
+        select = _select_of(table)
+        conjuncts, names = _tests_of(table)
         if select is None:
             return Selection(collection.name)
         found = [self._test(one, names, collection) for one in conjuncts]
-        tests, limit = tuple(filter(None, found)), select.args.get("limit")
+        tests = tuple(filter(None, found))
+        limit = select.args.get("limit")
         clauses = {name for name, clause in select.args.items() if clause}
         is_plain = clauses <= {"expressions", "from_", "where", "limit"} and all(
             isinstance(one.unalias(), (exp.Column, exp.Star)) for one in select.expressions
@@ -118,7 +121,8 @@ class Select:
         """Return the comparison of a table's column with constants, if the test is one."""
         if (op := _COMPARISONS.get(type(test))) is None:
             return None
-        left, constants = test.this, test.expressions if op == AMONG else [test.expression]
+        left = test.this
+        constants = test.expressions if op == AMONG else [test.expression]
         if op != AMONG and isinstance(test.expression, exp.Column):
             left, constants, op = test.expression, [left], MIRRORED[op]
         if not (isinstance(left, exp.Column) and left.table.lower() in names and constants):
@@ -220,7 +224,8 @@ class Select:
 
 def _value_of(constant: exp.Expr, column: ir.Column) -> object:
     """Return a constant as a value of a column.  Raise ValueError."""
-    kind, value = sql_type(column.type), constant.to_py()
+    kind = sql_type(column.type)
+    value = constant.to_py()
     if kind in BY_NAME and (constant.is_string or kind == "Decimal"):
         return typed_json(str(value), column.type)
     return float(value) if isinstance(value, Decimal) else value
@@ -243,7 +248,8 @@ def _tests_of(table: exp.Table) -> tuple[list[exp.Expr], set[str]]:
     """Return the WHERE conditions of a table's SELECT, and the qualifiers that name the table."""
     if (select := _select_of(table)) is None:
         return [], set()
-    joins, where = select.args.get("joins") or (), select.args.get("where")
+    joins = select.args.get("joins") or ()
+    where = select.args.get("where")
     merged = any(map(merges_columns, joins))
     names = {table.alias_or_name.lower(), *(() if merged else ("",))}
     return [*_conjuncts(where and where.this)], names

@@ -59,7 +59,8 @@ def read_store(path: Path) -> tuple[str, ir.Program, dict[str, list[Row]]]:
                 file = path.with_suffix(suffix.replace(".sqlite", path.suffix))
                 if file.is_file():
                     shutil.copyfile(file, copy.with_suffix(suffix))
-            node, program = saved_note(copy, "node"), saved_program(copy)
+            node = saved_note(copy, "node")
+            program = saved_program(copy)
             if program is None:
                 raise BloomishError(
                     f"{path}: this is no store of a node, or it is damaged",

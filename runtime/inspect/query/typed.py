@@ -205,7 +205,8 @@ class Typing(Walker[Typed | None]):
 
     def _quoted_text(self, node: exp.Column) -> exp.Expr:
         """Read a quoted name as a text if it is compared with a column.  Otherwise refuse it."""
-        text, test = exp.Literal.string(node.name), node.parent
+        text = exp.Literal.string(node.name)
+        test = node.parent
         while isinstance(test, (exp.Paren, exp.Tuple)):
             test = test.parent
         if isinstance(test, exp.If) and node.arg_key == "this" and test.arg_key == "ifs":
@@ -227,8 +228,10 @@ class Typing(Walker[Typed | None]):
     # ---------------------------------------------------- casts and functions
 
     def _cast(self, node: exp.Cast) -> exp.Expr:
-        value, target = node.this, cast_target(node)
-        typed, source = self._of(value), self._number_or_type(value)
+        value = node.this
+        target = cast_target(node)
+        typed = self._of(value)
+        source = self._number_or_type(value)
         if target == "str":
             if source == "bool":
                 self._spell_out(value)
@@ -261,7 +264,8 @@ class Typing(Walker[Typed | None]):
                     f"`{_short(node)}` cannot be computed: it takes {_said(part, typed)}",
                     "compare the value, or convert it with `strftime`, `unixepoch` or a CAST",
                 )
-        frame, order = node.args.get("spec"), node.args.get("order")
+        frame = node.args.get("spec")
+        order = node.args.get("order")
         if frame and order and frame.text("kind").upper() == "RANGE" and frame.find(exp.Literal):
             if self._number_or_type(order.expressions[0].this) in _COLLATED:
                 raise _refuse(
@@ -321,7 +325,9 @@ class Typing(Walker[Typed | None]):
         """Refuse a test such as `strftime('%Y', at) > 2030`, which holds for every row."""
         for text in parts:
             if (typed := self._of(text)) and typed.is_computed_text and not typed.mixed:
-                for part in (one for one in parts if self._number_or_type(one) in _NUMBERS):
+                for part in parts:
+                    if self._number_or_type(part) not in _NUMBERS:
+                        continue
                     # Beside a column of numbers, SQLite converts the text.
                     if not isinstance(part, (exp.Column, exp.Cast)):
                         raise _refuse(
@@ -378,7 +384,8 @@ class Typing(Walker[Typed | None]):
 
     def _constant(self, node: exp.Expr, typed: Typed) -> exp.Expr:
         """Return a constant in SQLite's form of the type `typed`.  Raise ValueError."""
-        name, text = typed.name, _text(node)
+        name = typed.name
+        text = _text(node)
         is_free = not getattr(typed.type, "choices", ())
         if name in _NUMBERS and is_free and not node.is_string:
             return node
@@ -398,9 +405,10 @@ class Typing(Walker[Typed | None]):
 
     def _cell(self, text: str, type_: ir.Type) -> object:
         parse = cell_parser(ir.Column("", type_), Numbers())
-        for zone in ("Z", "T00:00Z") if sql_type(type_) == "datetime" else ():
-            with suppress(ValueError):
-                return parse(text + zone)
+        if sql_type(type_) == "datetime":
+            for zone in ("Z", "T00:00Z"):
+                with suppress(ValueError):
+                    return parse(text + zone)
         return self._values.lift(parse(text), type_)
 
     # ------------------------------------------------------------- arithmetic

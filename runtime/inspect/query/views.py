@@ -44,7 +44,8 @@ class Views:
     def __init__(
         self, program: ir.Program, wanted: Sequence[Selection], is_held: Callable[[str], bool]
     ) -> None:
-        self._program, self._wanted = program, wanted
+        self._program = program
+        self._wanted = wanted
         self._values = Values(program.lattices)
         self._collections = {one.name: one for one in program.collections}
         self._rules: dict[str, list[ir.Rule]] = {}
@@ -57,8 +58,9 @@ class Views:
                 continue
             tests = tests if len(seen) < FEW else set()
             seen[:] = [*(other for other in seen if not tests <= other), tests]
-            for rule in () if is_held(name) else self._rules_of(name):
-                work += self._reads(rule, tests)
+            if not is_held(name):
+                for rule in self._rules_of(name):
+                    work += self._reads(rule, tests)
         self.needed = [
             Selection(name, tuple(tests))
             for name, seen in self._seen.items()
@@ -207,7 +209,8 @@ def too_big(limit: str) -> BloomishError:
 
 def within_limit(rows: Iterable[Sequence[Any]]) -> list[Sequence[Any]]:
     """Return the rows of an answer.  Raise BloomishError as soon as they have too many bytes."""
-    found, size = [], 0
+    found = []
+    size = 0
     for row in rows:
         found.append(row)
         size += _size(row)
@@ -252,7 +255,9 @@ def comparison(
 def _compared(body: Sequence[ir.Literal]) -> Iterator[tuple[ir.HeadArg, str, object]]:
     """Yield the comparisons of a body with constants."""
     for literal in body:
-        for test in conjuncts(literal.test) if isinstance(literal, ir.Condition) else ():
+        if not isinstance(literal, ir.Condition):
+            continue
+        for test in conjuncts(literal.test):
             match test:
                 case ir.Binary(op, ir.Var() as variable, ir.Const(value)) if op in MIRRORED:
                     yield variable, op, value

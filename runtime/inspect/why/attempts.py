@@ -63,7 +63,8 @@ class Attempt:
         """Note a match that has failed."""
         furthest = len(self.stops[0].held) if self.stops else -1
         if len(stop.held) > furthest:
-            self.stops, self.more_stops = [stop], False
+            self.stops = [stop]
+            self.more_stops = False
         elif len(stop.held) == furthest and len(self.stops) < SHOWN:
             self.stops.append(stop)
         elif len(stop.held) == furthest:
@@ -96,19 +97,22 @@ def _attempt(matcher: Matcher, state: State, start: Match, pattern: Pattern) -> 
         and rules.kind(literal.collection) in SOURCES
         and not (sees_arrivals and state.source.has(literal.collection))
     ]
-    attempt, places = Attempt(state, assumed), given_places(pattern)
+    attempt = Attempt(state, assumed)
+    places = given_places(pattern)
     with state.budget.at_most(EFFORT):
         matches = matcher.matches(state, start, attempt.stopped, frozenset(assumed))
         if assumed:
             attempt.match = next(matches, None)
-        for derived in () if assumed else matcher.derive(state, matches):
-            agreement = sum(same(derived.row[place], pattern[place]) for place in places)
-            if agreement > attempt.agreement:
-                attempt.derived, attempt.agreement = [derived], agreement
-            elif agreement == attempt.agreement and len(attempt.derived) < SHOWN:
-                attempt.derived.append(derived)
-            if agreement == len(places):
-                break
+        if not assumed:
+            for derived in matcher.derive(state, matches):
+                agreement = sum(same(derived.row[place], pattern[place]) for place in places)
+                if agreement > attempt.agreement:
+                    attempt.derived = [derived]
+                    attempt.agreement = agreement
+                elif agreement == attempt.agreement and len(attempt.derived) < SHOWN:
+                    attempt.derived.append(derived)
+                if agreement == len(places):
+                    break
         attempt.whole = True
     return attempt
 
@@ -119,13 +123,16 @@ def nearest(states: Sequence[State], name: str, pattern: Pattern) -> list[Row]:
     For a table, only its present rows count.  For other collections, the rows of all `states`
     count.
     """
-    state, places = states[-1], given_places(pattern)
+    state = states[-1]
+    places = given_places(pattern)
     states = [state] if state.rules.schemas[name].persists else states[::-1]
     found: dict[object, Row] = {}
     all_but_one = [[other for other in places if other != place] for place in places]
     with state.budget.at_most(EFFORT):
         for choices in (all_but_one, [[place] for place in places], [list[int]()]):
-            for kept in () if found else choices:
+            if found:
+                continue
+            for kept in choices:
                 rows = (row for one in states for row in one.rows(name, only(pattern, kept)))
                 for row in islice(rows, SMALL // 4):
                     found[key_of(row)] = row

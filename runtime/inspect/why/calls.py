@@ -56,8 +56,12 @@ class Call(State):
         self._secret = secret or HASHED + id_
         now = base.now if now is None else now
         super().__init__(base.rules, source, base.budget, base.node, now, base.tick)
-        self.base, self.name, self.args, self.id = base, name, args, id_
-        self.label, self.has_past = base.label, base.has_past
+        self.base = base
+        self.name = name
+        self.args = args
+        self.id = id_
+        self.label = base.label
+        self.has_past = base.has_past
         self.operation = self.rules.operations[name]
         self.own = [self.rules.named[rule] for rule in self.operation.rules]
         self.caller = "the call"
@@ -105,9 +109,8 @@ class Call(State):
             return Verdict(NOT_DUE)
         for (table, place), prefixes in Written(self.rules.program).minted().items():
             pattern = self.rules.anything(table)
-            for key in (
-                (one + self.id).replace(HASHED + self.id, self._secret) for one in prefixes
-            ):
+            for one_1_ in prefixes:
+                key = (one_1_ + self.id).replace(HASHED + self.id, self._secret)
                 if row := self.first(table, (*pattern[:place], key, *pattern[place + 1 :])):
                     return Verdict(f"refused: {REPEATED}", [Fact(self, table, row)])
         name = part(self.name, REFUSE)
@@ -120,7 +123,9 @@ class Call(State):
                 return Verdict(f"refused: {row[0]}", [Fact(self, name, row)])
         after = After(self)
         with self.budget.at_most(EFFORT):  # only to see whether a value cannot be computed
-            for one in (one for one in self.own if one.rule.op == "<="):
+            for one in self.own:
+                if one.rule.op != "<=":
+                    continue
                 if one.rule.head in self._keyed:
                     self._check_keys(one.rule.head)  # this derives all rows, too
                 else:
@@ -195,7 +200,8 @@ class _Changed:
         return self._call.rules.kind(name) == "table"
 
     def rows(self, name: str, pattern: Pattern) -> Iterator[Row]:
-        changed, places = self.keys.get(name, {}), self._call.rules.key_places(name)
+        changed = self.keys.get(name, {})
+        places = self._call.rules.key_places(name)
         yield from (new for _, new in changed.values() if new is not None and fits(new, pattern))
         for row in self._call.rows(name, pattern):
             if key_of(only(row, places)) not in changed:
@@ -208,14 +214,16 @@ class After(State):
     label = "after the call"
 
     def __init__(self, call: Call) -> None:
-        self._call, self._changed = call, _Changed(call)
+        self._call = call
+        self._changed = _Changed(call)
         super().__init__(call.rules, self._changed, call.budget, call.node, call.now, call.tick)
         self._touched: dict[str, list[Pattern]] = {}
         self.conflicts: dict[str, tuple[Row | None, list[Way]]] = {}
         """For each table with a conflict: the row that is there, and the writes to its key."""
         keys: dict[tuple[str, Hashable], list[Way]] = {}
         for way in (*call.writes, *self._blind_drops()):
-            table, is_drop = self.rules.target(way.matcher.rule), way.matcher.rule.op == "<-"
+            table = self.rules.target(way.matcher.rule)
+            is_drop = way.matcher.rule.op == "<-"
             if not (is_drop and way.matches) or call.first(table, way.row) is not None:
                 key = key_of(only(way.row, self.rules.key_places(table)))
                 keys.setdefault((table, key), []).append(way)
@@ -227,7 +235,8 @@ class After(State):
 
         They still matter, because an add or a merge to the same key conflicts with them.
         """
-        call, service = self._call, Written(self.rules.program)
+        call = self._call
+        service = Written(self.rules.program)
         for one in call.own:
             rule = one.rule
             if rule.op == "<-" and (body := blind_body(service, rule)) is not None:

@@ -56,7 +56,8 @@ class Explainer:
             yield Step("...", "more rows")
 
     def _derivation(self, fact: Fact) -> Iterator[Step]:
-        ways, old = self._ways.of(fact), earlier(fact)
+        ways = self._ways.of(fact)
+        old = earlier(fact)
         counts = fact.name in fact.state.rules.counters
         for way in ways[:ROWS]:
             note = f"merges {_head_text(way)}" if way.row != fact.row else ""
@@ -96,7 +97,8 @@ class Explainer:
             if not isinstance(literal, ir.Atom):
                 yield Step(with_values(state, matcher, literal, match))
                 continue
-            name, there = literal.collection, state.read_by(literal)
+            name = literal.collection
+            there = state.read_by(literal)
             if name in state.rules.operations and not literal.args:
                 continue  # the user has not written this literal
             if literal.negated:
@@ -136,11 +138,13 @@ class Explainer:
     def _reasons(
         self, states: Sequence[State], name: str, pattern: Pattern, near: bool = True
     ) -> Iterator[Step]:
-        state, kind = states[-1], states[-1].rules.kind(name)
+        state = states[-1]
+        kind = states[-1].rules.kind(name)
         if kind == "channel" and state.has_past and pattern[0] is OPEN:
             pattern = (state.node, *pattern[1:])
-        for row in nearest(states, name, pattern) if near else ():
-            yield Step(f"nearest: {state.rules.text(name, row)}")
+        if near:
+            for row in nearest(states, name, pattern):
+                yield Step(f"nearest: {state.rules.text(name, row)}")
         losses = list(islice(state.losses(name, pattern), SHOWN))
         yield from (self._loss(state.rules, name, loss) for loss in losses)
         if losses:
@@ -223,7 +227,8 @@ class Explainer:
 
     def _stop(self, matcher: Matcher, attempts: Sequence[Attempt], stop: Stop) -> Iterator[Step]:
         """Yield the literals that hold, and then the one that fails."""
-        state, (held, place, match) = attempts[0].state, stop
+        state = attempts[0].state
+        held, place, match = stop
         literal = None if place is None else matcher.rule.body[place]
         yield from self._needs(state, matcher, attempts[0].assumed, match, "assumed")
         yield from self._literals(state, matcher, held, match, not isinstance(literal, ir.Atom))
@@ -232,7 +237,8 @@ class Explainer:
         elif not isinstance(literal, ir.Atom):
             yield Step(with_values(state, matcher, literal, match), "FAILS")
         else:
-            name, there = literal.collection, state.read_by(literal)
+            name = literal.collection
+            there = state.read_by(literal)
             pattern = matcher.pattern(state, name, literal.args, match)
             if literal.negated:
                 rows = partial(self.rows, there, name, islice(there.rows(name, pattern), SHOWN))
@@ -280,7 +286,9 @@ class Explainer:
         if (answer := part(call.name, ANSWER)) in call.rules.schemas:
             steps = list(self.rows(call, answer, iter(call.answers())))
             yield from steps or [self.missing([call], answer, call.rules.anything(answer))]
-        for one in (one for one in call.own if one.rule.op != "<="):
+        for one in call.own:
+            if one.rule.op == "<=":
+                continue
             ways = [way for way in call.writes if way.matcher is one]
             yield from (self._way(way, _write_text(way)) for way in ways[:ROWS])
             if len(ways) > ROWS:

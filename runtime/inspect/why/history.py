@@ -55,7 +55,9 @@ class Timeline:
     """The ticks of one node."""
 
     def __init__(self, history: History, node: str, rules: Rules) -> None:
-        self.history, self.node, self.rules = history, node, rules
+        self.history = history
+        self.node = node
+        self.rules = rules
         self.ticks: list[Tick] = []
         self.sent: list[tuple[Tick, str, str, Rows]] = []
         """Each sent frame as (the last tick before it left, its id, its receiver, its rows)."""
@@ -84,11 +86,14 @@ class Timeline:
         if record.tick == 1 if self._starts else record.tick > self.ticks[-1].tick:
             whole = replace(record, inserts=self._inserts, receives=self._receives)
             self.ticks.append(Tick(self, whole, len(self.ticks), self._starts))
-            self._starts, self._inserts, self._receives = False, {}, []
+            self._starts = False
+            self._inserts = {}
+            self._receives = []
         self._receives += (frame for frame in record.receives if frame.id in own)
-        for frame in record.sends if self.ticks else ():
-            self.history.senders.setdefault(frame.id, self.ticks[-1])
-            self.sent.append((self.ticks[-1], frame.id, frame.to, frame.rows))
+        if self.ticks:
+            for frame in record.sends:
+                self.history.senders.setdefault(frame.id, self.ticks[-1])
+                self.sent.append((self.ticks[-1], frame.id, frame.to, frame.rows))
 
     def decoded(self, name: str, rows: Iterable[Sequence[object]]) -> list[Row]:
         """Return rows of the trace in the form of their columns."""
@@ -119,7 +124,8 @@ class Timeline:
 
         Those of one voice have the receiver of a row in a first column.
         """
-        rules, protocols = self.rules.program.rules, self.rules.protocols
+        rules = self.rules.program.rules
+        protocols = self.rules.protocols
         read = {one.collection for r in rules if r.head in protocols for one in atoms_of(r)}
         single = {name for name in read - protocols.keys() if len(self.rules.anything(name)) == 1}
         voices = {r.head for r in rules if r.origin == ONE_VOICE and r.head.endswith(".say")}
@@ -130,13 +136,15 @@ class _Table:
     """The rows of a table, or of a view among the outputs, at each tick that changed it."""
 
     def __init__(self, timeline: Timeline, name: str) -> None:
-        self._ticks, self._versions = [-1], [Indexed()]
+        self._ticks = [-1]
+        self._versions = [Indexed()]
         self.spans: dict[Hashable, tuple[Row, list[int]]] = {}
         """Each row, with the ticks at which it was added, removed, added again, and so on."""
         durable = timeline.rules.schemas[name].collection.durable
         held: dict[Hashable, Row] = {}
         for tick in timeline.ticks:
-            added, removed = tick.record.added.get(name, ()), tick.record.removed.get(name, ())
+            added = tick.record.added.get(name, ())
+            removed = tick.record.removed.get(name, ())
             if not (added or removed or (tick.starts and held)):
                 continue
             come = {key_of(row): row for row in timeline.decoded(name, added)}
@@ -145,7 +153,9 @@ class _Table:
             for key in (gone & held.keys()) - stay:
                 self.spans[key][1].append(tick.index)
                 del held[key]
-            for key in (key for key in come if key not in held):
+            for key in come:
+                if key in held:
+                    continue
                 self.spans.setdefault(key, (come[key], []))[1].append(tick.index)
                 held[key] = come[key]
             self._ticks.append(tick.index)
@@ -166,14 +176,17 @@ class _Recorded:
     """What the trace has of one tick."""
 
     def __init__(self, timeline: Timeline, record: TickRecord, index: int) -> None:
-        self._timeline, self._record, self._index = timeline, record, index
+        self._timeline = timeline
+        self._record = record
+        self._index = index
         self._rows: dict[str, Indexed] = {}
 
     def has(self, name: str) -> bool:
         return name in self._timeline.recorded
 
     def rows(self, name: str, pattern: Pattern) -> Iterable[Row]:
-        timeline, record = self._timeline, self._record
+        timeline = self._timeline
+        record = self._record
         if self._index >= timeline.unrecorded.get(name, len(timeline.ticks)):
             raise BloomishError(
                 f"{name} has more than {ROWS:,} rows, so the trace does not have them",
@@ -197,10 +210,13 @@ class Tick(State):
     has_past = True
 
     def __init__(self, timeline: Timeline, record: TickRecord, index: int, starts: bool) -> None:
-        source, now = _Recorded(timeline, record, index), record.clock or record.time
+        source = _Recorded(timeline, record, index)
+        now = record.clock or record.time
         budget = timeline.history.budget
         super().__init__(timeline.rules, source, budget, record.node, now, record.tick)
-        self.timeline, self.record, self.index = timeline, record, index
+        self.timeline = timeline
+        self.record = record
+        self.index = index
         self.starts = starts
         """Whether this is the first tick after a start."""
         self.label = f"{record.node}, tick {record.tick}"
@@ -220,15 +236,17 @@ class Tick(State):
         return self.timeline.ticks[self.index - 1] if kept and self.index else None
 
     def staged(self, name: str) -> Sequence[Row]:
-        rules, timeline = self.rules.writers(name, "<+"), self.timeline
+        rules = self.rules.writers(name, "<+")
+        timeline = self.timeline
         if self.starts or not rules:
             return ()
         if name not in self._staged:
             depth = timeline.depth
             try:
                 timeline.depth = 0 if depth >= DEEPEST else depth + 1
-                for tick in timeline.ticks[: self.index] if depth >= DEEPEST else ():
-                    tick.staged(name)
+                if depth >= DEEPEST:
+                    for tick in timeline.ticks[: self.index]:
+                        tick.staged(name)
                 last = timeline.ticks[self.index - 1]
                 self._staged[name] = [
                     row
@@ -261,7 +279,8 @@ class Tick(State):
 
     def _senders(self, name: str, row: Row) -> Iterator[Writer]:
         """Yield the ticks that sent a row, the latest first.  Later ones may be resends."""
-        timeline, wire = self.timeline, self.timeline.wires[name]
+        timeline = self.timeline
+        wire = self.timeline.wires[name]
         schema = self.rules.schemas[name]
         wanted = only(row, schema.key_places) if schema.merged else row
 
@@ -269,21 +288,25 @@ class Tick(State):
             return any(fits(one, wanted) for one in timeline.decoded(name, rows.get(wire, ())))
 
         ticks = timeline.ticks[self.index :: -1] if name in timeline.taken else [self]
-        for frame in (frame for tick in ticks for frame in tick.record.receives):
-            sender = timeline.history.senders.get(frame.id)
-            if sender is None or not carries(frame.rows):
-                continue
-            for tick, _, to, rows in reversed(sender.timeline.sent):
-                if tick.index <= sender.index and to == self.node and carries(rows):
-                    yield from ((tick, one) for one in _sending(sender.timeline, wire))
+        for tick_1_ in ticks:
+            for frame in tick_1_.record.receives:
+                sender = timeline.history.senders.get(frame.id)
+                if sender is None or not carries(frame.rows):
+                    continue
+                for tick, _, to, rows in reversed(sender.timeline.sent):
+                    if tick.index <= sender.index and to == self.node and carries(rows):
+                        yield from ((tick, one) for one in _sending(sender.timeline, wire))
 
     def commands(self, row: Row) -> Iterator[tuple[State, str, Row]]:
-        for command in (value for value in row if isinstance(value, tuple)):
+        for command in row:
+            if not isinstance(command, tuple):
+                continue
             for node in self.timeline.history.nodes.values():
                 for tick in reversed(node.ticks if node.entrances else ()):
-                    for name in node.entrances if tick.record.time <= self.record.time else ():
-                        pattern = (self.node, command)[-len(node.rules.anything(name)) :]
-                        yield from ((tick, name, one) for one in tick.rows(name, pattern))
+                    if tick.record.time <= self.record.time:
+                        for name in node.entrances:
+                            pattern = (self.node, command)[-len(node.rules.anything(name)) :]
+                            yield from ((tick, name, one) for one in tick.rows(name, pattern))
 
     def origin(self, name: str, row: Row) -> str:
         kind = self.rules.kind(name)
@@ -321,21 +344,21 @@ class Tick(State):
             for one in states
             if isinstance(one, Tick) and one.index
         ]
-        for one in self.rules.writers(name, "<+", "<+-") if earlier else ():
-            if not _keeps(one):
-                yield one, earlier
+        if earlier:
+            for one in self.rules.writers(name, "<+", "<+-"):
+                if not _keeps(one):
+                    yield one, earlier
 
     def losses(self, name: str, pattern: Pattern) -> Iterator[Loss]:
-        timeline, kind = self.timeline, self.rules.kind(name)
+        timeline = self.timeline
+        kind = self.rules.kind(name)
         if self._persists(name):
             for row, went in self.gone(name, pattern):
                 if went.starts:
                     yield Loss(row, f"lost in the restart before {went.label}")
                 else:
-                    last, rules = (
-                        timeline.ticks[went.index - 1],
-                        self.rules.writers(name, "<-", "<+-"),
-                    )
+                    last = timeline.ticks[went.index - 1]
+                    rules = self.rules.writers(name, "<-", "<+-")
                     yield Loss(row, f"gone since {went.label}", [(last, one) for one in rules])
         elif kind in SOURCES:
             for tick in reversed(timeline.ticks[: self.index]):
@@ -354,7 +377,8 @@ class Tick(State):
 
     def _under_way(self, name: str, pattern: Pattern) -> Iterator[Loss]:
         """Yield the matching rows that were sent here, and have not arrived."""
-        history, wire = self.timeline.history, self.timeline.wires[name]
+        history = self.timeline.history
+        wire = self.timeline.wires[name]
         for node in history.nodes.values():
             for tick, frame, to, rows in node.sent:
                 arrival = history.arrivals.get(frame)

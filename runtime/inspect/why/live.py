@@ -21,6 +21,7 @@ def state_of(source: Source, run: Callable[[Coroutine[Any, Any, list[Row]]], lis
         named = {columns[place].name: value for place, value in where.items()}
         return run(source.select(name, named, limit))
 
-    rules, budget = Rules(source.program, source.externals, source.rosters), Budget()
+    rules = Rules(source.program, source.externals, source.rosters)
+    budget = Budget()
     held = Fetched(select, set(filter(source.holds, source.collections)), budget)
     return State(rules, held, budget, source.node, time.time())

@@ -170,7 +170,8 @@ class Matcher:
     """One rule.  Its expressions are compiled when they are first needed."""
 
     def __init__(self, rule: ir.Rule, rules: Rules) -> None:
-        self.rule, self.rules = rule, rules
+        self.rule = rule
+        self.rules = rules
         self.head = rules.schemas[rule.head]
         self.aggregates = {
             place: arg for place, arg in enumerate(rule.args) if isinstance(arg, ir.Aggregate)
@@ -191,7 +192,8 @@ class Matcher:
     @cached_property
     def _spans(self) -> dict[int, slice]:
         """For each atom and each `each` in the body: the slice of a `Match` with its values."""
-        spans, start = {}, len(self.slots) + 1
+        spans = {}
+        start = len(self.slots) + 1
         for place, literal in enumerate(self.rule.body):
             if ranges(literal):
                 spans[place] = slice(start, start := start + len(_arguments(literal)))
@@ -239,7 +241,9 @@ class Matcher:
                 expr, self.slots, self.types, self.rule.name, trail
             )
         moment = self.rules.moment
-        moment.node, moment.now, moment.tick = state.node, state.now, state.tick
+        moment.node = state.node
+        moment.now = state.now
+        moment.tick = state.tick
         return self._compiled[id(expr)](tuple(match))
 
     def known(self, expr: ir.HeadArg, match: Match) -> bool:
@@ -296,7 +300,8 @@ class Matcher:
 
     def bound(self, wanted: Iterable[tuple[ir.Expr, ir.Type, Any]]) -> Match | None:
         """Return a match that gives each argument in `wanted` its value; None if none can."""
-        match, rest = self.unbound(), list(wanted)
+        match = self.unbound()
+        rest = list(wanted)
         for arg, type_, value in rest:
             if value is OPEN:
                 continue
@@ -350,7 +355,8 @@ class Matcher:
 
     def _order(self, known: set[str], without: AbstractSet[int]) -> list[int]:
         """Return the literals in written order, but with scans of collections last."""
-        body, order = self.rule.body, list[int]()
+        body = self.rule.body
+        order = list[int]()
         waiting = [place for place in range(len(body)) if place not in without]
         while True:
             ranging = [place for place in waiting if ranges(body[place])]
@@ -427,7 +433,8 @@ class Matcher:
         self, state: Reader, literal: ir.Atom | ir.Each, pattern: Pattern, row: Row, match: Match
     ) -> Match | None:
         """Return the match with the values of a row; None if they contradict it."""
-        more, compared = list(match), []
+        more = list(match)
+        compared = []
         for place, arg in enumerate(_arguments(literal)):
             if isinstance(arg, ir.Var) and more[self.slots[arg.name]] is OPEN:
                 more[self.slots[arg.name]] = row[place]
@@ -438,7 +445,8 @@ class Matcher:
                 agree = equal if isinstance(arg, ir.Const) else same
                 value = self.value(state, arg, more)
             else:
-                agree, value = same, self.pattern(state, literal.collection, literal.args, more)
+                agree = same
+                value = self.pattern(state, literal.collection, literal.args, more)
                 value = self.value(state, arg, more) if value[place] is OPEN else value[place]
             if not agree(row[place], value):
                 return None
@@ -466,7 +474,8 @@ class Matcher:
             except Failure as failure:
                 state.failures.setdefault(self.rule.name, str(failure))
                 continue
-            for match, values in group if ranks else group[:1]:
+            representatives = group if ranks else group[:1]
+            for match, values in representatives:
                 known = totals | {place: ranks[place][key_of(values[place])] for place in ranks}
                 row = [known.get(place, value) for place, value in enumerate(values)]
                 yield from self._row(state, row, [match] if ranks else [m for m, _ in group])
@@ -496,7 +505,9 @@ class Matcher:
     def _ranks(self, rows: Sequence[Sequence[Any]]) -> dict[int, dict[Hashable, int]]:
         """Return for each `index(v, per=g)` the rank of each pair (v, g)."""
         ranks: dict[int, dict[Hashable, int]] = {}
-        for place in (place for place, arg in self.aggregates.items() if arg.name == "index"):
+        for place, arg in self.aggregates.items():
+            if arg.name != "index":
+                continue
             ranks[place] = {}
             sizes: dict[Hashable, int] = {}
             for pair in distinct([values[place] for values in rows]):

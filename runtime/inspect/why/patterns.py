@@ -146,7 +146,8 @@ class Found:
 
     def _find_one(self) -> bool:
         # A search that raises has ended for good, so the next reader must begin it anew.
-        rest, self._rest = self._rest or self._search(), None
+        rest = self._rest or self._search()
+        self._rest = None
         row = next((row for row in rest if key_of(row) not in self._seen), None)
         self._rest = rest
         if row is not None:
@@ -159,7 +160,9 @@ class Fetched:
     """A source that asks a node or a store, for as few rows as will do."""
 
     def __init__(self, select: Select, names: Container[str], budget: Budget) -> None:
-        self._select, self._names, self._budget = select, names, budget
+        self._select = select
+        self._names = names
+        self._budget = budget
         self._small: dict[str, Indexed | None] = {}
         self._found: dict[tuple[str, Hashable], Found] = {}
 
@@ -178,7 +181,8 @@ class Fetched:
         return self._found.setdefault((name, key_of(pattern)), found)
 
     def _pages(self, name: str, pattern: Pattern) -> Iterator[Row]:
-        where, limit = {place: pattern[place] for place in given_places(pattern)}, 256
+        where = {place: pattern[place] for place in given_places(pattern)}
+        limit = 256
         while True:
             self._budget.spend(REQUEST)
             rows = self._select(name, where, limit)

@@ -146,7 +146,8 @@ def _value(name: str, column: ir.Column, node: ast.expr | None, rules: Rules) ->
 
 def answer(asked: WhyQuestion, states: Sequence[State], explainer: Explainer) -> WhyAnswer:
     """Explain the rows of the last state, or else why none of the states has any."""
-    state, (name, pattern, call) = states[-1], asked
+    state = states[-1]
+    name, pattern, call = asked
     if call is not None:
         state = state if isinstance(state, Call) else Call(state, *call)
         states = [state]

@@ -49,7 +49,8 @@ class Run:
         found: dict[str, Sequence[State]] = {}
         services: dict[Rules, tuple[Rules, list[Replica]]] = {}
         for node, timeline in self.history.nodes.items():
-            found[node], service = timeline.ticks, timeline.rules.program.service
+            found[node] = timeline.ticks
+            service = timeline.rules.program.service
             if service is not None and service.source is not None:
                 if timeline.rules not in services:
                     written = Rules(service.source, self._programs[node].externals)
@@ -96,9 +97,10 @@ class Run:
             made = (c for c in _calls(states) if (c.name, c.args) == asked.call) if search else ()
             return answer(asked, [next(iter(made), last)], self.explainer)
         is_event = asked.name in ephemeral_collections(last.rules.program)
-        for state in reversed(states) if search and (ever or is_event) else ():
-            if state.first(asked.name, asked.pattern) is not None:
-                return answer(asked, [state], self.explainer)
+        if search and (ever or is_event):
+            for state in reversed(states):
+                if state.first(asked.name, asked.pattern) is not None:
+                    return answer(asked, [state], self.explainer)
         return answer(asked, states if search and is_event else [last], self.explainer)
 
     def _asked(
@@ -109,7 +111,8 @@ class Run:
         if not nodes:
             known = ", ".join(self.states) or "none"
             raise BloomishError(f"the trace has no ticks of {node or 'any node'}; it has: {known}")
-        found, unknown = [], []
+        found = []
+        unknown = []
         for name in nodes:
             states = self.states[name]
             try:

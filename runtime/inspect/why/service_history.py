@@ -31,7 +31,9 @@ class Replica:
     """
 
     def __init__(self, timeline: Timeline, rules: Rules, replicas: Sequence[Replica]) -> None:
-        self.timeline, self.rules, self.replicas = timeline, rules, replicas
+        self.timeline = timeline
+        self.rules = rules
+        self.replicas = replicas
         self.ticks = [ServiceTick(self, tick) for tick in timeline.ticks]
 
     @cached_property
@@ -69,7 +71,8 @@ class _Tables:
     """The tables of the service, without those of the protocol."""
 
     def __init__(self, rules: Rules, tick: Tick) -> None:
-        self._rules, self._tick = rules, tick
+        self._rules = rules
+        self._tick = tick
 
     def has(self, name: str) -> bool:
         return self._rules.kind(name) == "table"
@@ -86,7 +89,9 @@ class ServiceTick(State):
     def __init__(self, replica: Replica, tick: Tick) -> None:
         source = _Tables(replica.rules, tick)
         super().__init__(replica.rules, source, tick.budget, tick.node, tick.now, tick.tick)
-        self.replica, self.recorded, self.label = replica, tick, tick.label
+        self.replica = replica
+        self.recorded = tick
+        self.label = tick.label
 
     def protocol(self, name: str) -> list[Row]:
         """Return the rows of a collection of the program that the replica runs."""
@@ -99,15 +104,18 @@ class ServiceTick(State):
         changed = {name for one in later for name in (*one.record.added, *one.record.removed)}
         if changed.isdisjoint(_MARKS) and changed.isdisjoint(self.rules.schemas):
             return []
-        replica, calls = self.replica, []
+        replica = self.replica
+        calls = []
         times: list[Any] = self.protocol(part(SERVING, "logged.now"))
         rows: list[Any] = self.protocol(part(SERVING, "running_call"))
-        for id_, name, args, *_ in (row for (row,) in rows):
+        for (row_1_,) in rows:
+            id_, name, args, *_ = row_1_
             if name in self.rules.operations:
                 calls.append(replica.call(self, name, args, id_, times[0][0]))
         has_free_calls = _ADMITTED in self.recorded.rules.schemas
         admitted: list[Any] = self.protocol(_ADMITTED) if has_free_calls else []
-        for pending in (records.Pending(*row) for (row,) in admitted):
+        for (row_1_,) in admitted:
+            pending = records.Pending(*row_1_)
             asked = [one.asked[pending.id] for one in replica.replicas if pending.id in one.asked]
             for call in asked[:1]:
                 calls.append(replica.call(self, call.name, call.args, pending.id, pending.time))
@@ -169,7 +177,9 @@ class ServiceTick(State):
             yield one, [call for call in ran if one in call.own] or [self]
 
     def losses(self, name: str, pattern: Pattern) -> Iterator[Loss]:
-        for row, went in self.recorded.gone(name, pattern) if self.source.has(name) else ():
+        if not self.source.has(name):
+            return
+        for row, went in self.recorded.gone(name, pattern):
             if name not in self.rules.counters or pattern[-1] is OPEN:
                 writers = self.replica.ticks[went.index - 1]._writers(name, "<-", "<+-")
                 yield Loss(row, f"gone since {went.label}", writers)

@@ -56,8 +56,12 @@ class State:
         now: float = 0.0,
         tick: int = 0,
     ) -> None:
-        self.rules, self.source, self.budget = rules, source, budget
-        self.node, self.now, self.tick = node, now, tick
+        self.rules = rules
+        self.source = source
+        self.budget = budget
+        self.node = node
+        self.now = now
+        self.tick = tick
         self.failures: dict[str, str] = {}
         self._found: dict[Goal, Iterable[Row]] = {}
         self._recursions: dict[frozenset[str], _Recursion] = {}
@@ -66,7 +70,8 @@ class State:
         """Yield the rows of any collection that match a pattern."""
         self.budget.spend(1)
         held = self.source.has(name)
-        for row in self.source.rows(name, pattern) if held else self._computed(name, pattern):
+        rows = self.source.rows(name, pattern) if held else self._computed(name, pattern)
+        for row in rows:
             self.budget.spend(1)
             if held or fits(row, pattern):
                 yield row
@@ -84,15 +89,19 @@ class State:
 
         A table gets its facts only in its first state.
         """
-        for facts in self.rules.program.facts if self.before(name) is None else ():
-            if facts.collection == name and facts.at in (None, self.tick):
-                yield from ((self.rules.schemas[name].row(row), facts.span) for row in facts.rows)
+        if self.before(name) is None:
+            for facts in self.rules.program.facts:
+                if facts.collection == name and facts.at in (None, self.tick):
+                    yield from (
+                        (self.rules.schemas[name].row(row), facts.span) for row in facts.rows
+                    )
 
     def _computed(self, name: str, pattern: Pattern) -> Iterable[Row]:
         """Compute the rows that match `pattern`.  The result may have further rows."""
         schema = self.rules.schemas[name]
         wide = only(pattern, schema.key_places) if schema.merged else pattern
-        goal, cycle = (name, key_of(wide)), self.rules.cycles.get(name)
+        goal = (name, key_of(wide))
+        cycle = self.rules.cycles.get(name)
         if goal in self._found:
             return self._found[goal]
         if cycle in self._recursions:
@@ -180,7 +189,9 @@ class _Recursion:
         """Return the rows found so far.  The current goal is evaluated again if more are found."""
         goal = name, key_of(pattern)
         if goal not in self._rows:
-            self._rows[goal], self._readers[goal], self._work[goal] = {}, {}, pattern
+            self._rows[goal] = {}
+            self._readers[goal] = {}
+            self._work[goal] = pattern
         self._readers[goal] |= self._current
         return list(self._rows[goal].values())
 
@@ -189,7 +200,8 @@ class _Recursion:
         self.rows(name, pattern)
         while self._work:
             goal, pattern = self._work.popitem()
-            self._current, old = {goal: pattern}, self._rows[goal]
+            self._current = {goal: pattern}
+            old = self._rows[goal]
             rows = (*old.values(), *self._state.derived(goal[0], pattern))
             if (new := self._state.rules.merged(goal[0], rows)) != old:
                 self._rows[goal] = new
@@ -204,7 +216,8 @@ class Given:
     """
 
     def __init__(self, source: Source | None, given: Mapping[str, Sequence[Row]]) -> None:
-        self._source, self._given = source, {name: Indexed(rows) for name, rows in given.items()}
+        self._source = source
+        self._given = {name: Indexed(rows) for name, rows in given.items()}
 
     def has(self, name: str) -> bool:
         """Return whether a collection is given or held."""

@@ -76,7 +76,8 @@ class Line(NamedTuple):
 def lines(roots: Iterable[Step], limit: int = LINES) -> list[Line]:
     """Return trees as about `limit` lines.  The deepest steps are left out first."""
     stack = [(0, root, "") for root in reversed(list(roots))]
-    queue, opened = deque(root for _, root, _ in reversed(stack)), set()
+    queue = deque(root for _, root, _ in reversed(stack))
+    opened = set()
     count = len(stack)
     while queue and count < limit:
         if (step := queue.popleft()) not in opened:

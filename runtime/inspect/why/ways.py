@@ -74,7 +74,8 @@ def deciding(way: Way) -> Match | None:
     if not whole:
         matches = list(islice(matcher.matches(state, matcher.start(row, exactly=True)), MATCHES))
     winners = [one for one in matches if same(matcher.value(state, arg.value, one), row[place])]
-    by, best = arg.by or arg.value, min if arg.name == "argmin" else max
+    by = arg.by or arg.value
+    best = min if arg.name == "argmin" else max
     return best(winners, key=lambda one: order_key(matcher.value(state, by, one)), default=None)
 
 
@@ -108,7 +109,8 @@ class Ways:
                     continue
                 founded[fact.key], enough = _needed(fact, [*founded.get(fact.key, ()), *ways])
                 if enough or stored:
-                    self._chosen[fact.key], stored = founded[fact.key], False
+                    self._chosen[fact.key] = founded[fact.key]
+                    stored = False
                     for reader, way, missing in waiting.pop(fact.key, ()):
                         missing.discard(fact.key)
                         work += [] if missing else [(reader, [way])]
@@ -146,7 +148,8 @@ def _premises(fact: Fact, way: Way) -> Iterator[Fact]:
     for place, literal in enumerate(way.matcher.rule.body):
         if way.state is fact.state and is_positive(literal) and literal.collection in cycle:
             for match in way.matches:
-                state, row = way.state.read_by(literal), way.matcher.row_at(place, match)
+                state = way.state.read_by(literal)
+                row = way.matcher.row_at(place, match)
                 if (premise := fact_of(state, literal.collection, row)).state is fact.state:
                     yield premise
 
@@ -154,13 +157,15 @@ def _premises(fact: Fact, way: Way) -> Iterator[Fact]:
 def _ways(fact: Fact) -> Iterator[Way]:
     """Yield each derivation of a row, or of a contribution to its lattice or counter value."""
     state, name, row = fact
-    rules, merges = state.rules, bool(state.rules.schemas[name].merged)
+    rules = state.rules
+    merges = bool(state.rules.schemas[name].merged)
     wanted = only(row, rules.key_places(name)) if merges or name in rules.counters else row
     # A view with a single rule gets all its rows from that rule, so its aggregates need not be
     # recomputed.
     sure = rules.kind(name) != "table" and len(rules.writers(name, "<=", "<+", "<~")) == 1
     chains = any(getattr(one, "name", "") in ("Max", "Min") for one in rules.schemas[name].types)
-    for exactly in (True, False) if chains else (False,):
+    exactness_choices = (True, False) if chains else (False,)
+    for exactly in exactness_choices:
         for there, matcher in state.writers(name, row):
             names = {arg.name for arg in matcher.aggregates.values()}
             start = matcher.start(row, exactly=True) if exactly else matcher.start(wanted)
@@ -191,15 +196,18 @@ def _needed(fact: Fact, ways: Iterable[Way]) -> tuple[list[Way], bool]:
     def total(rows: Iterable[Row]) -> Hashable:
         return tuple(map(key_of, state.rules.merged(name, (*given, *rows)).values()))
 
-    old, goal = earlier(fact), (key_of(row),)
+    old = earlier(fact)
+    goal = (key_of(row),)
     if old is not None and total([old.row, row]) == goal:  # otherwise the old row was replaced
         given.append(old.row)
     taken: list[Way] = []
-    reached, rest = list(state.rules.merged(name, given).values()), iter(ways)
+    reached = list(state.rules.merged(name, given).values())
+    rest = iter(ways)
     while total(reached) != goal and len(taken) < MATCHES and (way := next(rest, None)):
         more = list(state.rules.merged(name, (*reached, way.row)).values())
         if total(more) != total(reached) and total([*more, row]) == goal:
-            taken, reached = [*taken, way], more
+            taken = [*taken, way]
+            reached = more
     for way in list(taken):
         others = [other for other in taken if other is not way]
         if total(other.row for other in others) == total(reached):

@@ -15,7 +15,8 @@ from bloomish.runtime.inspect.why.patterns import OPEN, cell_text
 
 def written_rule(matcher: Matcher) -> str:
     """Return a rule on one line: its source text, unless that text stands for several rules."""
-    rule, program = matcher.rule, matcher.rules.program
+    rule = matcher.rule
+    program = matcher.rules.program
     text = rule.span.text
     is_alone = sum(one.span == rule.span for one in program.rules) == 1
     if program.notation != "python" or rule.origin or not (text and is_alone) or "#" in text:
@@ -30,9 +31,11 @@ def with_values(
     """Return a condition or an `each`, and then the same with the values of a match."""
     writer = _WithValues(state, matcher, match)
     if isinstance(literal, ir.Condition):
-        written, valued = expr_text(literal.test), writer.test(literal.test)
+        written = expr_text(literal.test)
+        valued = writer.test(literal.test)
     else:
-        written, valued = literal_text(literal), writer.literal(literal)
+        written = literal_text(literal)
+        valued = writer.literal(literal)
     return written if written == valued else f"{written}, here {valued}"
 
 
@@ -40,10 +43,13 @@ class _WithValues(Writer):
     """Writes values in place of variables, and in place of the sides of a comparison."""
 
     def __init__(self, state: Reader, matcher: Matcher, match: Match) -> None:
-        self._state, self._matcher, self._match = state, matcher, match
+        self._state = state
+        self._matcher = matcher
+        self._match = match
 
     def variable(self, name: str) -> str:
-        value, type_ = self._match[self._matcher.slots[name]], self._matcher.types.get(name)
+        value = self._match[self._matcher.slots[name]]
+        type_ = self._matcher.types.get(name)
         return name if value is OPEN or isinstance(value, Unknown) else cell_text(value, type_)
 
     def test(self, test: ir.Expr) -> str:
