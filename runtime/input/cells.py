@@ -82,7 +82,8 @@ class Numbers:
         """Note the decimal mark of a cell, if it is the first that shows one."""
         if (not self._mark or self._is_guess) and len(readings := _readings(cell)) == 1:
             if self._mark in ("", *readings):
-                (self._mark,), self._example = readings, cell
+                (self._mark,) = readings
+                self._example = cell
 
     @property
     def _is_guess(self) -> bool:
@@ -129,7 +130,8 @@ class Numbers:
             return readings["."]
         self.learn(cell)
         if not self._mark and self._has_point(cell, kind):
-            self._mark, self._example = ".", cell
+            self._mark = "."
+            self._example = cell
         if not self._mark or (kind == "a Decimal" and self._is_guess and len(readings) == 2):
             raise Ambiguous(
                 Message(
@@ -161,9 +163,11 @@ def _readings(cell: str) -> dict[str, Decimal]:
     """Return the value of a cell for each decimal mark with which it is a valid number."""
     if len(cell) > 400 or not all(c.isdecimal() or not c.isdigit() for c in cell):  # not 10²
         return {}
-    text, sign = unicodedata.normalize("NFKC", cell).replace("\u2212", "-").strip(), ""
+    text = unicodedata.normalize("NFKC", cell).replace("\u2212", "-").strip()
+    sign = ""
     if negative := _NEGATIVE.fullmatch(text):
-        text, sign = negative[negative.lastindex or 0], "-"
+        text = negative[negative.lastindex or 0]
+        sign = "-"
     readings = {}
     for mark, notation in _NOTATIONS.items():
         if found := notation.fullmatch(text):
@@ -254,13 +258,18 @@ def _dated(read: Callable[[str], object], cell: str) -> object:
         return read(cell)
     first, mark, second, last, rest = found.groups()
     if len(first) == 4:
-        year, month, day = first, second, last
+        year = first
+        month = second
+        day = last
     elif len(last) < 4:
         return read(cell)
     elif mark == "." or int(first) == int(second):  # a date with points always has the day first
-        year, month, day = last, second, first
+        year = last
+        month = second
+        day = first
     elif max(int(first), int(second)) > 12:
-        year, (month, day) = last, sorted((first, second), key=int)
+        year = last
+        month, day = sorted((first, second), key=int)
     else:
         raise Ambiguous(
             Message(

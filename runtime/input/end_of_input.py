@@ -22,11 +22,12 @@ from bloomish.runtime.evaluate.evaluator import Row
 
 FILLING: dict[str, object] = {"bool": True, "int": 0, "float": 0.0, "str": ""}
 """Placeholder values for those columns of an end input that are not its key."""
-CENTURY, FAR, LAST_TIME = timedelta(days=36_525), 1 << 40, 1 << 62
-"""How far the final watermark lies beyond the latest time.
-
-Dates advance by CENTURY.  Numbers advance by at least FAR, but not beyond LAST_TIME.
-"""
+CENTURY = timedelta(days=36_525)
+"""How far the final watermark lies beyond the latest time, if times are dates."""
+FAR = 1 << 40
+"""How far, at least, the final watermark lies beyond the latest time, if times are numbers."""
+LAST_TIME = 1 << 62
+"""A final watermark that is a number does not advance beyond this."""
 
 
 @dataclass(frozen=True, slots=True)

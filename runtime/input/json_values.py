@@ -17,8 +17,10 @@ from bloomish.lattices.values import INT_MAX, INT_MIN
 _ANY = ir.Plain("Any")
 INFINITIES = {"Infinity": math.inf, "-Infinity": -math.inf}
 """JSON has no number for these floats."""
-SET, FLOAT = "$set", "$float"
-"""The tags of a set and of an infinite float, where no type says what the value is."""
+SET = "$set"
+"""The tag of a set, where no type says what the value is."""
+FLOAT = "$float"
+"""The tag of an infinite float, where no type says what the value is."""
 _SCHEMAS: dict[str, dict[str, Any]] = {
     "int": {"type": "integer", "minimum": INT_MIN, "maximum": INT_MAX},
     "float": {"anyOf": [{"type": "number"}, {"enum": [*INFINITIES]}]},

@@ -21,7 +21,8 @@ from typing import Any, NamedTuple
 
 from bloomish.ir.errors import counted
 
-FOLLOWERS, WITNESSES = 2, 100
+FOLLOWERS = 2
+WITNESSES = 100
 LONGEST = 10**11
 """A span of more seconds than this is cut to it, so that it fits a `timedelta`."""
 
@@ -55,7 +56,8 @@ class Jumps:
     """Holds the rows that are more than `bound` ahead of the time that others have `reached`."""
 
     def __init__(self, bound: float, reached: Any = None, held: Iterable[Any] = ()) -> None:
-        self._bound, self.reached = bound, reached
+        self._bound = bound
+        self.reached = reached
         self.held = [Held(*one) for one in held]
 
     def take(self, time: Any, item: Any) -> Iterator[tuple[Held, bool]]:
@@ -78,7 +80,9 @@ class Jumps:
 
     def go_on_from(self, time: Any) -> Iterator[tuple[Held, bool]]:
         """Take a time for real, and yield the rows that are near it."""
-        waiting, self.held, self.reached = self.held, [], time
+        waiting = self.held
+        self.held = []
+        self.reached = time
         for one in waiting:
             if self._is_near(one.time):
                 yield self._passing(one)

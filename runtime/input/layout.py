@@ -43,7 +43,8 @@ class Names:
     """
 
     def __init__(self, names: Sequence[str], optional: Container[str] = ()) -> None:
-        self.names, self._optional = names, optional
+        self.names = names
+        self._optional = optional
         self.folded = {folded(name) for name in names}
         self.telling = any(len(name) > 2 for name in names)
         """Whether a cell that equals a column's name is evidence of a header.  Short names such as
@@ -112,7 +113,9 @@ def find_layout(head: Sequence[Line], form: str, names: Names, fits: Fits) -> La
     if first.startswith("```"):
         raise Unclear(start, "this line is a code fence of Markdown", "delete both fences")
     if declared := _DECLARED.fullmatch(first):
-        head, start, dialects = head[1:], start + 1, [Dialect(declared[1])]
+        head = head[1:]
+        start = start + 1
+        dialects = [Dialect(declared[1])]
     else:
         dialects = [Dialect(one, one != "\t" or form == "csv") for one in _SEPARATORS]
         dialects.sort(key=lambda one: form == "tsv" and one.quoting)

@@ -59,9 +59,11 @@ def dump_batches(
             if names and has_header is None:
                 has_header, hint = _is_header(reader, names)
             if names and has_header:
-                order, width = _header(reader, names), len(cells)
-                for at in (at for at, place in enumerate(order) if place == ABSENT):
-                    parsers[at] = partial(_default, reader.columns[at])
+                order = _header(reader, names)
+                width = len(cells)
+                for at, place_1_ in enumerate(order):
+                    if place_1_ == ABSENT:
+                        parsers[at] = partial(_default, reader.columns[at])
                 continue
             if len(cells) != width:
                 raise ValueError(f"{counted(len(cells), 'cell')} for {counted(width, 'column')}")
@@ -78,7 +80,8 @@ def dump_batches(
 
 def _data(reader: RowReader, lines: Iterable[bytes], is_csv: bool) -> Iterator[bytes]:
     """Yield the lines before the end marker, without a byte order mark."""
-    numbered, in_quotes = enumerate(lines, 1), False
+    numbered = enumerate(lines, 1)
+    in_quotes = False
     for number, line in numbered:
         line = line.removeprefix(codecs.BOM_UTF8) if number == 1 else line
         if not in_quotes and line in (b"\\.", b"\\.\n", b"\\.\r\n"):
@@ -259,7 +262,8 @@ def _float(cell: str) -> float:
         return float(cell)
     if not _NUMBER.fullmatch(cell):
         raise ValueError(f"{shortened(cell)} is not a float")
-    value, number = float(cell), Decimal(cell)
+    value = float(cell)
+    number = Decimal(cell)
     digits = len(number.as_tuple().digits)
     if number != Decimal(repr(value)) and number != Decimal(f"{value:.{digits - 1}e}"):
         raise _would_change(cell, "a float")
@@ -296,7 +300,8 @@ def _json(type_: ir.Type, times: Times, cell: str) -> object:
 def _require_kept(value: object, type_: ir.Type) -> None:
     """Raise ValueError if a type would round a number in JSON, or turn an object into pairs."""
     kind, parts = shape(type_)
-    name, fields = getattr(type_, "name", ""), getattr(type_, "fields", None)
+    name = getattr(type_, "name", "")
+    fields = getattr(type_, "fields", None)
     inner: Iterable[tuple[object, ir.Type]] = ()
     if kind == "optional":
         inner = [(value, parts[0])]

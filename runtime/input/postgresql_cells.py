@@ -52,7 +52,8 @@ def _item(value: Any, type_: ir.Type) -> str:
 
 def _interval(duration: timedelta) -> str:
     """Return a duration with a sign on each part, which every `IntervalStyle` reads alike."""
-    sign, size = "-" if duration.days < 0 else "+", abs(duration)
+    sign = "-" if duration.days < 0 else "+"
+    size = abs(duration)
     minutes, seconds = divmod(size.seconds, 60)
     clock = f"{minutes // 60:02}:{minutes % 60:02}:{seconds:02}"
     clock += f".{size.microseconds:06}" * bool(size.microseconds)

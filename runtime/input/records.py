@@ -83,7 +83,8 @@ class Dialect:
 
         A quoted cell that is still open at the end of `lines` continues in the lines `later`.
         """
-        rest, paddings = iter(lines), repeat(_PADDING)
+        rest = iter(lines)
+        paddings = repeat(_PADDING)
         for number, line in rest:
             if len(line) > limits.ROW:
                 yield Record(number, fault=_TOO_LONG)
@@ -106,7 +107,8 @@ class Dialect:
         While a quote is open, take more lines from `rest`.
         """
         cells: list[str] = []
-        at, size = 0, len(line)
+        at = 0
+        size = len(line)
         while at <= len(line):
             if len(cells) == limits.CELLS:
                 raise ValueError(_TOO_WIDE)
@@ -115,7 +117,8 @@ class Dialect:
                 at = opening.end()
                 while (inside := _INSIDE.match(line, at)) and inside.end() == len(line):
                     parts.append(inside[0])
-                    (number, line), at = next(rest, (0, "")), 0
+                    number, line = next(rest, (0, ""))
+                    at = 0
                     if not number or (size := size + len(line)) > limits.ROW:
                         more = f" within the limit of {limits.ROW:,} characters" * bool(number)
                         raise ValueError(f"not CSV: a quote is not closed{more}\n{_QUOTES}")
@@ -156,7 +159,8 @@ def json_records(lines: Iterable[Line]) -> Iterator[Record]:
 
     If the first value continues past its line, read the whole text as one JSON document instead.
     """
-    rest, first = iter(lines), True
+    rest = iter(lines)
+    first = True
     for number, line in rest:
         if not line.strip():
             continue
@@ -179,7 +183,9 @@ def _document(number: int, first: str, rest: Iterator[Line]) -> Iterator[Record]
             what = f"the JSON text is longer than the limit of {limits.LINE:,} characters"
             yield Record(number, fault=f"{what}\n  help: write one row per line")
             return
-    text, at, line_number = whole.getvalue().rstrip(), 0, number
+    text = whole.getvalue().rstrip()
+    at = 0
+    line_number = number
     while (space := _SPACE.match(text, at)) and space.end() < len(text):
         line_number += space[0].count("\n")
         try:

@@ -58,8 +58,9 @@ SUFFIXES: dict[str, Format] = {
     ".jsonl": "jsonl",
     ".ndjson": "jsonl",
 }
-HEAD_LINES, HEAD_CHARACTERS = 200, 2**20
-"""How much of a table is searched for its separator, its header and its decimal mark."""
+# How much of a table is searched for its separator, its header and its decimal mark.
+HEAD_LINES = 200
+HEAD_CHARACTERS = 2**20
 BATCH = 1000
 """With `for_table`, rows are read in batches of this size, column by column.
 
@@ -184,7 +185,8 @@ class RowReader:
     def bad(self, line: int, what: object) -> BadRow:
         """Return the error for a line."""
         columns = listed([f"{c.name}: {type_text(c.nullable or c.type)}" for c in self.columns])
-        why, row = Message.of(what), f"a row is {self._name}({columns})"
+        why = Message.of(what)
+        row = f"a row is {self._name}({columns})"
         return BadRow(f"{self._source}:{line}: {why.what}\n  {row}", cure=why.cure)
 
     def note(self, line: int, what: str) -> None:
@@ -275,7 +277,8 @@ class RowReader:
         return self.row(data, self.from_json)
 
     def _in_order(self, line: int, data: dict[str, Any]) -> list[Any]:
-        names, values = self.names.names, list(data.values())
+        names = self.names.names
+        values = list(data.values())
         if len(data) == len(names) and all(name in data for name in names):
             return [data[name] for name in names]
         order, extra = self.names.order(list(data))
@@ -332,7 +335,8 @@ class _Table:
 
     def _noting_changes(self, lines: Iterator[Line]) -> Iterator[Line]:
         """Yield the lines, and warn if spaces around cells are cut or a backslash is kept."""
-        mark, in_quotes = self._dialect.separator, False
+        mark = self._dialect.separator
+        in_quotes = False
         before, after = f" {mark}", f"{mark} "
         for number, line in lines:
             bare = line
@@ -378,8 +382,10 @@ class _Table:
 
     def _column(self, at: int, by_column: Sequence[Sequence[str]]) -> Sequence[Any]:
         """Return the values of one column in some rows, or raise ValueError."""
-        column, place = self._reader.columns[at], self._order[at]
-        cells, builtin = by_column[place], _BUILTIN.get(column.type)
+        column = self._reader.columns[at]
+        place = self._order[at]
+        cells = by_column[place]
+        builtin = _BUILTIN.get(column.type)
         conform = self._reader.conform[at]
         if builtin and place != ABSENT and not may_be_empty(column):
             with suppress(ValueError):

@@ -53,13 +53,15 @@ class RecordReader:
         self, source: str, input: str, columns: Sequence[ir.Column], times: Times, header: str = ""
     ) -> None:
         self._reader = reader = RowReader(source, input, columns, Values(), times=times)
-        self._columns, self._header = columns, header
+        self._columns = columns
+        self._header = header
         if header:
             try:
                 layout = find_layout([(1, header)], "", reader.names, lambda cells, dialect: False)
                 self._dialect = replace(layout.dialect, quotes_mark_text=not header.startswith('"'))
                 cells = next(self._dialect.records([(1, header)])).value or []
-                self._order, self._width = reader.names.order(cells)[0], len(cells)
+                self._order = reader.names.order(cells)[0]
+                self._width = len(cells)
             except ValueError as fault:
                 raise BloomishError(
                     f"{source}: in the header, {Message.of(fault).headline}",
@@ -94,13 +96,15 @@ class RecordReader:
         is_known = all(one.type in _NATIVE and not may_be_empty(one) for one in columns)
         if not (ENGINE and is_known) or (time is not None and _NATIVE[columns[time].type] != "int"):
             return None
-        names, separator = self._reader.names.names, None
+        names = self._reader.names.names
+        separator = None
         places = {name: place for place, name in enumerate(names)}
         if self._header:
             if not self._dialect.separator.isascii() or len(self._dialect.separator) != 1:
                 return None
             places = dict(zip(names, self._order, strict=True))
-            names, separator = [""] * self._width, ord(self._dialect.separator)
+            names = [""] * self._width
+            separator = ord(self._dialect.separator)
         kinds = [
             (_NATIVE[x.type], places[x.name]) if x.name in places else ("id", 0) for x in columns
         ]
@@ -114,7 +118,8 @@ class RecordReader:
             records, ends = zip(*map(JSON.scan_once, texts, repeat(0)), strict=True)  # type: ignore[attr-defined]
             if [*ends] != [*map(len, texts)]:
                 raise ValueError("a text is more than one value")
-        kinds, reader = {*map(type, records)}, self._reader
+        kinds = {*map(type, records)}
+        reader = self._reader
         if kinds == {dict}:
             given: list[Any] = [[*map(itemgetter(name), records)] for name in reader.names.names]
         elif kinds <= {list, tuple}:
@@ -131,7 +136,8 @@ class RecordReader:
         ]
 
     def _csv_columns(self, lines: Sequence[str]) -> list[Sequence[Any]]:
-        separator, width = self._dialect.separator, self._width
+        separator = self._dialect.separator
+        width = self._width
         text = separator.join(lines)
         if '"' in text or {*map(str.count, lines, repeat(separator))} != {width - 1}:
             raise ValueError("some cells are quoted or missing")

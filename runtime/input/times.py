@@ -26,7 +26,9 @@ _OFFSET = r"(?:UTC|GMT)?([-+])(\d\d?)(?::?([0-5]\d))?"
 
 _CLOCK = r"(?P<clock>\d\d?:\d\d(?::\d\d(?:[.,]\d+)?)?)(?:\s?(?P<half>[AP])\.?M\.?)?"
 _ZONE = r"\s*(?P<zone>\S.*?)??"
-_DAY, _MONTH, _YEAR = r"(?P<day>\d\d?)", r"(?P<month>[a-z]{3})", r"(?P<year>\d{4})"
+_DAY = r"(?P<day>\d\d?)"
+_MONTH = r"(?P<month>[a-z]{3})"
+_YEAR = r"(?P<year>\d{4})"
 _WEEKDAY = r"(?:(?:mon|tue|wed|thu|fri|sat|sun),?\s+)?"
 _FORMS = [
     re.compile(form, re.ASCII | re.IGNORECASE)
@@ -124,7 +126,8 @@ def _written(text: str) -> datetime:
 
 
 def _local(found: re.Match[str]) -> datetime:
-    month, (hour, rest) = found["month"], found["clock"].split(":", 1)
+    month = found["month"]
+    hour, rest = found["clock"].split(":", 1)
     number = int(month) if month.isdecimal() else _MONTHS.index(month.lower()) + 1
     if half := found["half"]:
         if not 1 <= int(hour) <= 12:
