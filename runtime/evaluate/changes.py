@@ -26,15 +26,18 @@ Changes = Mapping[str, tuple[Sequence[Row], Sequence[Row]]]
 """Removed and added rows of durable tables."""
 SET = 1
 """MessagePack has no sets.  A set is an array with this extension number, as in the engine."""
-REFERENCE, _REFERENCE = 0, Struct("<QI")
-"""The extension number of a reference to a long value, and its layout: serial number and length."""
+REFERENCE = 0
+"""The extension number of a reference to a long value."""
+_REFERENCE = Struct("<QI")
+"""The layout of a reference to a long value: serial number and length."""
 _REFERENCES = re.compile(rb"(?=\xc7\x0c\x00(.{12}))", re.DOTALL)
 """Finds the content of each reference, and perhaps other bytes that look like one."""
 _ADDS_ONE = b"\x92\x90\x91"
 """The first bytes of packed changes that remove nothing and add one row."""
-_DEFINES, _DEFINITION = b"\xc1", Struct("<cQBI")
-"""The definition of a long value begins with a header: a byte that MessagePack never uses, the
-serial number, the form and the length."""
+_DEFINES = b"\xc1"
+"""A byte that MessagePack never uses.  It begins the definition of a long value."""
+_DEFINITION = Struct("<cQBI")
+"""The header of a definition: `_DEFINES`, the serial number, the form and the length."""
 _BYTES, _TEXT, TUPLE = range(3)
 """The forms of long values."""
 
@@ -67,7 +70,8 @@ class LongValues:
 
     def take(self, joined: bytes) -> bytes:
         """Note the definitions at the start of joined changes, and return the remaining bytes."""
-        (places, tables), view = split_changes(joined), memoryview(joined)
+        places, tables = split_changes(joined)
+        view = memoryview(joined)
         for serial, place in places.items():
             self._defined[serial] = place, view[place.start : place.end]
         return tables
@@ -128,7 +132,8 @@ def join_changes(*packed: Mapping[str, bytes], known: Container[int] = ()) -> by
 
 def split_changes(joined: bytes) -> tuple[dict[int, Place], bytes]:
     """Return the places of the long values in joined changes, and the bytes after them."""
-    places, end = {}, 0
+    places = {}
+    end = 0
     while joined.startswith(_DEFINES, end):
         _, serial, form, length = _DEFINITION.unpack_from(joined, end)
         start = end + _DEFINITION.size
@@ -149,7 +154,8 @@ def turned_removals(packed: bytes) -> tuple[bytes, bytes]:
     unpacker.read_array_header()
     start = unpacker.tell()
     unpacker.skip()
-    head, rows = packed[:start], packed[start : unpacker.tell()]
+    head = packed[:start]
+    rows = packed[start : unpacker.tell()]
     if bytes((0xC7, _REFERENCE.size, REFERENCE)) not in rows:
         return b"", b""
     return head + rows + _pack(()), head + _pack(()) + rows
@@ -166,7 +172,9 @@ def added_rows(packed: bytes) -> Iterator[tuple[Any, bytes]]:
     unpacker.skip()
     long = packed.long if type(packed) is _Referring else {}
     for _ in range(unpacker.read_array_header()):
-        start, width, first = unpacker.tell(), unpacker.read_array_header(), unpacker.unpack()
+        start = unpacker.tell()
+        width = unpacker.read_array_header()
+        first = unpacker.unpack()
         for _ in range(width - 1):
             unpacker.skip()
         row = _ADDS_ONE + packed[start : unpacker.tell()]
@@ -191,7 +199,8 @@ def unpack_changes(
     """
     if find is None:
         long = LongValues()
-        joined, find = long.take(joined), cache(long.find)
+        joined = long.take(joined)
+        find = cache(long.find)
     unmarked = partial(_unmarked, find)
     with collector_paused():
         unpacker = msgpack.Unpacker(

@@ -6,9 +6,10 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-PERIOD, REST = 2.0, 200
-"""The collector runs every PERIOD seconds, but after a run it rests for REST times as long as the
-run took."""
+PERIOD = 2.0
+"""Seconds between two runs of the collector."""
+REST = 200
+"""After a run, the collector rests for this many times as long as the run took."""
 
 
 def collect_regularly() -> None:

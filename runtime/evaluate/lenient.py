@@ -26,7 +26,9 @@ def lenient_rules(program: ir.Program) -> frozenset[str]:
     found += (one for one in program.rules if one.name.startswith(LENIENT))
     heads = [DUE_ROWS] if program.service else []
     for head in heads:
-        for rule in (one for one in rules if one.head == head and one not in found):
+        for rule in rules:
+            if rule.head != head or rule in found:
+                continue
             if not any(isinstance(arg, ir.Aggregate) for arg in rule.args):
                 found.append(rule)
                 read = (one.collection for one in filter(is_positive, rule.body))

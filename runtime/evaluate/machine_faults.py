@@ -31,8 +31,10 @@ AGAIN = 0.1
 """A join that was interrupted before gets only this fraction of the time limit, while the node
 repeats the tick to find the command to blame.
 """
-_RUNNING, _HUNG = 0, 1
-"""The two entries of the note: the call that is running, and the last call that did not finish."""
+_RUNNING = 0
+"""The entry of the note for the call that is running."""
+_HUNG = 1
+"""The entry of the note for the last call that did not finish."""
 _AT_THE_END = "was running when this replica ended"
 
 
@@ -79,7 +81,8 @@ class FunctionWatch:
         self._stopwatch.enforce(lambda _: self.seconds if self.interrupts else math.inf)
         self._note = memoryview(note).cast("I")
         self._suspect = self._note[_RUNNING] or self._note[_HUNG]
-        self._note[_RUNNING], self._note[_HUNG] = 0, self._suspect
+        self._note[_RUNNING] = 0
+        self._note[_HUNG] = self._suspect
 
     def run(self, name: str, function: Callable[..., Any], *args: Any) -> Any:
         """Call a function.  Raise Unfinished if it is interrupted, or is known as a fault."""
@@ -89,7 +92,8 @@ class FunctionWatch:
                 raise Unfinished(fault.message)
         if self.faults and any(one.cause is Cause.RESTART for one in self.faults):
             raise self.note(name, args, Cause.UNTRIED, "waits for a call that may never end")
-        mark, began = _mark(name, args), time.monotonic()
+        mark = _mark(name, args)
+        began = time.monotonic()
         if mark == self._suspect and self.interrupts:
             self._suspect = 0
             raise self.note(name, args, Cause.RESTART, _AT_THE_END)
@@ -107,17 +111,21 @@ class FunctionWatch:
         """Return why the engine must end a join that has run for `seconds`, or ""."""
         if WATCH.get() is not self:
             return ""
-        name, self.has_called = f"join {rule}", True
+        name = f"join {rule}"
+        self.has_called = True
         mark = self._note[_RUNNING] = _mark(name, ())
         known = next((one for one in self.faults if one.name == name), None)
         share = AGAIN if known or mark == self._suspect else 1.0
         if not self.interrupts or seconds < share * self.seconds:
             return ""
         if known is None:
-            cause, message = Cause.OVERDUE, f"a join has not ended within {self.seconds:g} s"
+            cause = Cause.OVERDUE
+            message = f"a join has not ended within {self.seconds:g} s"
             if mark == self._suspect:
-                cause, message = Cause.RESTART, f"a join {_AT_THE_END}"
-            self._suspect, self._note[_HUNG] = 0, mark
+                cause = Cause.RESTART
+                message = f"a join {_AT_THE_END}"
+            self._suspect = 0
+            self._note[_HUNG] = mark
             self.faults.append(known := Fault(name, (), cause, message))
         return known.message
 
@@ -136,7 +144,9 @@ class FunctionWatch:
 
     def end_ticks(self) -> None:
         """Note that no join is running any more, and reset `has_called`."""
-        self.has_called, self._note[_RUNNING], self._spare = False, 0, None
+        self.has_called = False
+        self._note[_RUNNING] = 0
+        self._spare = None
 
     def note(self, name: str, args: tuple[Any, ...], cause: Cause, how: str) -> Unfinished:
         """Keep a fault, and return the exception for it."""

@@ -142,7 +142,8 @@ class NativeEvaluator:
         planned = plans.plan(program, externals or Externals(), node, seed)
         self.plan, read, callbacks, functions, self._schemas, waking = planned
         hooks = Hooks(program, self._schemas, node, seed)
-        self.stopwatch, self.left_out = Stopwatch(), hooks.left_out
+        self.stopwatch = Stopwatch()
+        self.left_out = hooks.left_out
         timed = callbacks.recipes.timed
         self.engine = _engine.Node(
             read,

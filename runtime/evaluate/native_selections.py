@@ -28,7 +28,8 @@ class NativeSelections:
     """The selections of one request, which share one budget of `work`."""
 
     def __init__(self, engine: _engine.Node, work: int) -> None:
-        self._engine, self._work = engine, work
+        self._engine = engine
+        self._work = work
 
     def steps(self, selection: Selection) -> Steps:
         """Copy the rows that may pass, and return the steps that test them.  Raise TooBig."""
@@ -57,7 +58,8 @@ class NativeSelections:
             return []
         before = self._work
         first = having(values[0])
-        rows, used = self._engine.count(name), before - self._work
+        rows = self._engine.count(name)
+        used = before - self._work
         if used - LOOKUP < rows or used * len(values) <= before or None in values:
             return [first, *map(having, values[1:])]
         self._work = before
@@ -82,10 +84,12 @@ def _passing(parts: list[Steps], tests: list[Comparison]) -> Steps:
     """Yield the rows that pass some tests, in steps of about the usual size."""
     found: list[Row] = []
     seen = 0
-    for rows in (rows for steps in parts for rows in steps):
-        found += (row for row in rows if all(test.holds(row) for test in tests))
-        seen += STEP_ROWS if len(parts) == 1 else len(rows) + 1
-        if seen >= STEP_ROWS:
-            yield found
-            found, seen = [], 0
+    for steps in parts:
+        for rows in steps:
+            found += (row for row in rows if all(test.holds(row) for test in tests))
+            seen += STEP_ROWS if len(parts) == 1 else len(rows) + 1
+            if seen >= STEP_ROWS:
+                yield found
+                found = []
+                seen = 0
     yield found

@@ -52,7 +52,8 @@ class Comparison(NamedTuple):
         """Return whether a row passes."""
         if self.op == AMONG:
             return row[self.column] in cast("frozenset[object]", self.value)
-        cell, (less, equal, greater) = row[self.column], HOLDS[self.op]
+        cell = row[self.column]
+        less, equal, greater = HOLDS[self.op]
         if less == greater and cell != self.value:
             return less
         if less != greater and (cell is None or self.value is None):

@@ -184,11 +184,14 @@ def _alone(program: ir.Program, rules: Sequence[ir.Rule], tables: Tables) -> ir.
 
     What the other rules derive becomes an input or a table, so that the join plans stay the same.
     """
-    derived, events = {rule.head for rule in rules}, ephemeral_collections(program)
+    derived = {rule.head for rule in rules}
+    events = ephemeral_collections(program)
     used = derived.union(one.collection for rule in rules for one in atoms_of(rule))
     given = {rule.head for rule in program.rules} - derived
     collections = []
-    for one in (one for one in program.collections if one.name in used or one.kind == "roster"):
+    for one in program.collections:
+        if one.name not in used and one.kind != "roster":
+            continue
         if one.name in given and one.kind not in ("table", "channel"):
             one = replace(one, kind="input" if one.name in events else "table")
             tables.shrinking.add(one.name)
@@ -280,7 +283,9 @@ class _Notes:
     def _event_of(self, rule: ir.Rule) -> str:
         """Return an input, a channel or a timer that makes a rule run, or "" if there is none."""
         names = [one.collection for one in filter(is_positive, rule.body)]
-        for name in (name for name in names if name in self._events):
+        for name in names:
+            if name not in self._events:
+                continue
             if self._kinds[name] in SOURCES:
                 return name
             rules = (one for one in self._rules.values() if one.head == name)
@@ -302,13 +307,15 @@ class _Notes:
         return _KEEP if is_event and waste.is_local else READS[reason][1]
 
     def _note(self, waste: Waste, rule: ir.Rule) -> CostNote:
-        reason, table = self._reason(waste), self._name(waste.relation)
+        reason = self._reason(waste)
+        table = self._name(waste.relation)
         if reason in OTHERS or waste.step is None:
             text, fix = OTHERS[reason]
             is_likely = reason in ("rebuild", "ranks", "copy")
         else:
             text = f"{{head}} reads {self._rows(waste, waste.step)} {{when}}, "
-            text, fix = text + READS[reason][0], self._fix(waste, reason)
+            text = text + READS[reason][0]
+            fix = self._fix(waste, reason)
             is_likely = self._is_likely(waste, waste.step, reason)
         names = {
             "head": (head := self._head(rule)),
@@ -316,7 +323,8 @@ class _Notes:
             "other": "" if waste.other is None else self._name(waste.other),
             "when": self._when(waste),
         }
-        text, fix = text.format(**names), fix.format(**names)
+        text = text.format(**names)
+        fix = fix.format(**names)
         return CostNote(head, table, rule.span, text, fix, is_likely, self._operations(waste))
 
     def _rows(self, waste: Waste, step: AtomStep) -> str:
@@ -370,7 +378,8 @@ class _OfService(_Notes):
     """Words the waste of the rules that a replica runs for a service."""
 
     def __init__(self, source: Compiled, own: Sequence[ir.Rule]) -> None:
-        self._service, made = Written(source.program), rules_that_run(source)
+        self._service = Written(source.program)
+        made = rules_that_run(source)
         # The rules of a `reference` are in its declaration, so the user cannot change them.
         references = {self._service.collections[name].span for name in self._service.invariants}
         own = [rule for rule in own if not (rule.span.line and rule.span in references)]

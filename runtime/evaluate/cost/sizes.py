@@ -196,11 +196,14 @@ class Sizes:
     """Answers questions about the relations of one plan."""
 
     def __init__(self, plan: Plan, tables: Tables, untyped: set[int]) -> None:
-        self.plan, self.tables, self._untyped = plan, tables, untyped
+        self.plan = plan
+        self.tables = tables
+        self._untyped = untyped
         self.filling: dict[int, list[RulePlan]] = {}
         """The rules that derive each relation."""
-        for number in (number for stratum in plan.strata for number in stratum.rules):
-            self.filling.setdefault(plan.rules[number].head, []).append(plan.rules[number])
+        for stratum in plan.strata:
+            for number in stratum.rules:
+                self.filling.setdefault(plan.rules[number].head, []).append(plan.rules[number])
         self._stated = {one.relation for one in plan.facts if not one.table}
         self._stated &= {n for n, one in enumerate(plan.relations) if one.kind == "base"}
         self._few: dict[tuple[int, frozenset[int]], bool] = {}
@@ -293,7 +296,8 @@ class Sizes:
 
     def shown(self, rule: RulePlan) -> list[Data]:
         """Return the values that tell the rows of a rule's result apart, in the head's order."""
-        values, head = [arg.value for arg in rule.args], self.plan.relations[rule.head]
+        values = [arg.value for arg in rule.args]
+        head = self.plan.relations[rule.head]
         if rule.aggregate is None:
             return values[: head.key] if head.merges else values
         ranked = [values[one.value] for one in rule.aggregate.columns if one.name == "index"]
@@ -320,7 +324,8 @@ class Sizes:
         equations = [*_equations(steps), *((_GIVEN, value) for value in given)]
         atoms = {n: s for n, s in enumerate(steps) if isinstance(s, AtomStep) and s.kind == "rows"}
         found = Determined(set(), set())
-        known, size = found.registers, -1
+        known = found.registers
+        size = -1
         while size < (size := len(known) + len(found.places)):
             for pair in equations:
                 for one, other in (pair, pair[::-1]):

@@ -81,7 +81,9 @@ class _Many:
         """Note why the rows may not reach the result, unless there is a reason already."""
         for waste in self.wastes:
             if waste.why in ("unused", "ties", "bound"):
-                waste.why, waste.other, waste.is_local = why, other, is_local
+                waste.why = why
+                waste.other = other
+                waste.is_local = is_local
 
 
 class Roles(Protocol):
@@ -99,9 +101,11 @@ class Roles(Protocol):
 
 def wastes(sizes: Sizes, roles: Roles) -> Iterator[Waste]:
     """Yield all waste of a plan, and the reads of events that are needed."""
-    plan, events = sizes.plan, _Events(sizes, roles)
+    plan = sizes.plan
+    events = _Events(sizes, roles)
     for stratum in plan.strata:
-        for rule in (plan.rules[number] for number in stratum.rules):
+        for number in stratum.rules:
+            rule = plan.rules[number]
             if any(delta.same for delta in rule.deltas):
                 yield from _of_recursion(sizes, rule)
             if not rule.each_tick:
@@ -135,7 +139,8 @@ def _of_view(sizes: Sizes, rule: RulePlan, is_recursive: bool) -> Iterator[Waste
     yield from (one for join in joins for one in join.wastes if one.why != "unused")
     if rule.bound is None or not deltas:
         return
-    head, width = sizes.plan.relations[rule.head], rule.bound.width
+    head = sizes.plan.relations[rule.head]
+    width = rule.bound.width
     group = sizes.determined(rule.full, sizes.shown(rule)[:width])
     large = [
         step.relation
@@ -162,7 +167,8 @@ def _of_view(sizes: Sizes, rule: RulePlan, is_recursive: bool) -> Iterator[Waste
 
 def _of_change(sizes: Sizes, rule: RulePlan, delta: DeltaPlan, aggregates: set[str]) -> _Join:
     """Return the join for a change of one literal, with the reasons for its waste."""
-    join, given = _Join(sizes, rule, delta.steps, delta.relation), sizes.shown(rule)
+    join = _Join(sizes, rule, delta.steps, delta.relation)
+    given = sizes.shown(rule)
     start, change = next((n, s) for n, s in enumerate(delta.steps) if isinstance(s, AtomStep))
     if aggregates:
         given += (value for _, value in cells(change))
@@ -204,7 +210,8 @@ class _Events:
     """Follows the rows that events read, from rule to rule."""
 
     def __init__(self, sizes: Sizes, roles: Roles) -> None:
-        self._sizes, self.roles = sizes, roles
+        self._sizes = sizes
+        self.roles = roles
         self.wastes: list[Waste] = []
         self.carried: dict[int, list[Waste]] = {}
         """For each event: the reads for whose rows it has a row."""
@@ -236,8 +243,10 @@ class _Events:
 
     def follow(self, rule: RulePlan) -> None:
         """Add the reads of a rule, and pass on to its head those that it does not drop."""
-        sizes, shown = self._sizes, self._sizes.shown(rule)
-        steps, given = rule.full, shown
+        sizes = self._sizes
+        shown = self._sizes.shown(rule)
+        steps = rule.full
+        given = shown
         for number in (*rule.more, *(rule.totals.ended if rule.totals else ())):
             self.follow(sizes.plan.rules[number])
         if rule.totals is not None:
@@ -245,7 +254,8 @@ class _Events:
             plain = sizes.shown(reading)[: len(shown)]
             # The engine uses totals only while each row of the result comes from one total.
             if _atoms(reading.full) <= sizes.determined(reading.full, plain).places:
-                steps, given = reading.full, plain
+                steps = reading.full
+                given = plain
                 keeping = sizes.plan.rules[rule.totals.keeping]
                 # The engine keeps no empty totals.
                 if any(step.kind != "let" for step in keeping.full[1:]):
@@ -261,12 +271,15 @@ class _Events:
             )
         if not join.open:
             return
-        places, same = sizes.determined(steps, given).places, sizes.determined(steps, ()).registers
+        places = sizes.determined(steps, given).places
+        same = sizes.determined(steps, ()).registers
         varying = {place for place, value in enumerate(given) if not registers(value) <= same}
         self.varying.setdefault(rule.head, set()).update(varying)
         # An event gets only its first ranks from totals.  Without these, it ranks all rows.
         ranks_all = bool(rule.aggregate and rule.aggregate.cut) and steps is rule.full
-        for many in (one for one in join.open if not one.wastes[0].stops):
+        for many in join.open:
+            if many.wastes[0].stops:
+                continue
             if ranks_all or many.place not in places:
                 many.drop("aggregate" if rule.aggregate else "repeats")
                 continue
@@ -303,8 +316,11 @@ class _Join:
             )
 
         steps = [*map(as_it_counts, steps)]
-        self._sizes, self._rule, self._steps = sizes, rule, steps
-        self._driver, self._events = driver, events
+        self._sizes = sizes
+        self._rule = rule
+        self._steps = steps
+        self._driver = driver
+        self._events = events
         self._has_filtered = False
         self.wastes: list[Waste] = []
         self.open: list[_Many] = []
@@ -377,7 +393,8 @@ class _Join:
                 continue
             if op == "!=":
                 return self._sizes.is_few(step.relation, {*step.columns, column})
-            order, is_upper = step.order, ("<" in op) == is_left
+            order = step.order
+            is_upper = ("<" in op) == is_left
             if op in _ORDERING and order and order.column == column:
                 ends = order.most if is_upper else order.least
                 if any(self._origin(end.value) == self._origin(other) for end in ends):
@@ -430,10 +447,14 @@ class _Join:
 
     def _has_partner(self, place: int, step: AtomStep) -> bool:
         """Return whether a lookup finds a row for each match so far."""
-        relations, wanted = self._sizes.plan.relations, [*zip(step.columns, step.key, strict=True)]
-        for earlier in () if step.checks or step.equal or step.order else self._steps[:place]:
+        relations = self._sizes.plan.relations
+        wanted = [*zip(step.columns, step.key, strict=True)]
+        if step.checks or step.equal or step.order:
+            return False
+        for earlier in self._steps[:place]:
             if isinstance(earlier, AtomStep) and earlier.kind == "rows":
-                row, names = [*cells(earlier)], (earlier.relation, step.relation)
+                row = [*cells(earlier)]
+                names = (earlier.relation, step.relation)
                 if earlier.relation == step.relation and all(one in row for one in wanted):
                     return True
                 for *tables, pairs in self._sizes.tables.references:
@@ -488,7 +509,8 @@ class _Join:
     def _read_event(self, place: int, step: AtomStep, has_filtered: bool) -> None:
         if self._events is None or not (found := self._events.carried.get(step.relation)):
             return
-        events, tested = self._events, [*zip(step.columns, step.key, strict=True), *step.checks]
+        events = self._events
+        tested = [*zip(step.columns, step.key, strict=True), *step.checks]
         if step.equal or events.varying[step.relation] & {column for column, _ in tested}:
             return
         # All rows of the event have been computed, but the join may end before it reads them.

@@ -47,7 +47,9 @@ def split_chain(
     while part := min(
         _parts(rule, recursive), key=lambda one: _rank(rule, recursive, one), default=None
     ):
-        name, view, arity = PART_OF + rule.name, len(relations), len(part.columns)
+        name = PART_OF + rule.name
+        view = len(relations)
+        arity = len(part.columns)
         relations.append(RelationPlan(name, arity, arity, "view", [("any",)] * arity))
         callbacks.untyped.add(view)
         recursive.add(view)
@@ -63,7 +65,9 @@ def _parts(rule: RelationRule, recursive: Container[int]) -> Iterator[_Part]:
     names = [variables_of(literal) for literal, _ in rule.body]
     atoms = [place for place, (literal, _) in enumerate(rule.body) if is_positive(literal)]
     inner = {place for place in atoms if rule.body[place][1] in recursive}
-    for first, second in combinations(atoms, 2) if len(atoms) >= LONG and len(inner) > 1 else ():
+    if len(atoms) < LONG or len(inner) <= 1:
+        return
+    for first, second in combinations(atoms, 2):
         others = (one for place, one in enumerate(names) if place not in (first, second))
         joined = (names[first] | names[second]) & frozenset[str]().union(*others)
         needed = joined | (names[first] | names[second]) & _head_names(rule).keys()

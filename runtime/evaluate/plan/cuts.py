@@ -42,11 +42,16 @@ def cuts_of(program: ir.Program, collections: Collections) -> dict[str, int]:
         and _keeps_its_key(rule, place, collections)
     }
     cuts: dict[str, int] = {}
-    for rule in program.rules if places else ():
-        for atom in (atom for atom in atoms_of(rule) if atom.collection in places):
-            limits = _limits(rule, atom.args[places[atom.collection]]) if atom.at is None else ()
-            read = min(limits, default=LARGEST_CUT + 1)
-            cuts[atom.collection] = max(cuts.get(atom.collection, 1), read)
+    if places:
+        for rule in program.rules:
+            for atom in atoms_of(rule):
+                if atom.collection not in places:
+                    continue
+                limits = (
+                    _limits(rule, atom.args[places[atom.collection]]) if atom.at is None else ()
+                )
+                read = min(limits, default=LARGEST_CUT + 1)
+                cuts[atom.collection] = max(cuts.get(atom.collection, 1), read)
     return {name: cut for name, cut in cuts.items() if cut <= LARGEST_CUT}
 
 
@@ -67,7 +72,9 @@ def _limits(rule: ir.Rule, rank: ir.Expr) -> Iterator[int]:
     """Yield numbers that a rank is below in each match of a rule."""
     if isinstance(rank, ir.Const) and type(rank.value) is int:
         yield rank.value + 1
-    for literal in rule.body if isinstance(rank, ir.Var) else ():
+    if not isinstance(rank, ir.Var):
+        return
+    for literal in rule.body:
         # Of `a and b`, only `a` counts, because `a` may fail for a row that `b` excludes.
         test = conjuncts(literal.test)[0] if isinstance(literal, ir.Condition) else None
         if isinstance(test, ir.Binary) and test.op in REVERSED:
@@ -98,7 +105,8 @@ def _needs_no_conversion(rule: ir.Rule, collections: Collections) -> bool:
 
 def _keeps_its_key(rule: ir.Rule, place: int, collections: Collections) -> bool:
     """Return whether the key of a ranking determines its other columns."""
-    key, index = _key(rule.args, collections[rule.head]), rule.args[place]
+    key = _key(rule.args, collections[rule.head])
+    index = rule.args[place]
     assert isinstance(index, ir.Aggregate) and index.value is not None
     if not key:
         return True

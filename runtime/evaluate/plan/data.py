@@ -22,7 +22,9 @@ from bloomish import ir
 Data = tuple[Any, ...]
 """An expression or a type for the engine: its kind, then its parts."""
 
-SCAN, PRIMARY, DELTA = -1, -2, -3
+SCAN = -1
+PRIMARY = -2
+DELTA = -3
 NO_RELATION = -1
 """The relation number of a literal that reads no relation."""
 FEW = 32

@@ -43,7 +43,8 @@ def columns_in_form(planned: PlannedRule) -> list[bool]:
 
 def _conformed(planned: PlannedRule, place: int, arg: ir.Expr) -> HeadValue:
     """Return the value of a head column, converted to the column's type."""
-    source, type_ = planned.rule.source, planned.rule.head_types[place]
+    source = planned.rule.source
+    type_ = planned.rule.head_types[place]
     assert source is not None
     data = planned.compile(arg)
     if type_ == ANY or _has_form(planned, arg, type_):

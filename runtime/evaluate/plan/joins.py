@@ -60,7 +60,8 @@ def delta_steps(planned: PlannedRule, driver: int) -> list[Step]:
 
 def twin_plan(planned: PlannedRule, driver: int, steps: Sequence[Step]) -> TwinPlan | None:
     """Return how to find the changes of a literal that cancel, if its `steps` read many rows."""
-    atom, source = planned.literals[driver], planned.rule.source
+    atom = planned.literals[driver]
+    source = planned.rule.source
     reads = (one.access for one in steps if isinstance(one, AtomStep) and one.kind == "rows")
     if not is_positive(atom) or all(access in (DELTA, PRIMARY) for access in reads):
         return None
@@ -96,7 +97,8 @@ def bound_plan(planned: PlannedRule, width: int) -> BoundPlan:
         ):
             steps.given(arg, start + place)
         else:
-            name, type_ = head_name(place), None if rule.raw else rule.head_types[place]
+            name = head_name(place)
+            type_ = None if rule.raw else rule.head_types[place]
             if name in planned.limiting:
                 steps.given(ir.Var(name), start + place)
             steps.compare_later(start + place, arg, type_, name)
@@ -212,7 +214,9 @@ class _Steps:
     def _copy(self) -> _Steps:
         """Return a plan that begins where this one ends."""
         other = copy(self)
-        other._bound, other._later, other._steps = {*self._bound}, [*self._later], []
+        other._bound = {*self._bound}
+        other._later = [*self._later]
+        other._steps = []
         return other
 
     def _scans(self, step: AtomStep) -> bool:
@@ -241,7 +245,8 @@ class _Steps:
         setting, which narrows nothing and would only cost another index.  A lookup by a computed
         value is a rival only while there are few matches, because each of them computes that value.
         """
-        planned, own = self._planned, waiting[0]
+        planned = self._planned
+        own = waiting[0]
         choices = [(rival, 0) for rival in rivals(planned, own, waiting, self._bound)]
         if usual.order and len(ranges_of(planned, own, self._bound, usual.columns)) > 1:
             choices.append((own, 1))
@@ -315,7 +320,8 @@ class _Steps:
         planned = self._planned
         atom, relation = planned.rule.body[place]
         assert isinstance(atom, ir.Atom)
-        spec, types = planned.relations[relation], planned.column_types(atom, relation)
+        spec = planned.relations[relation]
+        types = planned.column_types(atom, relation)
         known: dict[int, Data] = {}
         binds: list[tuple[int, int]] = []
         equal: list[tuple[int, int]] = []
@@ -365,7 +371,8 @@ class _Steps:
 
     def _order(self, atom: ir.Atom, relation: int, known: dict[int, Data]) -> Order | None:
         """Return how to read an atom in sorted order, if requested and if fewer rows are read."""
-        planned, advice = self._planned, atom.order
+        planned = self._planned
+        advice = atom.order
         spec = planned.relations[relation]
         if advice is None or spec.ephemeral or not planned.rule.each_tick:
             return None
@@ -394,7 +401,8 @@ class _Steps:
             return None
         limits, is_hashed, _ = ranges[choice]
         column, tests = column_of(planned, place, ranges[choice])
-        atom, solves = planned.literals[place], (*tests, *(one.source for one in limits))
+        atom = planned.literals[place]
+        solves = (*tests, *(one.source for one in limits))
         is_asked_for = isinstance(atom, ir.Atom) and atom.order and atom.order.column == column
         order = Order(column, is_lazy=not is_asked_for, solves=solves)
         lazy = relation if order.is_lazy else None
@@ -408,7 +416,8 @@ class _Steps:
     ) -> Order:
         """Add the bounds that comparisons put on a value of this type.  For `lazy`, see `_hint`."""
         shifts = [one.shift for one in found if one.shift is not None]
-        is_exact, strict = without_none(type_) in EXACT and not shifts, ("<", ">")
+        is_exact = without_none(type_) in EXACT and not shifts
+        strict = ("<", ">")
         ends = [
             (one.op, Bound(self._hint(one, lazy), is_exact and one.op in strict, one.shift or 0.0))
             for one in found
@@ -425,10 +434,12 @@ class _Steps:
 
         If `lazy` names a relation, the engine skips the computation while that has few rows.
         """
-        planned, known = self._planned, comparison.known
+        planned = self._planned
+        known = comparison.known
         if isinstance(known, LEAVES):
             return self._operand(known, ANY)
-        register, value = planned.fresh(), planned.compile(known)
+        register = planned.fresh()
+        value = planned.compile(known)
         amount = planned.compile(comparison.amount) if comparison.amount else None
         self._steps.append(HintStep("hint", register, value, amount, planned.uses(known), lazy))
         return ("reg", register)
@@ -482,7 +493,8 @@ class _Steps:
                 register = planned.fresh()
                 binds.append((at, register))
                 self.compare_later(register, item, ANY)
-        source, uses = planned.compile(literal.source), planned.uses(literal.source)
+        source = planned.compile(literal.source)
+        uses = planned.uses(literal.source)
         width = len(literal.items)
         self._steps.append(EachStep("each", place, source, width, binds, same, equal, uses))
         self._bound |= first
@@ -495,7 +507,8 @@ class _Steps:
             return ("reg", planned.register(arg.name))
         if isinstance(arg, ir.Const):
             return planned.constant(arg.value, type_)
-        register, form = planned.fresh(), planned.type_data(type_)
+        register = planned.fresh()
+        form = planned.type_data(type_)
         value = planned.compile(arg)
         self._steps.append(ValueStep("let", register, value, form, planned.uses(arg)))
         return ("reg", register)
@@ -505,7 +518,8 @@ def _lookup(spec: RelationPlan, known: dict[int, Data]) -> _Lookup:
     """Choose how to find the rows with known values in some columns."""
     columns: list[int] = []
     if known.keys() >= set(range(spec.key)) and spec.key <= WIDEST:
-        access, columns = PRIMARY, list(range(spec.key))
+        access = PRIMARY
+        columns = list(range(spec.key))
     elif known:
         columns = sorted(known)[:WIDEST]
         access = spec.index_on(columns)

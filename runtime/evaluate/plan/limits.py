@@ -154,9 +154,11 @@ class Limits:
         if all(variables_of(one.known) - variables_of(given.known) for one in found):
             found += filter(is_of_row, [given])
         for one in found:
-            type_, form = type_of(one.value), self._forms.get(source, ANY) if one is given else ANY
+            type_ = type_of(one.value)
+            form = self._forms.get(source, ANY) if one is given else ANY
             if one.op == "==" or _are_sorted(type_, type_of(one.known)):
-                needs, narrows = variables_of(one.known), variables_of(one.value)
+                needs = variables_of(one.known)
+                narrows = variables_of(one.value)
                 yield Limit(one, source, type_, form, needs, narrows, frozenset(assigned))
 
 

@@ -15,11 +15,13 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.ir.scalars import EPOCH
 
-INT, FLOAT = ir.Plain("int"), ir.Plain("float")
+INT = ir.Plain("int")
+FLOAT = ir.Plain("float")
 REVERSED = {"==": "==", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 """For each comparison: the one that holds if its sides are swapped."""
 
-_DAY, _MICROSECOND = timedelta(days=1), timedelta(microseconds=1)
+_DAY = timedelta(days=1)
+_MICROSECOND = timedelta(microseconds=1)
 _FIRST, _LAST = ((one - EPOCH.date()).days for one in (date.min, date.max))
 _MICROS_PER_DAY = _DAY // _MICROSECOND
 SORTED: dict[ir.Type, tuple[float, float]] = {
@@ -68,7 +70,8 @@ def solutions(given: Comparison, type_of: TypeOf) -> Iterator[Comparison]:
 
 def _of_terms(given: Comparison, sign: int, type_of: TypeOf) -> Iterator[Comparison]:
     """Solve `value op sign * known` for each term of the value."""
-    whole, known = given.value, given.known
+    whole = given.value
+    known = given.known
     if not isinstance(whole, ir.Binary) or whole.op not in ("+", "-"):
         return
     adds = whole.op == "+"
@@ -76,7 +79,8 @@ def _of_terms(given: Comparison, sign: int, type_of: TypeOf) -> Iterator[Compari
         (whole.left, whole.right, False),
         (whole.right, whole.left, not adds),
     ):
-        type_, op = type_of(term), REVERSED[given.op] if flips else given.op
+        type_ = type_of(term)
+        op = REVERSED[given.op] if flips else given.op
         if type_ == INT == type_of(other) == type_of(known):
             total = known if sign > 0 else _negated(known)
             pair = (other, total) if flips else (total, other)
@@ -96,7 +100,8 @@ def _negated(number: ir.Expr) -> ir.Expr:
 
 def safe_range(type_: ir.Type, shifts: Iterable[float]) -> tuple[float, float]:
     """Return the values of a type between which no comparison with these shifts can fail."""
-    (lowest, highest), margin = SORTED[type_], max(map(abs, shifts))
+    lowest, highest = SORTED[type_]
+    margin = max(map(abs, shifts))
     return lowest + margin, highest - margin
 
 

@@ -66,7 +66,8 @@ def rivals(planned: PlannedRule, place: int, waiting: Sequence[int], bound: Name
     atoms = {one: atom for one in waiting if is_positive(atom := planned.loose[one])}
     free = {one: ranged(atom) - bound for one, atom in atoms.items()}
     limits = ((one.needs | one.narrows) - bound for at in atoms for one in planned.limits[at])
-    joined, links = free.pop(place), [*free.values(), *limits]
+    joined = free.pop(place)
+    links = [*free.values(), *limits]
     while (more := joined.union(*(names for names in links if names & joined))) != joined:
         joined = more
     found = [
@@ -85,9 +86,12 @@ def sought(planned: PlannedRule, arg: ir.Expr, type_: ir.Type, bound: Names) -> 
     """
     if not isinstance(arg, ir.Var) or arg.name in bound or not equals_exactly(without_none(type_)):
         return None
-    expressions, types = planned.callbacks.expressions, planned.rule.types
+    expressions = planned.callbacks.expressions
+    types = planned.rule.types
     for literal in planned.literals:
-        for name, value in assignments(literal.test) if isinstance(literal, ir.Condition) else ():
+        if not isinstance(literal, ir.Condition):
+            continue
+        for name, value in assignments(literal.test):
             if name == arg.name and usable(value, bound):
                 if expressions.type(value, types) == without_none(type_):
                     return value
@@ -98,7 +102,9 @@ def bounds(planned: PlannedRule, arg: ir.Expr, bound: Names) -> list[Comparison]
     """Return the known bounds that conditions put on `arg`."""
     found = []
     for literal in planned.literals:
-        for test in conjuncts(literal.test) if isinstance(literal, ir.Condition) else ():
+        if not isinstance(literal, ir.Condition):
+            continue
+        for test in conjuncts(literal.test):
             if isinstance(test, ir.Binary) and test.op in ("<", "<=", ">", ">="):
                 found.append(Comparison(test.left, test.op, test.right))
                 found.append(Comparison(test.right, REVERSED[test.op], test.left))
@@ -141,7 +147,8 @@ def _worth(planned: PlannedRule, place: int, atom: ir.Atom, bound: Names) -> tup
     A recursive relation tends to have more rows than the relations that it is derived from.
     """
     relation = planned.rule.body[place][1]
-    spec, known = planned.relations[relation], _known_columns(planned, place, atom, bound)
+    spec = planned.relations[relation]
+    known = _known_columns(planned, place, atom, bound)
     by_key = spec.key > 0 and known.issuperset(range(spec.key))
     joins = bool(known) and (spec.ephemeral or any(_varies(planned, atom.args[n]) for n in known))
     is_early = bool(known) and (by_key or joins or not _awaits_event(planned, bound))

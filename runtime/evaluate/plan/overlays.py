@@ -25,8 +25,9 @@ def with_bodies(
 ) -> list[RelationRule]:
     """Return the rules, with each scratch of matches merged into the aggregate that reads it."""
     feeding: dict[int, list[RelationRule]] = {}
-    for rule in (one for one in rules if holds_matches(relations[one.head].name)):
-        feeding.setdefault(rule.head, []).append(rule)
+    for rule in rules:
+        if holds_matches(relations[rule.head].name):
+            feeding.setdefault(rule.head, []).append(rule)
 
     def merged(rule: RelationRule) -> RelationRule:
         if rule.grouping is None or not rule.body or rule.body[0][1] not in feeding:

@@ -357,7 +357,8 @@ class _Planner:
 
     def _aggregated(self, rule: RelationRule, c: ir.Collection) -> None:
         """Add a relation for the rule's results, and a rule that copies them to the head."""
-        whole, cut = with_whole_group(rule), None if rule.each_tick else self._cuts.get(c.name)
+        whole = with_whole_group(rule)
+        cut = None if rule.each_tick else self._cuts.get(c.name)
         grouping = grouping_of(whole)._replace(cut=cut)
         order = grouping.order
         arity = len(order) + grouping.running
@@ -366,7 +367,8 @@ class _Planner:
         head = self._plan.relations[rule.head]
         # The rows of a ranking with a cut need no conversion, so they may need no copy either.
         if cut and columns == list(range(arity)) and head.key == arity:
-            relation, head.indexes = rule.head, indexes
+            relation = rule.head
+            head.indexes = indexes
         else:
             relation = self._add(
                 RelationPlan(
@@ -498,7 +500,9 @@ class _Planner:
     def _add_parts(self) -> None:
         """Add views for the partial results of long recursive joins."""
         group_of = {relation: group for group in self._groups() for relation in group}
-        relations, callbacks, rules = self._plan.relations, self._callbacks, self._rules
+        relations = self._plan.relations
+        callbacks = self._callbacks
+        rules = self._rules
         self._rules = []
         for rule in rules:
             self._rules += split_chain(rule, group_of[rule.head], relations, callbacks)

@@ -92,7 +92,8 @@ def column_of(planned: PlannedRule, place: int, found: Range) -> tuple[int, list
     """
     atom, relation = planned.rule.body[place]
     assert isinstance(atom, ir.Atom)
-    spec, types = planned.relations[relation], planned.column_types(atom, relation)
+    spec = planned.relations[relation]
+    types = planned.column_types(atom, relation)
     if not _is_computed(found):
         return atom.args.index(found.limits[0].comparison.value), []
     own = own_columns(atom, types)

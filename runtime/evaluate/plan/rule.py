@@ -75,7 +75,8 @@ class PlannedRule:
     @cached_property
     def limits(self) -> list[list[Limit]]:
         """For each literal: what the comparisons say about its rows."""
-        rule, expressions = self.rule, self.callbacks.expressions
+        rule = self.rule
+        expressions = self.callbacks.expressions
         types = [
             self.column_types(one, relation) if isinstance(one, ir.Atom) else ()
             for one, relation in rule.body

@@ -49,7 +49,8 @@ class SharedPlans:
     """
 
     def __init__(self, rosters: Mapping[str, Sequence[str]], version: str = "") -> None:
-        self._rosters, self._version = rosters, version
+        self._rosters = rosters
+        self._version = version
         self._known: dict[int, tuple[ir.Program, Planned]] = {}
         """The plans, by the `id` of their programs.  Each entry keeps its program alive, so that no
         `id` is reused."""

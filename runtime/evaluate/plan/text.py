@@ -206,13 +206,17 @@ class _Text:
         atom = f"{self._relations[step.relation]}({inside})"
         match step.access:
             case data.SCAN:
-                verb, by = "scan", ""
+                verb = "scan"
+                by = ""
             case data.DELTA:
-                verb, by = "follow", ""
+                verb = "follow"
+                by = ""
             case data.PRIMARY:
-                verb, by = "find", " by key"
+                verb = "find"
+                by = " by key"
             case _:
-                verb, by = "find", f" by {_columns(step.columns)}"
+                verb = "find"
+                by = f" by {_columns(step.columns)}"
         if step.order is not None:
             by += self._order(step, step.order)
         return f"{'no' if step.kind == 'absent' else verb} {atom}{by}"
@@ -222,7 +226,8 @@ class _Text:
         if order.column < relation.arity:
             text = f", with {_columns([order.column])}"
         else:
-            computed, names = relation.computed[order.column - relation.arity], self._names
+            computed = relation.computed[order.column - relation.arity]
+            names = self._names
             self._names = {column: self._expr(value) for column, value in cells(step)}
             text = f", with {self._exprs([value for value, _ in computed.values])}"
             self._names = names

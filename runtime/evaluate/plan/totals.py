@@ -72,7 +72,8 @@ def totals_rules(
         return None
     if cut:
         return _first_ranks(rule, split, relations, callbacks)
-    name, view = TOTALS_OF + rule.name, len(relations)
+    name = TOTALS_OF + rule.name
+    view = len(relations)
     args: tuple[ir.HeadArg, ...] = (
         *split.shared,
         *split.computed,
@@ -107,7 +108,9 @@ def _first_ranks(
     columns = tuple(dict.fromkeys((*split.shared, *others)))
     by = split.shared[0] if len(split.shared) == 1 else ir.TupleExpr(split.shared)
     args: tuple[ir.HeadArg, ...] = (*columns, replace(index, by=by))
-    name, view, arity = TOTALS_OF + rule.name, len(relations), len(args)
+    name = TOTALS_OF + rule.name
+    view = len(relations)
+    arity = len(args)
     keeping = RelationRule(
         name,
         view,
@@ -181,7 +184,8 @@ def _covered(
             return frozenset(pair[:1]) if _assigns_exactly(rule, *pair, callbacks) else None
         return frozenset() if frozenset() < variables_of(literal) <= own else None
 
-    places, own = [first], ranged(rule.body[first][0])
+    places = [first]
+    own = ranged(rule.body[first][0])
     while True:
         waiting = (place for place in range(len(rule.body)) if place not in places)
         found = next(((one, new) for one in waiting if (new := binds(one)) is not None), None)

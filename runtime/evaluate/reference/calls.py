@@ -16,7 +16,8 @@ from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
 
 COUNTER_LIMIT = 1 << 62
-NOT_DUE, REPEATED = "not due", "repeated"
+NOT_DUE = "not due"
+REPEATED = "repeated"
 
 
 @dataclass
@@ -95,7 +96,8 @@ def answer_of(
     """
     if operation.kind == "query" and operation.first:
         derived = (_as_in_a_page(row, schema) for row in derived)
-    merges, found = dict(schema.merged), dict[object, Row]()
+    merges = dict(schema.merged)
+    found = dict[object, Row]()
     for row in derived:
         key = order_key(tuple(one for place, one in enumerate(row) if place not in merges))
         known = found.setdefault(key, row)

@@ -115,7 +115,8 @@ class ReferenceEvaluator:
         self.node = node
         self.program = program
         self._budget = budget_of(program)
-        self.stopwatch, self.left_out = Stopwatch(), LeftOut()
+        self.stopwatch = Stopwatch()
+        self.left_out = LeftOut()
         self._overdue: dict[object, TickFailed] = {}
         """The calls that make the next tick fail, because they take too long."""
         values = Values(program.lattices, externals.lattices if externals else {})
@@ -245,7 +246,8 @@ class ReferenceEvaluator:
         arrivals = self.arrivals()
         state, tick, sends = TickRun(self, now, arrivals).run()
         self._state = state
-        self._arrivals, self._overdue = {}, {}
+        self._arrivals = {}
+        self._overdue = {}
         self._send(sends)
         for shown in (tick.events, tick.added, tick.removed):
             shown.update({name: [] for name in shown if name in self._hidden})
@@ -400,7 +402,8 @@ class TickRun:
         self._deleted: list[tuple[str, Row]] = []
         self._stirred: set[str] = set()  # collections that events change in the next tick
         self._metered: dict[str, int] = {}  # the values that count towards the budget
-        node._moment.now, node._moment.tick = now, self._number
+        node._moment.now = now
+        node._moment.tick = self._number
 
     def run(self) -> tuple[NodeState, Tick, list[tuple[str, Row]]]:
         before = self._before
@@ -483,7 +486,8 @@ class TickRun:
         The cache leaves out tables, which keep their rows anyway, and relations whose rows can
         conflict, because the error must name the rules that derived them.
         """
-        relation, kept = self._changing(name), self._node._kept
+        relation = self._changing(name)
+        kept = self._node._kept
         before = relation.version
         version, added, result = kept.get((name, origin), (None, None, relation))
         if version == before and added is rows:
@@ -558,7 +562,8 @@ class TickRun:
 
         self._metered[rule.head] = values(rule.head)
         if rule.head in budget.cuts:
-            (place, cut), ranking = budget.cuts[rule.head], self._db[rule.head]
+            place, cut = budget.cuts[rule.head]
+            ranking = self._db[rule.head]
             first = sum(row[place] in range(cut) for row in ranking.rows.values())
             self._metered[rule.head] = first * len(ranking.schema.types)
         used = max(sum(self._metered.values()), 3 * self._node._rules[rule.name].aggregated)
@@ -602,7 +607,8 @@ class TickRun:
 
     def _in_time(self, evaluator: RuleEvaluator) -> list[Row]:
         """Run a rule of a service's calls.  If it takes too long, all of its calls fail."""
-        rule, overdue = evaluator.rule, self._node._overdue
+        rule = evaluator.rule
+        overdue = self._node._overdue
         atoms = (one for one in filter(is_positive, rule.body) if one.args[0] == ir.Var(CALL_ID))
         calls = [row[0] for atom in islice(atoms, 1) for row in self._db[atom.collection]]
         for call in overdue.keys() & calls:

@@ -129,7 +129,9 @@ class Expressions:
             case ir.Binary(op, left, right):
                 return _apply(_BINARY[op], sub(left), sub(right))
             case ir.When(test, then, otherwise):
-                holds, yes, no = sub(test), sub(then), sub(otherwise)
+                holds = sub(test)
+                yes = sub(then)
+                no = sub(otherwise)
                 if (common := self.widened(expr, types)) is not None:
                     widen = partial(_call, "when", self.values.conform(common))
                     yes, no = _apply(widen, yes), _apply(widen, no)
@@ -197,7 +199,8 @@ class Expressions:
         lattice = self.lattice(expr, types)
         if lattice is None:
             return _apply(_union, left, right)
-        operations, conform = self.values.operations(lattice), self.values.conform(lattice)
+        operations = self.values.operations(lattice)
+        conform = self.values.conform(lattice)
         return _apply(
             lambda a, b: _call("merge", operations.merge, conform(a), conform(b)), left, right
         )
@@ -209,7 +212,8 @@ class Expressions:
 
         `is_normal` says that the receiver has the normal form of its lattice already.
         """
-        name, lattice = expr.name, self.lattice(expr.receiver, types)
+        name = expr.name
+        lattice = self.lattice(expr.receiver, types)
         if lattice is None:
             found = plain_methods(plain(self.type(expr.receiver, types))).get(name)
             if found is None:
@@ -231,7 +235,8 @@ class Expressions:
 
     def _plain_method(self, name: str, found: PlainMethod, result: ir.Type) -> Callable[..., Any]:
         """Return a method of a plain value.  Like arithmetic, it gives None for None."""
-        conform, of_none = self.values.conform(result), False if result == BOOL else None
+        conform = self.values.conform(result)
+        of_none = False if result == BOOL else None
 
         def method(value: Any, *arguments: Any) -> Any:
             if value is None:

@@ -68,7 +68,8 @@ def encode(node: str, rows: Iterable[tuple[str, Row]], limit: int) -> list[bytes
         more = len(packed) + (0 if wire in channels else len(pack(wire)) + 5)
         if channels and size + more > limit:
             flush()
-            channels, size = {}, 0
+            channels = {}
+            size = 0
             more = len(packed) + len(pack(wire)) + 5
         if not channels:
             size = len(start) + 5

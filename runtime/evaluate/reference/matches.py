@@ -210,7 +210,9 @@ class BodyPlan:
 
         `usable` says which computed arguments can be looked up.
         """
-        keys, free, later = [], [], []
+        keys = []
+        free = []
+        later = []
         bound = set(self.layout.slots)
         for place, arg in enumerate(args):
             type_ = schema.types[place]

@@ -118,7 +118,8 @@ class Relation:
 
     def copy(self) -> Relation:
         other = Relation(self.schema)
-        other.rows, other.version = self.rows, self.version
+        other.rows = self.rows
+        other.version = self.version
         other._indexes = self._indexes
         self._shared = other._shared = True
         return other
@@ -158,7 +159,9 @@ class Relation:
 
     def _change(self) -> None:
         if self._shared:
-            self.rows, self._indexes, self._shared = dict(self.rows), {}, False
+            self.rows = dict(self.rows)
+            self._indexes = {}
+            self._shared = False
         elif self._indexes:
             self._indexes = {}
         self.version = next(_versions)

@@ -252,7 +252,8 @@ class LenientRule(RuleEvaluator):
 
     def derive(self, lookup: Lookup) -> list[Row]:
         if not all(lookup(atom).rows for atom in self._atoms if not atom.negated):
-            self.failure, self._last = None, (None, [])
+            self.failure = None
+            self._last = (None, [])
         return super().derive(lookup)
 
     def _rows(self, lookup: Lookup) -> list[Row]:

@@ -30,7 +30,8 @@ def followed(first: Series, then: Series) -> Series:
 
     The durable changes of both have been stored already.
     """
-    first.number, first.again = then.number, then.again
+    first.number = then.number
+    first.again = then.again
     first.rows_in += then.rows_in
     first.rows_out += then.rows_out
     first.count += then.count
