@@ -26,5 +26,6 @@ def answer_of(collections: Mapping[str, CollectionInfo], output: str, row: Row) 
     """Convert a row of `output`, as the node has sent it, to an `Answer`."""
     answering = collections[output]
     answer = Answer(answering.received([row])[0][1:])
-    answer.collection, answer.columns = output, answering.names[1:]
+    answer.collection = output
+    answer.columns = answering.names[1:]
     return answer

@@ -80,7 +80,8 @@ class RemoteNode(SharedState):
     """A running node, seen by a client."""
 
     def __init__(self, dial: Dial, patience: float) -> None:
-        self._session, self._dial = Session(dial, patience, self._welcomed), dial
+        self._session = Session(dial, patience, self._welcomed)
+        self._dial = dial
 
     @cached_property
     def calls(self) -> Caller:
@@ -378,15 +379,17 @@ class RemoteNode(SharedState):
         The node filters the rows, and goes on with its work meanwhile.  It refuses a request that
         is too big for that.  With a `limit`, only the first rows are returned.
         """
-        known, tests = self._known(collection), []
-        for name, value in (where or {}).items() if known is not UNKNOWN else ():
-            if name not in known.names:
-                raise RequestFailed(
-                    f"{collection} has no column {name!r}; it has: {', '.join(known.names)}"
-                )
-            place = known.names.index(name)
-            (row,) = known.sendable([[value if one == name else None for one in known.names]])
-            tests.append(Comparison(place, "==", row[place]))
+        known = self._known(collection)
+        tests = []
+        if known is not UNKNOWN:
+            for name, value in (where or {}).items():
+                if name not in known.names:
+                    raise RequestFailed(
+                        f"{collection} has no column {name!r}; it has: {', '.join(known.names)}"
+                    )
+                place = known.names.index(name)
+                (row,) = known.sendable([[value if one == name else None for one in known.names]])
+                tests.append(Comparison(place, "==", row[place]))
         (rows,) = await self.selected([Selection(collection, tuple(tests), limit)])
         return known.received(rows)
 
@@ -395,7 +398,9 @@ class RemoteNode(SharedState):
         asked = [
             one._replace(limit=None) if (one.limit or 0) > LIMIT else one for one in selections
         ]
-        rows, found, start = await self._session.rows("select", *asked), [], 0
+        rows = await self._session.rows("select", *asked)
+        found = []
+        start = 0
         for one in selections:
             end = rows.index((), start)
             found.append(in_order(rows[start:end])[: one.limit])
@@ -557,7 +562,8 @@ class connect(Opening[RemoteNode]):
 
     async def _open(self) -> RemoteNode:
         node = RemoteNode(self._dialer, self._timeout)
-        loop, said = asyncio.get_running_loop(), ""
+        loop = asyncio.get_running_loop()
+        said = ""
         end = loop.time() + self._timeout
         while True:
             try:

@@ -17,7 +17,9 @@ from bloomish.runtime.network.framing import (
 )
 from bloomish.runtime.network.tls import wrong_name
 
-_REPLY, _ANSWERS = int(Kind.REPLY), int(Kind.ANSWERS)  # a member of an Enum takes long to look up
+# A member of an Enum takes long to look up.
+_REPLY = int(Kind.REPLY)
+_ANSWERS = int(Kind.ANSWERS)
 
 
 class Receiver(Protocol):
@@ -111,7 +113,8 @@ class NodeConnection(FramedConnection):
 
     def give_up(self, reason: str) -> None:
         """Close the connection, so that the session opens another one."""
-        self.reason, self.given_up = reason, True
+        self.reason = reason
+        self.given_up = True
         self.abort()
 
     def frame_received(self, body: bytes) -> None:
@@ -133,7 +136,8 @@ class NodeConnection(FramedConnection):
                 self._receiver.updated(*message[1:])
             elif kind == Kind.REFUSED:
                 early = "" if self.welcome.done() else "the node refuses this client: "
-                self.reason, self.lagged = f"{early}{message[1]}", message[2:] == (TOO_SLOW,)
+                self.reason = f"{early}{message[1]}"
+                self.lagged = message[2:] == (TOO_SLOW,)
                 self.refused = message[2:] != (True,) and not self.lagged
                 self.close()
             else:
@@ -147,7 +151,8 @@ class NodeConnection(FramedConnection):
 
     def protocol_error(self, reason: str) -> None:
         """Close the connection, because the node sent something invalid."""
-        self.reason, self.refused = reason, True
+        self.reason = reason
+        self.refused = True
         self.abort()
 
     def connection_lost(self, exc: Exception | None) -> None:

@@ -85,7 +85,8 @@ async def fetch_copy(
         make_private(path)
         path.write_bytes(copy)
         return
-    writer, asked = CopyWriter(path, copy.sizes), deque[asyncio.Future[Any]]()
+    writer = CopyWriter(path, copy.sizes)
+    asked = deque[asyncio.Future[Any]]()
     count = count_pieces(copy.sizes)
     try:
         for number in range(count):

@@ -46,7 +46,10 @@ class Dialer:
     ) -> None:
         self.hello_options = {"brief": brief}
         """What each connection asks for in its HELLO."""
-        self._address, self._cluster, self._tls, self.timeout = address, cluster, tls, timeout
+        self._address = address
+        self._cluster = cluster
+        self._tls = tls
+        self.timeout = timeout
         self.hopeless = False
         """Whether the last attempt has failed with an error that a retry would only repeat."""
         self.has_groups = False
@@ -127,7 +130,8 @@ class Dialer:
         random.shuffle(names)
         names.sort(key=lambda name: (name == last) == has_given_up)
         seconds = min(self.timeout, ONE_OF_MANY) if names[1:] else self.timeout
-        faults, hopeless = set[str](), set[str]()
+        faults = set[str]()
+        hopeless = set[str]()
 
         async def attempt(name: str) -> NodeConnection | None:
             try:

@@ -15,7 +15,8 @@ def with_aliases(source: str) -> str:
     """Rewrite a module's `source` so that it refers to each shadowed type by an alias."""
     module = ast.parse(source)
     hidden = [name for one in module.body if isinstance(one, ast.ClassDef) for name in _hidden(one)]
-    words, aliases = set(re.findall(r"\w+", source)), dict[str, str]()
+    words = set(re.findall(r"\w+", source))
+    aliases = dict[str, str]()
     for name in sorted({one.id for one in hidden}):
         alias = f"{name}_type"
         while alias in words:
@@ -23,7 +24,8 @@ def with_aliases(source: str) -> str:
         words.add(aliases.setdefault(name, alias))
     lines = source.encode().split(b"\n")  # the `ast` module gives columns in bytes
     for one in sorted(hidden, key=lambda one: -one.col_offset):
-        line, alias = lines[one.lineno - 1], aliases[one.id]
+        line = lines[one.lineno - 1]
+        alias = aliases[one.id]
         lines[one.lineno - 1] = line[: one.col_offset] + alias.encode() + line[one.end_col_offset :]
     imports = [one for one in module.body if isinstance(one, ast.ImportFrom)]
     origins = {name.name: one.module for one in imports for name in one.names}

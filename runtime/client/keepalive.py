@@ -13,9 +13,10 @@ CHECK = 1.0
 """Seconds between two checks of a connection."""
 GLANCES = 4
 """How often per `CHECK` a waiting client asks TCP whether its data gets through."""
-SUSPECT, MOVE = 3, 5
-"""After SUSPECT checks without a sign of life, the machine is probed.  After MOVE checks, another
-replica is tried."""
+SUSPECT = 3
+"""After this many checks without a sign of life, the machine is probed."""
+MOVE = 5
+"""After this many checks without a sign of life, another replica is tried."""
 PROBE = 2.0
 """Seconds that the machine may take to accept a connection."""
 
@@ -61,7 +62,8 @@ async def keep_watch(
         if connection.has_others and silent >= MOVE and silent >= MOVE + busy_seconds() / CHECK:
             return connection.give_up("the node does not answer")
         if not connection.has_others and silent >= SUSPECT:
-            silent, place = 0, connection.transport.get_extra_info("peername")
+            silent = 0
+            place = connection.transport.get_extra_info("peername")
             is_there = not isinstance(place, tuple) or await accepts(place[0], place[1], PROBE)
             if not (is_there or connection.heard):
                 return connection.give_up("the machine of the node does not answer")

@@ -113,7 +113,8 @@ def _service_lines(program: ir.Program, types: _Types, blocking: bool) -> list[s
     watches = _identifiers((f"watch_{name}" for name in names), names)
     define, wait, each = ("def", "", "for") if blocking else ("async def", "await ", "async for")
     for one, name, watch in zip(called, names, watches, strict=True):
-        declared, row = service.collections[one.name], rows[one.name] if answers[one.name] else ""
+        declared = service.collections[one.name]
+        row = rows[one.name] if answers[one.name] else ""
         columns = declared.columns[: len(declared.columns) - one.has_caller]
         labels = _identifiers((c.name for c in columns), ("self", "options", "ok", row))
         annotations = [types.annotation(c.type, given=True) for c in columns]

@@ -53,7 +53,8 @@ class PlainRequests(_engine.Batches):
     def __new__(cls, asked: object, loop: asyncio.AbstractEventLoop) -> Self:
         limits = QUESTION_MAXIMUM // (BATCH + 1), BATCH, BATCH_OF_READS
         self = super().__new__(cls, Terms(*limits, asyncio.Future, {"loop": loop}, pack), asked)
-        self._waiters, self.released = [], {}
+        self._waiters = []
+        self.released = {}
         return self
 
     def without_successes(self, body: bytes) -> bytes:
@@ -74,7 +75,9 @@ class PlainRequests(_engine.Batches):
         """Take sent requests back from the engine, and yield them: these `numbers`, or all."""
         for number, deadline, answer, details in self.release(numbers):
             request, _ = self.released[answer] = self._released(answer, *details)
-            request.sent, request.number, request.deadline = True, number, deadline
+            request.sent = True
+            request.number = number
+            request.deadline = deadline
             yield request
 
     def _released(self, answer: asyncio.Future[Any], *details: Any) -> Released:
@@ -99,7 +102,8 @@ class PlainQuestions(PlainRequests):
     ) -> Self:
         known: dict[str, CollectionInfo] = {}
         self = super().__new__(cls, Program(Answer, partial(_unpack_answer, known)), loop)
-        self._collections, self._go_on = known, go_on
+        self._collections = known
+        self._go_on = go_on
         return self
 
     def teach(self, collections: Mapping[str, CollectionInfo]) -> None:

@@ -15,9 +15,12 @@ from bloomish.runtime.network.framing import EFFECTS, Kind, pack
 
 USUAL = 10.0
 """The default time-out of a question, in seconds."""
-BATCH, BATCH_OF_READS = 512, 32
-"""A batch is sent when it has BATCH questions, or BATCH_OF_READS read-only ones.  Reads are sent
-earlier, so that client and node work at the same time.
+BATCH = 512
+"""A batch is sent when it has this many questions."""
+BATCH_OF_READS = 32
+"""A batch is also sent when it has this many read-only questions.
+
+Reads are sent earlier, so that client and node work at the same time.
 """
 QUESTION_MAXIMUM = MIB
 """How many bytes a question may have.  A much longer question would delay the log for all other

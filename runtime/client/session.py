@@ -51,9 +51,10 @@ from bloomish.runtime.network.origin import Origin
 if TYPE_CHECKING:
     from bloomish.runtime.client.plain import PlainRequests
 
-CONFIRM, CONFIRM_BYTES = 64, 4 * MIB
-"""A client confirms its answers after this many answers, or this many bytes.  The node then forgets
-them."""
+CONFIRM = 64
+"""A client confirms its answers after this many answers.  The node then forgets them."""
+CONFIRM_BYTES = 4 * MIB
+"""A client also confirms its answers after this many bytes."""
 WHY = 0.1
 """An unanswered question waits this share of its time-out for the node to say why there is no
 answer.
@@ -182,7 +183,9 @@ class Session:
 
     def _connected(self, connection: NodeConnection) -> None:
         """Use a new connection, which may have failed already."""
-        self._connection, self._problem, self._reconnecting = connection, "", None
+        self._connection = connection
+        self._problem = ""
+        self._reconnecting = None
         self._loop = asyncio.get_running_loop()
         self.welcomes += 1
         self.timeout = None
@@ -230,7 +233,8 @@ class Session:
         answer: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
         node = connection.welcome.result()["node"]
         if node in self._nodes[:-1]:  # that node lacks what other replicas have answered since
-            self.name, self._nodes = token_hex(8), []
+            self.name = token_hex(8)
+            self._nodes = []
         if node not in self._nodes:
             self._nodes.append(node)
         self._requests.pop(self._greeting, None)
@@ -263,7 +267,8 @@ class Session:
 
     async def _reconnect(self) -> None:
         loop = asyncio.get_running_loop()
-        lost, wait = loop.time(), FIRST_WAIT
+        lost = loop.time()
+        wait = FIRST_WAIT
         reason = self._connection.reason if self._connection is not None else ""
         while True:
             try:
@@ -402,14 +407,16 @@ class Session:
             self._after_fork()
         loop = self._loop or asyncio.get_running_loop()
         deadline = inf if timeout is None else loop.time() + timeout
-        arguments, batched = (collection, row, False), self._ready and self._takes_batches
+        arguments = (collection, row, False)
+        batched = self._ready and self._takes_batches
         number = self._last_number = self._last_number + 1
         answer: asyncio.Future[Any] = asyncio.Future(loop=loop)
         request = Request(
             "ask", arguments, answer, repeatable or read_only, read_only, batched, number, deadline
         )
         if batched:
-            batch, is_alone = self._batch, self._is_alone and not self._unanswered()
+            batch = self._batch
+            is_alone = self._is_alone and not self._unanswered()
             self._requests[number] = request
             batch.append(arguments)
             if is_alone or len(batch) >= (BATCH_OF_READS if read_only else BATCH):
@@ -424,12 +431,14 @@ class Session:
 
     def _send_batch(self, at_once: bool = True) -> None:
         """Send the questions that wait: at once, or with the other messages of this turn."""
-        connection, plain = self._connection, self.plain
+        connection = self._connection
+        plain = self.plain
         if connection is None:
             return
         bodies = self._take_batch() if self._batch else []
         if plain is not None and plain.unsent and self._loop is not None:
-            first, deadline = self._last_number + 1, self._loop.time() + USUAL
+            first = self._last_number + 1
+            deadline = self._loop.time() + USUAL
             self._last_number += plain.unsent
             bodies.append(plain.take_batch(first, deadline))
             self._is_alone = self._unanswered() == 1
@@ -505,7 +514,8 @@ class Session:
 
     def _time_out(self) -> None:
         """End the questions whose time is over."""
-        now, self._deadline = max(self._deadline, asyncio.get_running_loop().time()), inf
+        now = max(self._deadline, asyncio.get_running_loop().time())
+        self._deadline = inf
         first = inf
         self._take_over()
         for request in self._requests.values():
@@ -636,7 +646,8 @@ class Session:
     def answered(self, output: str, numbers: Sequence[int], rows: Sequence[Row]) -> None:
         """Handle a message with several answers.  It counts as one answer for `confirm`."""
         self._take_over(numbers)
-        take, pairs = self._requests.pop, zip(numbers, rows, strict=True)
+        take = self._requests.pop
+        pairs = zip(numbers, rows, strict=True)
         set_results([(one.answer, (output, row)) for n, row in pairs if (one := take(n, None))])
         self._count_answer()
 
@@ -658,7 +669,8 @@ class Session:
     def _end(self, reason: str) -> None:
         """End the session: fail all open requests and watches, and all later ones."""
         self._stop_sending()
-        self._closed, self._problem = True, reason
+        self._closed = True
+        self._problem = reason
         self.plain = None  # the garbage collector does not see what the engine refers to
         if self._watching is not None:
             self._watching.cancel()
@@ -672,7 +684,8 @@ class Session:
     async def close(self) -> None:
         """End the session and its connection."""
         if self._process != os.getpid():
-            self._closed, self._problem = True, "the connection to the node is closed"
+            self._closed = True
+            self._problem = "the connection to the node is closed"
             return
         if self._reconnecting is not None:
             self._reconnecting.cancel()

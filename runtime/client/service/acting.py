@@ -25,7 +25,8 @@ class Acting:
     """The calls of one user.  All users share the connection and its session."""
 
     def __init__(self, calls: Caller, name: str) -> None:
-        self._calls, self._option = calls, caller_option(name)
+        self._calls = calls
+        self._option = caller_option(name)
 
     async def ask(
         self, question: str, /, *values: object, timeout: float | None = USUAL, **named: object

@@ -55,7 +55,9 @@ class Refused(RequestFailed):
 
     def __init__(self, reason: str, rows: Sequence[Any] = (), token: Token = NEW) -> None:
         super().__init__(reason, rows, token)
-        self.reason, self.rows, self.token = reason, list(rows), token
+        self.reason = reason
+        self.rows = list(rows)
+        self.token = token
 
     def __str__(self) -> str:
         more = f", and {len(self.rows) - 3:,} more" if len(self.rows) > 3 else ""
@@ -68,7 +70,8 @@ class Failed(RequestFailed):
 
     def __init__(self, message: str, token: Token = NEW) -> None:
         super().__init__(message)
-        self.message, self.token = message, token
+        self.message = message
+        self.token = token
 
 
 class SessionLost(RequestFailed):

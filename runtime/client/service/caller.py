@@ -58,7 +58,8 @@ class Caller:
         collections: Callable[[], Mapping[str, CollectionInfo]],
         dial: Dial | None = None,
     ) -> None:
-        self._session, self._collections = session, collections
+        self._session = session
+        self._collections = collections
         self._groups: GroupSessions | None = None
         if GROUPS in collections() and isinstance(dial, Dialer) and dial.has_groups:
             from bloomish.runtime.client.service import groups  # most clients never need it
@@ -72,7 +73,8 @@ class Caller:
 
     def _signature(self, name: str) -> Signature:
         if self._welcomes != self._session.welcomes:
-            self._welcomes, self._signatures = self._session.welcomes, {}
+            self._welcomes = self._session.welcomes
+            self._signatures = {}
         if name not in self._signatures:
             if name not in (known := callable_inputs(self._collections())):
                 raise BadCall(
@@ -89,18 +91,23 @@ class Caller:
         signature = self._signature(name)
         if not named and timeout == USUAL and self._groups is None:
             self._prepare_plain_calls(signature)
-        key, latest = named.pop("idempotency_key", None), named.pop("latest", False)
+        key = named.pop("idempotency_key", None)
+        latest = named.pop("latest", False)
         own = "session" not in named
         token = self.token if own else Token.read(named.pop("session"))
-        caller, cursor = named.pop(CALLER, ""), named.pop(signature.cursor_option, None)
+        caller = named.pop(CALLER, "")
+        cursor = named.pop(signature.cursor_option, None)
         limit = signature.page_size(named.pop(signature.limit_option, None))
-        in_order, is_repeated = named.pop(SORTED, None), named.pop(REPEATED, False)
+        in_order = named.pop(SORTED, None)
+        is_repeated = named.pop(REPEATED, False)
         arguments = signature.arguments(values, named, caller)
         after = signature.page_start(cursor, arguments)
         _check_options(signature, key, latest, timeout)
         id_ = "" if signature.is_query or key is not None else new_ids(1)[0]
         attempts = Attempts(signature, arguments, token, id_, False, latest, after)
-        attempts.caller, attempts.unanswered, attempts.limit = caller, is_repeated, limit
+        attempts.caller = caller
+        attempts.unanswered = is_repeated
+        attempts.limit = limit
         if key is not None:
             attempts.use_key(key, in_order and signature.arguments(in_order, {}, caller))
         return await self._finish(attempts, timeout or LONGEST, own)
@@ -150,9 +157,11 @@ class Caller:
 
         `first` is the first attempt, if the caller has sent it already.
         """
-        name, read_only = attempts.signature.name, attempts.signature.is_query
+        name = attempts.signature.name
+        read_only = attempts.signature.is_query
         time = asyncio.get_running_loop().time
-        end, left = first.deadline if first else time() + timeout, timeout
+        end = first.deadline if first else time() + timeout
+        left = timeout
         while True:
             session = self._session
             if first is None:
@@ -221,7 +230,8 @@ class Caller:
     async def _answers(
         self, name: str, values: Sequence[object], named: dict[str, Any]
     ) -> AsyncIterator[Ok[Any]]:
-        rows, timeout = None, named.pop("timeout", LONGEST)
+        rows = None
+        timeout = named.pop("timeout", LONGEST)
         async with aclosing(self.moments(name, values, named)) as moments:
             async for _ in moments:
                 answer = await self.ask(name, values, dict(named), timeout)
@@ -237,7 +247,8 @@ class Caller:
         """Yield whenever a watch must run its query: at once, and after each possible change."""
         time = asyncio.get_running_loop().time
         while True:
-            next_run, change = time() + PAUSE, self._change(name, values, named)
+            next_run = time() + PAUSE
+            change = self._change(name, values, named)
             try:
                 yield
                 if change is not None:
@@ -275,7 +286,8 @@ class Caller:
         The service refuses a successful dry run with the reason `PASSED`.  That raises no error
         here.
         """
-        signature, id_ = Signature(EDIT, self._collections()), new_ids(1)[0]
+        signature = Signature(EDIT, self._collections())
+        id_ = new_ids(1)[0]
         try:
             await self.retry(Attempts(signature, (edit,), self.token, id_), timeout)
         except Refused as refusal:

@@ -23,7 +23,8 @@ from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.selection import Comparison, Selection
 from bloomish.runtime.network.framing import Malformed, pack, unpack
 
-FEED, CHANGES = f"{SERVING}.feed", f"{SERVING}.changes"
+FEED = f"{SERVING}.feed"
+CHANGES = f"{SERVING}.changes"
 PAUSE = 0.05
 """Seconds between two polls of a feed without news."""
 
@@ -211,7 +212,8 @@ class _Group:
         for name, size in self._keys.items():
             rows = await self._node._session.rows("contents", name)
             tables[name] = {pack(row[:size]): row for row in rows}
-        place, connection = _Place(span.cluster, span.origin, span.end), self._connection
+        place = _Place(span.cluster, span.origin, span.end)
+        connection = self._connection
         self._stay(connection)
         end = (await self._select())[0].end
         while place.number < end:
@@ -260,7 +262,8 @@ async def changes(node: Client, after: str | None) -> AsyncIterator[RowChange]:
             for at, group in enumerate(groups):
                 is_within_a_round = True
                 while is_within_a_round:
-                    found, is_within_a_round = await group.after(places[at]), False
+                    found = await group.after(places[at])
+                    is_within_a_round = False
                     forms = group.rows
                     for _, number, _, table, old, new, is_last in found:
                         places[at] = places[at]._replace(number=number + 1)

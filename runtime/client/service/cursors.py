@@ -26,8 +26,9 @@ from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.service.answers import BadCall
 from bloomish.runtime.network.framing import Malformed, pack, unpack
 
-WHOLE_ROW, BOUNDARY = 0, 1
-"""The two formats of cursors."""
+# The two formats of cursors.
+WHOLE_ROW = 0
+BOUNDARY = 1
 AT_THE_END = 40
 """If no row follows a page, its cursor keeps at most this many characters of the last row's value
 in the last sort column.
@@ -51,13 +52,19 @@ class Pages:
         collections: Mapping[str, CollectionInfo],
         plain: Callable[[Any, int], Any],
     ) -> None:
-        self._query, self._parameters, self._plain = query, parameters, plain
+        self._query = query
+        self._parameters = parameters
+        self._plain = plain
         size, row = collections[page_input(query)].columns[-2:]
         assert isinstance(size.type, ir.Plain) and isinstance(row.type, ir.TupleOf)
-        self.size, self._row = int(size.type.choices[0]), row.type
-        self._order, self._places = "", list[int]()
-        """The order, such as "-at" for `by="-at"`, and the column positions in the order in which
-        they are compared.  Both stay empty with an older node, which does not send them.
+        self.size = int(size.type.choices[0])
+        self._row = row.type
+        self._order = ""
+        """The order, such as "-at" for `by="-at"`.  It stays empty with an older node, which does
+        not send it.
+        """
+        self._places = list[int]()
+        """The column positions, in the order in which they are compared.  Empty with an older node.
         """
         self._sorted: tuple[tuple[int, bool], ...] = ((0, False),)
         """The position of each sort column, and whether it descends."""

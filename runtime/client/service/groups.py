@@ -27,7 +27,8 @@ class GroupSessions:
     """
 
     def __init__(self, main: Session, dialer: Dialer) -> None:
-        self._main, self._dialer = main, dialer
+        self._main = main
+        self._dialer = dialer
         self._routes: Routes | None = None
         self._sessions: dict[str, Session] = {}
         self._tasks: dict[str, tuple[asyncio.Task[None], float]] = {}
@@ -41,7 +42,8 @@ class GroupSessions:
         role = self._routes.role(attempts.signature.name, attempts.next_id, attempts.arguments)
         if role not in self._sessions:
             await self._once(role, lambda: self._open(role), seconds)
-        session, name = self._sessions.get(role, self._main), attempts.signature.name
+        session = self._sessions.get(role, self._main)
+        name = attempts.signature.name
         # During an upgrade the groups may differ.  The main node then checks the versions.
         mine, theirs = (one.welcome["collections"].get(name) for one in (self._main, session))
         return session if mine == theirs else self._main

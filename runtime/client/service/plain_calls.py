@@ -41,7 +41,8 @@ class PlainCalls(PlainRequests):
     _caller: Calling
 
     def __new__(cls, caller: Calling, loop: asyncio.AbstractEventLoop) -> Self:
-        merged, new_ok = partial(_merged, caller), partial(tuple.__new__, Ok)
+        merged = partial(_merged, caller)
+        new_ok = partial(tuple.__new__, Ok)
         self = super().__new__(cls, Service(caller, merged, new_ids, new_ok, _unpack_rows), loop)
         self._caller = caller
         return self

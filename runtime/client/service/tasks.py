@@ -96,7 +96,9 @@ class _Task:
         functions: Mapping[str, Callable[..., Any]],
         running: Counter[str],
     ) -> None:
-        self.declared, self._functions, self._running = declared, functions, running
+        self.declared = declared
+        self._functions = functions
+        self._running = running
         self._attempts = asyncio.Semaphore(declared.concurrency or AT_ONCE)
         self._places = asyncio.Semaphore(declared.concurrency or MOST_FUNCTIONS)
         """One place for each function that may run.  A function keeps its place until it ends, even
@@ -108,7 +110,8 @@ class _Task:
 
         Return None if the row is no longer due by then.
         """
-        name, seconds = self.declared.name, self.declared.seconds
+        name = self.declared.name
+        seconds = self.declared.seconds
         if (function := self._functions.get(part(name, RUN))) is None:
             raise NodeUnavailable("the version that this replica waits for lacks its function")
         async with self._attempts:
@@ -141,7 +144,10 @@ class _Runner:
     def __init__(
         self, node: RemoteNode, tasks: Mapping[str, _Task], log: logging.Logger, log_rows: bool
     ) -> None:
-        self._node, self._tasks, self._log, self._log_rows = node, tasks, log, log_rows
+        self._node = node
+        self._tasks = tasks
+        self._log = log
+        self._log_rows = log_rows
         self._wanted: set[tuple[str, str]] = set()
         self.under_way: dict[str, asyncio.Task[None]] = {}
         """The attempts that wait or run, by the key of their row."""
@@ -153,18 +159,24 @@ class _Runner:
             self.under_way[key] = asyncio.create_task(self._work(key, name, row))
 
     async def _work(self, key: str, name: str, row: tuple[Any, ...]) -> None:
-        error, kind, counts = "", "", self._tasks[name].declared.attempts > 0
+        error = ""
+        kind = ""
+        counts = self._tasks[name].declared.attempts > 0
         try:
             await self._attempt(key, name, row)
         except Refused as refusal:
             kind = "its result was refused"
             error = f"{kind}: {refusal.reason}"
         except NodeUnavailable as fault:  # the function is not to blame
-            error, kind, counts = repr(fault), type(fault).__name__, False
+            error = repr(fault)
+            kind = type(fault).__name__
+            counts = False
         except _AttemptFailed as fault:
-            error, kind = str(fault), fault.kind
+            error = str(fault)
+            kind = fault.kind
         except Exception as fault:
-            error, kind = _described(fault), type(fault).__name__
+            error = _described(fault)
+            kind = type(fault).__name__
         del self.under_way[key]
         with suppress(RequestFailed):  # the node has stopped
             if error:
@@ -182,7 +194,8 @@ class _Runner:
                 await self._node.insert(WORKED, [(key,)])
 
     async def _attempt(self, key: str, name: str, row: tuple[Any, ...]) -> None:
-        signature, task = Signature(result_input(name), self._node.collections), self._tasks[name]
+        signature = Signature(result_input(name), self._node.collections)
+        task = self._tasks[name]
         columns = CollectionInfo("", signature.parameters[:-1])
         if task.declared.function:
             (values,) = columns.received([row])
@@ -193,7 +206,8 @@ class _Runner:
                 raise _AttemptFailed(outcome)
             last = outcome.result
         else:  # the attempts are used up, and the row comes with the last error
-            (values,), last = columns.received([row[0]]), row[1]
+            (values,) = columns.received([row[0]])
+            last = row[1]
         arguments = signature.arguments((*values, last), {})
         await self._node.calls.retry(Attempts(signature, arguments, NEW, key, True), LONGEST)
 
@@ -215,7 +229,8 @@ async def _in_the_loop(function: Callable[[], Awaitable[object]]) -> _Outcome:
 
 async def _in_a_thread(function: Callable[[], object]) -> _Outcome:
     """Run a function in a thread that does not keep the process from ending."""
-    loop, ended = asyncio.get_running_loop(), asyncio.Event()
+    loop = asyncio.get_running_loop()
+    ended = asyncio.Event()
     outcome: list[_Outcome] = []
 
     def run() -> None:

@@ -9,7 +9,8 @@ from urllib.parse import quote, unquote
 
 from bloomish.runtime.client.errors import RequestFailed
 
-_NAME, _NUMBER = r"[A-Za-z0-9_.~%-]{0,400}", r"[0-9]{1,18}"
+_NAME = r"[A-Za-z0-9_.~%-]{0,400}"
+_NUMBER = r"[0-9]{1,18}"
 _FORM = re.compile(rf"{_NAME}!{_NUMBER}(!{_NAME}!{_NUMBER}){{0,100}}")
 _quoted = lru_cache(64)(partial(quote, safe=""))  # each write makes a token with the same names
 
@@ -36,11 +37,14 @@ class Token(str):
     @classmethod
     def of(cls, cluster: str, position: int, needs: Iterable[tuple[str, int]]) -> Token:
         """Return the token with these parts."""
-        pairs, text = sorted(needs), f"{_quoted(cluster)}!{position}"
+        pairs = sorted(needs)
+        text = f"{_quoted(cluster)}!{position}"
         for name, number in pairs:
             text += f"!{_quoted(name)}!{number}"
         token = cls(text)
-        token.cluster, token.position, token.needs = cluster, position, dict(pairs)
+        token.cluster = cluster
+        token.position = position
+        token.needs = dict(pairs)
         token.parts = (cluster, position, tuple(pairs))
         return token
 

@@ -190,9 +190,11 @@ class Signature:
                     "the service has forgotten the keys from before its upgrade",
                 )
             calls = [found for one in calls for found in one.before(change, newer, _default_of)]
-            newer, names = change.before, [one.name for one in change.before.columns]
-            for call in (one for one in calls if one.is_possible):
-                yield self._hash(key, names, call.arguments, call.caller)
+            newer = change.before
+            names = [one.name for one in change.before.columns]
+            for call in calls:
+                if call.is_possible:
+                    yield self._hash(key, names, call.arguments, call.caller)
 
     def _of_another_version(self, row: Sequence[Any]) -> Any:
         """Convert a row, which another version may have answered, to this version's columns."""
@@ -309,8 +311,12 @@ class Attempts:
         after: PageStart | None = None,
     ) -> None:
         self.input, self._page = after or PageStart(signature.name, ())
-        self.signature, self.arguments, self.token = signature, arguments, token
-        self.id, self._given, self._latest = id, given, latest
+        self.signature = signature
+        self.arguments = arguments
+        self.token = token
+        self.id = id
+        self._given = given
+        self._latest = latest
         self.unanswered = False
         """Whether an earlier attempt may have taken effect, or may still do so."""
         self.problem = ""
@@ -333,19 +339,23 @@ class Attempts:
 
     def use_key(self, key: str, in_order: Sequence[object] | None = None) -> None:
         """Derive the call's id from an idempotency key.  `in_order` is the option `SORTED`."""
-        self._key, self._given = _Key(key, in_order), True
+        self._key = _Key(key, in_order)
+        self._given = True
         self._plan_ids()
 
     def _plan_ids(self) -> None:
         assert self._key is not None
-        (key, in_order), signature, caller = self._key, self.signature, self.caller
+        key, in_order = self._key
+        signature = self.signature
+        caller = self.caller
         # Release 0.5.0 has hashed the members of an object in the order in which they came.
         spellings = [in_order] if in_order and signature.can_recall else []
         spellings.append(self.arguments)
         ids = [signature.id_of(key, one, caller) for one in spellings]
         ids += (id_ for one in spellings for id_ in signature.earlier_ids(key, one, caller))
         self.id, *recalls = dict.fromkeys(ids)
-        self._recalls, self._is_checked = recalls, signature.earlier is not None
+        self._recalls = recalls
+        self._is_checked = signature.earlier is not None
 
     @property
     def next_id(self) -> str:
@@ -354,7 +364,8 @@ class Attempts:
 
     def upgrade(self, signature: Signature) -> None:
         """Go on with the signature of a new connection, or raise RequestFailed."""
-        old, caller = self.signature, self.caller
+        old = self.signature
+        caller = self.caller
         kept = {one.name for one in signature.parameters}
 
         pairs = zip(signature.parameters, old.parameters, strict=False)

@@ -69,11 +69,13 @@ class Entries:
         self, size: int = 1000, *, prefix: Any = None, start: Any = None, end: Any = None
     ) -> AsyncIterator[dict[Any, Any]]:
         """Yield the items in pages.  Each page is read at a moment of its own."""
-        size, after = checked_count("size", size), None
+        size = checked_count("size", size)
+        after = None
         while page := await self.items(
             prefix=prefix, start=start, end=end, after=after, limit=size
         ):
-            after, is_last = next(reversed(page)), len(page) < size
+            after = next(reversed(page))
+            is_last = len(page) < size
             yield page
             if is_last:
                 return

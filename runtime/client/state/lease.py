@@ -29,9 +29,10 @@ GOODBYE = 1.0
 """Seconds to wait for the answer when a lease is given back.  Without an answer, the lease expires
 by itself."""
 
-FIRST, PATIENCE = 2.0, 10.0
-"""Seconds that the first answer may take: at least FIRST, however short the timeout is, and
-PATIENCE if the timeout is 0."""
+FIRST = 2.0
+"""Seconds that the first answer may take, however short the timeout is."""
+PATIENCE = 10.0
+"""Seconds that the first answer may take if the timeout is 0."""
 
 Thing = TypeVar("Thing")
 
@@ -74,7 +75,8 @@ async def leased(
     loop = asyncio.get_running_loop()
     pause = ttl / RENEWALS
     asking = asyncio.Lock()
-    said, silence = "", NodeUnavailable(what)
+    said = ""
+    silence = NodeUnavailable(what)
 
     async def attempt(
         how: Callable[[float], Awaitable[Thing | None]], seconds: float
@@ -108,7 +110,8 @@ async def leased(
                 # in between.
                 lasts(answer[1] if _is_same(answer[0], thing) else loop.time())
 
-    answer, end = None, inf
+    answer = None
+    end = inf
     if timeout is not None:
         assert ask_once is not None
         end = loop.time() + checked_seconds("timeout", timeout, endless=True)

@@ -70,7 +70,8 @@ class Lock:
 
     @asynccontextmanager
     async def _hold(self) -> AsyncIterator[Held]:
-        lock, claim = self._prefix + self.name, token_hex(8)
+        lock = self._prefix + self.name
+        claim = token_hex(8)
 
         is_in_line = False
 

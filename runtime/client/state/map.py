@@ -25,7 +25,8 @@ class Map(Entries):
 
         With `ttl`, the key is deleted after that many seconds, unless it is changed before.
         """
-        key, value = checked_key(key), checked_value(value)
+        key = checked_key(key)
+        value = checked_value(value)
         if ttl is None and "unextended" in self._node.collections:
             await self._node.ask("map.put_item", self.name, key, value)
         else:

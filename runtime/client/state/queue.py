@@ -91,7 +91,9 @@ class Queue:
         most = 0 if max_attempts is None else checked_count("max_attempts", max_attempts)
         if most or timeout is not None:
             offered(self._node, "queue.fetch", "`max_attempts`" if most else "a timeout")
-        worker, job, is_known = token_hex(8), None, False
+        worker = token_hex(8)
+        job = None
+        is_known = False
 
         async def ask(timeout: float, wait: bool = True) -> Job | None:
             nonlocal is_known

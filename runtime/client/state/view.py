@@ -23,8 +23,10 @@ from bloomish.runtime.client.state.asking import Asking
 from bloomish.runtime.client.state.keys import Keys
 from bloomish.runtime.evaluate.evaluator import Row
 
-STEP, RUN = 2000, 20_000
-"""How many rows are handled at once, and how many are sorted at once."""
+STEP = 2000
+"""How many rows are handled at once."""
+RUN = 20_000
+"""How many rows are sorted at once."""
 COPIED = 10_000
 """A watch that does not show the current rows keeps a copy of them, if there are at most this
 many."""
@@ -130,7 +132,8 @@ class View:
             _apply(some, copy)
             if not since:
                 yield some
-        is_copy_ahead, cursor = since not in (None, cursor), since or cursor
+        is_copy_ahead = since not in (None, cursor)
+        cursor = since or cursor
         while True:
             if rows := await self._patiently(
                 self._request, "range_changes", cursor, not is_copy_ahead
@@ -177,7 +180,8 @@ def _apply(changes: Sequence[Row], copy: dict[Any, Row] | None) -> None:
 
 async def _differences(copy: dict[Any, Row], rows: list[Row]) -> list[Row]:
     """Return the changes that lead from a copy to these rows.  Keys that are gone come first."""
-    left, changed = dict(copy), list[Row]()
+    left = dict(copy)
+    changed = list[Row]()
     async for some in _in_order(rows):
         # Compare by `repr`, because `1 == True` in Python.
         changed += (row for row in some if repr(left.pop(row[0], None)) != repr(row))

@@ -105,7 +105,8 @@ class _Call:
     """The types and the methods of one operation or query."""
 
     def __init__(self, service: Written, operation: ir.Operation, names: _Names) -> None:
-        self._operation, self._declared = operation, service.collections[operation.name]
+        self._operation = operation
+        self._declared = service.collections[operation.name]
         columns = self._declared.columns
         self._parameters = columns[: len(columns) - operation.has_caller]
         answer = service.collections.get(part(operation.name, ANSWER))
@@ -133,9 +134,11 @@ class _Call:
         yield f"const {self._shape}: CallShape = {json.dumps(call)};"
 
     def methods(self, name: str, members: _Names) -> Iterator[str]:
-        kind, row = self._operation.kind, self._row
+        kind = self._operation.kind
+        row = self._row
         word = "Operation" if kind == "operation" else "Page" if self._has_pages else ""
-        answer, options = f"{word}Answer<{row}>", f"options: {word or 'Query'}Options = {{}}"
+        answer = f"{word}Answer<{row}>"
+        options = f"options: {word or 'Query'}Options = {{}}"
         given = f"args: {self._arguments}"
         optional = given + " = {}" * all(map(_may_be_omitted, self._parameters))
         doc = self._declared.doc or f"Call the {kind}."
@@ -178,7 +181,8 @@ def _type(type_: ir.Type, is_given: bool) -> str:
     With `is_given`, return the type that a caller may pass.
     """
     kind, parts = shape(type_)
-    inner, readonly = [_type(one, is_given) for one in parts], "readonly " * is_given
+    inner = [_type(one, is_given) for one in parts]
+    readonly = "readonly " * is_given
     if kind == "optional":
         return f"{inner[0]} | null"
     if kind == "list":
