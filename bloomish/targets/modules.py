@@ -174,8 +174,10 @@ def _refuse_exception(error: BaseException, file: str) -> NoReturn:
     else:
         # Python 3.14 wraps this message in another one.
         text = re.sub(r"^cannot use .* \((unhashable type: .*)\)$", r"\1", str(error))
-        what, fix = f"{type(error).__name__}: {text}", ""
+        what = f"{type(error).__name__}: {text}"
+        fix = ""
         for pattern, known, hint in _HINTS:
             if pattern.search(str(error)):
-                code, fix = known, hint
+                code = known
+                fix = hint
     raise ProgramError(span, what, fix, code=code) from error

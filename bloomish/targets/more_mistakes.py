@@ -20,7 +20,8 @@ _DEFINITIONS = (ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
 
 def more_mistakes(first: ProgramError, text: str, names: dict[str, Any]) -> list[ProgramError]:
     """Return the further mistakes of a file, whose globals are `names`, in the order of lines."""
-    file, found = names["__file__"], [first]
+    file = names["__file__"]
+    found = [first]
     statements = ast.parse(text).body
     wrong = _around(statements, first, file)
     if not isinstance(wrong, ast.ClassDef):

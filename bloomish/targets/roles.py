@@ -115,7 +115,8 @@ def roles(target: Target, nodes: Sequence[str] = ()) -> Roles:
         for role in deployment.roles:
             groups = _groups(role, rosters[role.name], bool(nodes)) if role.members else {}
             rosters[role.name] = tuple(groups) or rosters[role.name]
-            program, externals = programs[role.name], target.cluster.externals[role.name]
+            program = programs[role.name]
+            externals = target.cluster.externals[role.name]
             found.append(Role(role.name, program, externals, rosters[role.name], groups))
         return Roles(deployment.name, target, tuple(found), rosters)
     if len(target.programs) != 1:
@@ -195,7 +196,8 @@ def unfilled_rosters(target: Target) -> tuple[str, ...]:
     rosters = [one for one in program.collections if one.kind == "roster"]
     if program.service or not rosters:
         return ()
-    first, name = rosters[0], program.name
+    first = rosters[0]
+    name = program.name
     warning = Diagnostic(
         "unfilled-roster",
         first.span if first.span.file == program.span.file else program.span,
