@@ -47,7 +47,8 @@ def with_columns(
 
     The evidence begins with the types that are `given`.
     """
-    names, types = _names(program), _types(program, given or {})
+    names = _names(program)
+    types = _types(program, given or {})
     collections = tuple(
         replace(
             one,
@@ -103,7 +104,8 @@ def _types(program: ir.Program, given: Mapping[Place, ir.Type]) -> Types:
         for read in (place, *((number, name) for name in variables_of(value))):
             readers[read].append(index)
     # Iterate over the values to a fixpoint, but revisit only values whose evidence has grown.
-    due, waiting = [(0, index) for index in range(len(values))], set(range(len(values)))
+    due = [(0, index) for index in range(len(values))]
+    waiting = set(range(len(values)))
     while due:
         sweep, index = heappop(due)
         waiting.remove(index)

@@ -20,7 +20,8 @@ def program_name(filename: str, otherwise: str) -> str:
 
 def unique(stem: str, taken: set[str]) -> str:
     """Return `stem`, with a number appended if it is taken.  Add the result to `taken`."""
-    name, number = stem, 1
+    name = stem
+    number = 1
     while name in taken:
         number += 1
         name = f"{stem}_{number}"

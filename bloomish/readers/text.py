@@ -137,7 +137,8 @@ def lines(
             yield from some
             continue
         for line in some:
-            number, in_cell = number + 1, quotes % 2
+            number = number + 1
+            in_cell = quotes % 2
             quotes += line.count('"') if verbatim else 0
             try:
                 if "\0" in line and (not verbatim or "\0" in "".join(line.split('"')[in_cell::2])):

@@ -178,7 +178,8 @@ class _Parser:
         if self.kind != "word" or self.after != "(":
             raise self.wrong("a predicate")
         args: list[ir.HeadArg] = []
-        name, time = self.take(), ""
+        name = self.take()
+        time = ""
         self.expect("(")
         while not self.takes(")"):
             if args and not self.takes(","):

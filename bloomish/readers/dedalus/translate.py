@@ -103,7 +103,8 @@ def _without_unknown(rule: ir.Rule) -> tuple[ir.Rule, list[Warn]]:
     """Replace variables that only occur in a negated predicate by `_`, and warn of them."""
     told = (one for one in rule.body if not isinstance(one, ir.Atom) or not one.negated)
     known = frozenset().union(*map(variables_of, (*rule.args, *told)))
-    body, warnings = [], []
+    body = []
+    warnings = []
     for literal in rule.body:
         if isinstance(literal, ir.Atom):
             free = [x for x in literal.args if isinstance(x, ir.Var) and x.name not in known]
@@ -131,10 +132,13 @@ def _over_distinct(rule: ir.Rule) -> list[ir.Rule]:
 def _carried(program: ir.Program) -> ir.Program:
     """Add a hidden channel for each predicate that is sent, and the rule that delivers its rows."""
     declared = {one.name: one for one in program.collections}
-    rules, channels, arrivals = [], {}, []
+    rules = []
+    channels = {}
+    arrivals = []
     for rule in program.rules:
         if rule.op == "<~":
-            of, span = declared[rule.head], rule.span
+            of = declared[rule.head]
+            span = rule.span
             rule = replace(rule, head=f"{of.name}@async")
             if rule.head not in channels:
                 columns = (replace(of.columns[0], type=ADDRESS), *of.columns[1:])

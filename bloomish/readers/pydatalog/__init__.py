@@ -64,7 +64,8 @@ def read(text: str, filename: str = "") -> Compiled:
 def _apart(rules: list[ir.Rule], facts: list[ir.Facts]) -> tuple[list[ir.Rule], list[ir.Facts]]:
     """Move the facts of each relation that also has rules to a table of their own."""
     derived = {rule.head: rule for rule in rules}
-    kept, links = [], {}
+    kept = []
+    links = {}
     for fact in facts:
         if (rule := derived.get(fact.collection)) is not None:
             fact = replace(fact, collection=given(rule.head))

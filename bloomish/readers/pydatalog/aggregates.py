@@ -32,7 +32,8 @@ def aggregate_of(node: ast.expr) -> str:
 
 def aggregated(function: ir.Atom, call: ast.Call, body: Body) -> list[ir.Rule]:
     """Return the rules for a clause that aggregates the value of a function for each key."""
-    name, keys = aggregate_of(call), function.args[:-1]
+    name = aggregate_of(call)
+    keys = function.args[:-1]
     rule = ir.Rule("", function.collection, keys, "<=", (*body.literals,), span=function.span)
     given = {one.arg: one.value for one in call.keywords}
     if "key" in given and _REQUIRED[name]:  # the older name of the first argument
@@ -51,7 +52,8 @@ def aggregated(function: ir.Atom, call: ast.Call, body: Body) -> list[ir.Rule]:
     def head(value: ir.HeadArg, *read: ir.Literal) -> ir.Rule:
         return replace(rule, args=(*keys, value), body=read or rule.body)
 
-    values, order = tuple(map(body.term, call.args)), terms("order_by")
+    values = tuple(map(body.term, call.args))
+    order = terms("order_by")
     value = values[0] if values else None
     helper = f"{rule.head.partition('[')[0]}_rows/{rule.span.line}.{rule.span.column}"
     match name:
@@ -73,7 +75,8 @@ def aggregated(function: ir.Atom, call: ast.Call, body: Body) -> list[ir.Rule]:
             per = ir.TupleExpr(group) if group else None
             return [head(ir.Aggregate("index", ir.TupleExpr((*order, *rest)), per))]
         case "running_sum":
-            group, (rows, pair, last) = terms("group_by"), map(body.new, ("rows", "pair", "total"))
+            group = terms("group_by")
+            rows, pair, last = map(body.new, ("rows", "pair", "total"))
             items = ir.Aggregate("collect", ir.TupleExpr((*order, ir.TupleExpr(keys), *values)))
             read = ir.Atom(helper, (*(ir.Wild() for _ in group), rows), span=rule.span)
             each = ir.Each((pair,), ir.Call("running", (rows,)), rule.span)

@@ -39,8 +39,10 @@ def with_demand(
             guards[place].insert(0, ir.Atom(given(rule.head), (*keys, ir.Wild()), negated=True))
     rules = [*rules, *later.helpers]
     needed = _needed([replace(x, body=(*x.body, *guards[n])) for n, x in enumerate(rules)])
-    found, calls = [], list(facts)
-    cycles, outer = cycles_of(rules), []
+    found = []
+    calls = list(facts)
+    cycles = cycles_of(rules)
+    outer = []
     for place, rule in enumerate(rules):
         body = (*rule.body, *guards[place])
         if rule.head in needed:  # the guards come first, because they end a recursion
@@ -105,10 +107,11 @@ def _loosen(rules: list[ir.Rule], calls: Iterable[int]) -> None:
     }
     for place in calls:
         rule = rules[place]
-        for one in rule.body[::-1] if rule.head in wrong else ():
-            if isinstance(one, ir.Atom) and one.collection in cycles[rule.head]:
-                fewer = replace(rule, body=_runnable([x for x in rule.body if x is not one]))
-                rule = fewer if is_safe(fewer) and fewer.body else rule
+        if rule.head in wrong:
+            for one in rule.body[::-1]:
+                if isinstance(one, ir.Atom) and one.collection in cycles[rule.head]:
+                    fewer = replace(rule, body=_runnable([x for x in rule.body if x is not one]))
+                    rule = fewer if is_safe(fewer) and fewer.body else rule
         rules[place] = rule
 
 
@@ -151,10 +154,12 @@ def _offers(rules: Sequence[ir.Rule]) -> dict[tuple[str, int], int]:
         bound = set[str]()
         passed = set() if is_query(rule.head) else {x for a in rule.args for x in variables_of(a)}
         for literal in rule.body:
-            for place, arg in enumerate(literal.args) if isinstance(literal, ir.Atom) else ():
-                names, column = variables_of(arg), (getattr(literal, "collection", ""), place)
-                offer = (names <= bound) + (names <= bound | passed)
-                found[column] = min(found.get(column, offer), offer)
+            if isinstance(literal, ir.Atom):
+                for place, arg in enumerate(literal.args):
+                    names = variables_of(arg)
+                    column = (getattr(literal, "collection", ""), place)
+                    offer = (names <= bound) + (names <= bound | passed)
+                    found[column] = min(found.get(column, offer), offer)
             bound |= variables_of(literal)
     return found
 

@@ -130,7 +130,8 @@ class Body:
 
     def _matched(self, atom: ir.Atom) -> None:
         """Add an atom. A tuple in it is a pattern, whose items are compared one by one."""
-        args, tests = [*atom.args], list[ir.Literal]()
+        args = [*atom.args]
+        tests = list[ir.Literal]()
         for place, arg in enumerate(atom.args):
             if self._is_pattern(arg):
                 args[place] = whole = self.new("tuple")
@@ -179,9 +180,13 @@ class Body:
 
     def _negated(self, node: ast.expr, span: ir.Span) -> None:
         """Add a negation. Variables that only occur inside it stand for any value."""
-        before, bound, self.literals = self.literals, self._bound, []
+        before = self.literals
+        bound = self._bound
+        self.literals = []
         self.read(node)
-        inside, self.literals, self._bound = self.literals, before, bound
+        inside = self.literals
+        self.literals = before
+        self._bound = bound
         uses = _names(node)
         own = {name for name in uses if uses[name] == self._uses[name]}
         match inside:

@@ -45,7 +45,8 @@ def cycles_of(rules: Sequence[ir.Rule]) -> dict[str, set[str]]:
 
 def overriding(rules: Sequence[ir.Rule]) -> Overriding:
     """Return the guards for the clauses of all functions that have several."""
-    cycles, clauses = cycles_of(rules), dict[str, list[int]]()
+    cycles = cycles_of(rules)
+    clauses = dict[str, list[int]]()
     for place, rule in enumerate(rules):
         clauses.setdefault(rule.head, []).append(place)
     found = Overriding()
@@ -55,7 +56,8 @@ def overriding(rules: Sequence[ir.Rule]) -> Overriding:
         tests = [_Applies(rules[place], place, cycles[head]) for place in places]
         found.helpers += [one.helper for one in tests[1:] if one.helper]
         for number, earlier in enumerate(tests):
-            keys, later = earlier.rule.args[:-1], tests[number + 1 :]
+            keys = earlier.rule.args[:-1]
+            later = tests[number + 1 :]
             found.guards[places[number]] = [one.at(keys, negated=True) for one in later]
         for number, test in enumerate(tests):
             if number and not test.exact:
@@ -112,7 +114,8 @@ def _without_calls(
     body: Body, keys: Sequence[ir.HeadArg], cycle: Container[str]
 ) -> Iterator[ir.Literal]:
     """Yield the literals that neither call a function of a cycle nor use the result of a call."""
-    known, lost = {name for key in keys for name in variables_of(key)}, set[str]()
+    known = {name for key in keys for name in variables_of(key)}
+    lost = set[str]()
     for literal in body:
         names = variables_of(literal)
         if names & lost or (isinstance(literal, ir.Atom) and literal.collection in cycle):

@@ -38,7 +38,8 @@ class Source:
 
     def statement(self, node: ast.stmt) -> None:
         """Read one statement."""
-        queries, rules = self.queries, len(self.rules)
+        queries = self.queries
+        rules = len(self.rules)
         body = Body(node, self.text, self.constants)
         match node:
             case ast.Import(names=[ast.alias(name="pyDatalog")]) | ast.Pass():
@@ -50,7 +51,10 @@ class Source:
             ):
                 return
             case ast.Expr(ast.Call(func=ast.Attribute(attr="clear"))):
-                self.rules, self.facts, self.queries, self.late = [], {}, 0, []
+                self.rules = []
+                self.facts = {}
+                self.queries = 0
+                self.late = []
                 self.defined = set()
                 return
             case ast.Assign(targets=[ast.Name(id=name)], value=value):
@@ -103,12 +107,15 @@ class Source:
     def check_names(self) -> None:
         """Reject a negation or a query of something that nothing defines, as pyDatalog does."""
         known = self.defined | {rule.head for rule in self.rules}
-        for atom in (one for rule in self.rules for one in rule.body if isinstance(one, ir.Atom)):
-            if atom.collection not in known:
-                alike = get_close_matches(atom.collection, sorted(self.defined), 1)
-                fix = "state a fact of it, which you may remove again: `+p(1)`, then `-p(1)`"
-                what = f"no fact or clause defines `{atom.collection}`"
-                raise refusal(atom.span, what, f"did you mean `{alike[0]}`?" if alike else fix)
+        for rule_1_ in self.rules:
+            for atom in rule_1_.body:
+                if not isinstance(atom, ir.Atom):
+                    continue
+                if atom.collection not in known:
+                    alike = get_close_matches(atom.collection, sorted(self.defined), 1)
+                    fix = "state a fact of it, which you may remove again: `+p(1)`, then `-p(1)`"
+                    what = f"no fact or clause defines `{atom.collection}`"
+                    raise refusal(atom.span, what, f"did you mean `{alike[0]}`?" if alike else fix)
 
     def _head(self, node: ast.expr, body: Body) -> ir.Atom:
         atom = body.atom(node)

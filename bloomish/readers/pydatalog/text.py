@@ -53,7 +53,8 @@ class Text:
             with warnings.catch_warnings(action="ignore"):
                 self.statements = ast.parse("\n".join(self.lines)).body
         except (SyntaxError, ValueError) as error:
-            line, what = getattr(error, "lineno", None) or 2, getattr(error, "msg", error)
+            line = getattr(error, "lineno", None) or 2
+            what = getattr(error, "msg", error)
             span = self._span(line, line, getattr(error, "offset", None) or 1)
             raise refusal(span, f"this is not pyDatalog text: {what}") from error
         except (RecursionError, MemoryError) as error:
@@ -95,7 +96,8 @@ def conjuncts(node: ast.expr) -> list[ast.expr]:
 
 
 def _depth(statement: ast.AST) -> int:
-    depth, level = 0, [statement]
+    depth = 0
+    level = [statement]
     while level:
         joined = (conjuncts(one) if isinstance(one, ast.expr) else [one] for one in level)
         level = [inner for one in chain(*joined) for inner in ast.iter_child_nodes(one)]

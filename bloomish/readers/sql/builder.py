@@ -84,7 +84,8 @@ class Builder:
 
     def within(self, statement: Statement, name: str) -> Builder:
         """Return a builder for one statement, which adds to the same program."""
-        places, span = statement.places, statement.span
+        places = statement.places
+        span = statement.span
         return replace(self, places=places, span=span, view=self.name(name), ctes={}, gaps=[])
 
     def table(self, name: str, node: exp.Expr) -> SqlRelation:
@@ -161,7 +162,8 @@ class Builder:
         op: ir.Operator = "<=",
     ) -> None:  # fmt: skip
         """Add a rule in a short form, unless it can never derive anything."""
-        args, body = tuple(args), tuple(body)
+        args = tuple(args)
+        body = tuple(body)
         real = tuple(one for one in body if getattr(one, "collection", "") not in self.beliefs)
         short = tidy(args, real, self.lookups)
         if short is None:
@@ -226,7 +228,8 @@ class Builder:
                 if not isinstance(literal, ir.Atom) or literal.collection not in self.lookups:
                     needed += parts(literal)
         given = [*atom.args[: choice.order], atom.args[-1]]
-        picked, before = variables_of(atom.args[-2]), body[:number]
+        picked = variables_of(atom.args[-2])
+        before = body[:number]
         left = [one for one in self._left_open(given, needed, before) if variables_of(one) & picked]
         return choice.tie(self.missing(given, left, before)) if left else None
 
@@ -234,7 +237,9 @@ class Builder:
         self, given: Iterable[ir.HeadArg], needed: Iterable[ir.HeadArg], body: Body
     ) -> list[ir.Expr]:
         """Return the columns that the expressions `needed` use, unless `given` determines them."""
-        covers, found, pending = determined(given, body, self.keys), [], [*needed]
+        covers = determined(given, body, self.keys)
+        found = []
+        pending = [*needed]
         while pending:
             one = pending.pop(0)
             if not covers(one):
@@ -327,7 +332,8 @@ class Builder:
         columns = [(n, one.column_type) for n, one in zip(relation.names, values, strict=True)]
         ids: tuple[ir.Expr, ...] = ()
         if self.exact and not relation.distinct and any(row.ids for row in relation.rows):
-            columns, ids = [*columns, (ROWID, "Any")], (self.var(ROWID),)
+            columns = [*columns, (ROWID, "Any")]
+            ids = (self.var(ROWID),)
         rows = []
         for row in relation.rows:
             head = [self.widened(x, one.type) for x, one in zip(row.values, values, strict=True)]
@@ -360,8 +366,10 @@ class Builder:
         shown = [value.expr for value in row.values]
         found = []
         for atom in row.body:
-            for key in self.keys.get(atom.collection, ()) if isinstance(atom, ir.Atom) else ():
-                chosen = [atom.args[place] for place in key]  # type: ignore[union-attr]
+            if not isinstance(atom, ir.Atom):
+                continue
+            for key in self.keys.get(atom.collection, ()):
+                chosen = [atom.args[place] for place in key]
                 if all(one in shown for one in chosen):
                     if all(map(determined(chosen, row.body, self.keys), shown)):
                         found.append(tuple(offset + shown.index(one) for one in chosen))

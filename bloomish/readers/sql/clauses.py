@@ -104,7 +104,8 @@ def determined(given: Iterable[ir.HeadArg], body: Iterable[ir.Literal], keys: Ke
         constant = isinstance(expr, ir.Const)
         return constant or expr in known or (bool(inner) and all(map(covers, inner)))
 
-    body, size = tuple(body), -1
+    body = tuple(body)
+    size = -1
     while size != len(known):
         size = len(known)
         known |= {x for one in known if isinstance(one, ir.TupleExpr) for x in one.items}

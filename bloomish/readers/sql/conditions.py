@@ -25,8 +25,10 @@ def filtered(frames: Iterable[Frame], clause: exp.Expr | None, builder: Builder)
     frames = list(frames)
     if clause is None:
         return frames
-    kept, test = frames, clause.this.unnest()
-    for part in test.flatten(unnest=False) if isinstance(test, exp.And) else [clause.this]:
+    kept = frames
+    test = clause.this.unnest()
+    and_parts = test.flatten(unnest=False) if isinstance(test, exp.And) else [clause.this]
+    for part in and_parts:
         if len(kept) > max(MOST_FRAMES, len(frames)):
             kept = [builder.one_frame(kept, "kept")]
         kept = [one for frame in kept for one in holds(part, frame, builder)]
@@ -138,7 +140,8 @@ def _asks(
         others = (exp.column(place, "?", quoted=True) for _, place in columns)
         pairs = zip(items, others, strict=False)
         tests = [compare.__class__(this=exp.paren(one), expression=other) for one, other in pairs]
-        test, answer = exp.and_(*tests, copy=False), not every
+        test = exp.and_(*tests, copy=False)
+        answer = not every
         if builder.exact and not exists:  # a comparison with NULL also decides
             test = exp.Is(this=exp.paren(test), expression=exp.Boolean(this=every))
             answer = False

@@ -94,7 +94,8 @@ def extended(table: Table, tree: exp.Expr, found: Words, places: Clauses) -> Tab
     """Return a table with the columns and keys that a statement adds to it."""
     outermost = (x for x in tree.find_all(exp.ColumnDef) if not x.find_ancestor(exp.ColumnDef))
     typed = {one.name.lower(): one for one in outermost}
-    columns, keys = {one.name: one for one in table.columns}, [*table.keys]
+    columns = {one.name: one for one in table.columns}
+    keys = [*table.keys]
     for item in _added(found):
         if after(item, "LIKE", "INHERITS") is not None:
             columns[OTHERS] = SqlColumn(OTHERS)

@@ -91,7 +91,9 @@ class _Splitter:
     """Goes through a script, one statement at a time."""
 
     def __init__(self, text: str, dialect: str, with_rows: bool) -> None:
-        self.text, self.dialect, self.with_rows = text, dialect, with_rows
+        self.text = text
+        self.dialect = dialect
+        self.with_rows = with_rows
         self.at = 0
         self.parts: list[str] = []
         self.delimiter = ";"
@@ -121,7 +123,8 @@ class _Splitter:
         self.at = end
 
     def _statement(self) -> None:
-        text, start = self.text, self.at
+        text = self.text
+        start = self.at
         routine = _ROUTINE.match(text, start)
         block = self.slashes and _BLOCK.match(text, start)
         if self.batches and (control := _CONTROL.match(text, start)):
@@ -169,7 +172,8 @@ class _Splitter:
         elif routine and not whole and not own:
             parts += [r"\bEND\s+(?:IF|LOOP|WHILE|REPEAT)\b", r"(?P<open>\b(?:BEGIN|CASE)\b|\()"]
             parts += [r"(?P<close>\bEND(?:\s+CASE)?\b|\))"]
-        depth, first = 0, None
+        depth = 0
+        first = None
         for found in re.compile("|".join(parts), _FLAGS).finditer(self.text, start):
             kind = found.lastgroup
             depth += (kind == "open") - (kind == "close")

@@ -55,9 +55,10 @@ def _known(here: scope.Scope) -> dict[str, Collection]:
     for base in here.bases:
         for cls in base.__mro__:
             inner = vars(cls).get("_bloomish_scope")
-            for declared in inner.statements.declared if inner is not None else ():
-                if isinstance(declared, Collection):
-                    by_name.setdefault(declared.name, declared)
+            if inner is not None:
+                for declared in inner.statements.declared:
+                    if isinstance(declared, Collection):
+                        by_name.setdefault(declared.name, declared)
     for declared in here.statements.declared:
         if isinstance(declared, Collection):
             by_name[declared.name] = declared

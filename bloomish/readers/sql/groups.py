@@ -108,8 +108,10 @@ class Groups:
 
     def add(self, asked: Asked, clause: Clause | None, whole: bool) -> None:
         """Add a collection that computes an aggregate for each group, and let the frame read it."""
-        builder, shown = self.builder, self.shown.values()
-        rows, ties = [], []
+        builder = self.builder
+        shown = self.shown.values()
+        rows = []
+        ties = []
         type_: ir.PlainName = "Any"
         for rest in _within(asked, self.rows, builder):
             head, type_, tie = _aggregate(asked, [*self.shown], rest, builder)
@@ -136,7 +138,8 @@ class Groups:
         self, atom: ir.Atom, asked: Asked, found: Value, columns: Columns
     ) -> tuple[ir.Atom, Value]:
         """Add SQL's result for the groups without rows: 0 for a count, and otherwise NULL."""
-        builder, keys = self.builder, self.frame.ids
+        builder = self.builder
+        keys = self.frame.ids
         counts = asked.how == "count"
         missing = replace(atom, args=(*atom.args[:-1], ir.Wild()), negated=True)
         rows: list[tuple[list[ir.Literal], list[ir.HeadArg]]] = [
@@ -169,7 +172,8 @@ def _aggregate(
     """
     if asked.argument is None or (asked.how == "count" and not asked.distinct):
         return ir.Aggregate("count"), "int", None
-    argument, tie = value(asked.argument, frame, builder), None
+    argument = value(asked.argument, frame, builder)
+    tie = None
     types: dict[str, ir.PlainName] = {"count": "int", "avg": "float"}
     type_ = types.get(asked.how, "Any" if argument.null else argument.type)
     given = [*keys, *(value(one, frame, builder).expr for one in asked.order)]
@@ -199,7 +203,8 @@ def _nodes(select: exp.Select) -> list[exp.Expr]:
 
 
 def _read(node: exp.Expr, builder: Builder) -> Asked:
-    function, test = node, None
+    function = node
+    test = None
     order: list[exp.Expr] = []
     while isinstance(function, exp.Filter | exp.WithinGroup):
         if isinstance(function, exp.Filter):
@@ -207,7 +212,8 @@ def _read(node: exp.Expr, builder: Builder) -> Asked:
         else:
             order = function.expression.expressions
         function = function.this
-    how, argument = _EXACT.get(type(function)), function.this
+    how = _EXACT.get(type(function))
+    argument = function.this
     distinct = isinstance(argument, exp.Distinct)
     several = distinct and (len(argument.expressions) > 1 or how in ("sum", "avg"))
     if how is None or function.expressions or several:
@@ -217,12 +223,14 @@ def _read(node: exp.Expr, builder: Builder) -> Asked:
     if isinstance(argument, exp.Limit):  # ARRAY_AGG(x ORDER BY y LIMIT n)
         argument = argument.this
     if isinstance(argument, exp.Order):
-        order, argument = argument.expressions, argument.this
+        order = argument.expressions
+        argument = argument.this
     if isinstance(function, exp.ArgMax | exp.ArgMin):
         order = function.expression.unnest().expressions or [function.expression]
     counts = how == "sum" and not builder.exact and _counts(argument)
     if counts or not isinstance(argument, exp.Expr) or isinstance(argument, exp.Star):
-        how, argument = "count" if counts else how, None
+        how = "count" if counts else how
+        argument = None
     picks = isinstance(function, PICKING) and not isinstance(node.parent, _ORDERLESS)
     by = tuple(one.this if isinstance(one, exp.Ordered) else one for one in order)
     return Asked(node, how, argument, distinct, test, by, picks)
@@ -245,7 +253,8 @@ def _keys(select: exp.Select, frame: Frame, builder: Builder) -> list[exp.Expr]:
     if group.args.get("all"):
         return [one for _, one in frame.items if not aggregates(one)]
     sets = (one for name in ("grouping_sets", "cube", "rollup") for one in group.args.get(name, ()))
-    parts, keys = [*group.expressions, *sets], dict[exp.Expr, None]()
+    parts = [*group.expressions, *sets]
+    keys = dict[exp.Expr, None]()
     while parts:
         part = parts.pop(0).unnest()
         if isinstance(part, exp.Rollup | exp.Cube | exp.GroupingSets):
@@ -276,7 +285,8 @@ def _ungrouped(select: exp.Select, groups: Groups, builder: Builder) -> list[Ask
     Some dialects allow an ungrouped column, and take any value of the group. If an unknown function
     is called on such a column, the function is taken to be an aggregate.
     """
-    rows, known = groups.rows, groups.frame.known
+    rows = groups.rows
+    known = groups.frame.known
     found: dict[exp.Expr, Asked] = {}
 
     def stops(node: exp.Expr) -> bool:

@@ -38,7 +38,8 @@ def not_code(dialect: str) -> str:
 
 def in_code(text: str, dialect: str, change: Callable[[str], str]) -> str:
     """Apply `change` to the parts of a text outside literals, quoted names and comments."""
-    parts, end = [], 0
+    parts = []
+    end = 0
     for found in re.finditer(not_code(dialect), text):
         parts += [change(text[end : found.start()]), found[0]]
         end = found.end()

@@ -76,7 +76,8 @@ def _over_all(
     first, last = len(compared) + len(by), len(compared) + len(columns) - 1
     builder.partitions[name] = first
     if chance:
-        by_row, text = chance == "row", ", ".join(order)
+        by_row = chance == "row"
+        text = ", ".join(order)
         choice = Choice(first + len(order), len(arguments), by_row, text, clause.span)
         builder.choices[name] = choice
     if numbers or not chance:
@@ -93,7 +94,9 @@ def windowed(select: exp.Select, frames: list[Frame], builder: Builder) -> list[
     named = {one.name.lower(): one.args for one in select.args.get("windows") or ()}
     clauses = [*select.expressions, select.args.get("qualify"), select.args.get("order")]
     for clause in clauses:
-        for node in clause.find_all(exp.Window) if clause is not None else ():
+        if clause is None:
+            continue
+        for node in clause.find_all(exp.Window):
             if node.find_ancestor(exp.Select) is select and node not in frames[0].known:
                 builder.judged_only(node, "a window function")
                 shared = named.get(str(node.args.get("alias") or "").lower(), {})

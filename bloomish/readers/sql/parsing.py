@@ -37,7 +37,8 @@ def parsed(
 
     If the statement cannot be parsed, return an opaque `exp.Command`, and perhaps an error.
     """
-    start, text = chunk[0].start, places.text[chunk[0].start : chunk[-1].end + 1]
+    start = chunk[0].start
+    text = places.text[chunk[0].start : chunk[-1].end + 1]
     command = exp.Command(this=chunk[0].text.upper(), expression=span.text)
     if _brackets(chunk) > BRACKETS:
         what = f"this statement exceeds the limit of {BRACKETS} brackets inside each other"
@@ -65,7 +66,8 @@ def parsed(
         return command, None
     what = str(details[0].get("description")).split(" but got <Token")[0].rstrip(".")
     line = min(places.line(start) + int(details[0].get("line") or 1) - 1, len(places.lines))
-    column, shown = int(details[0].get("col") or 0), places.lines[line - 1].strip()
+    column = int(details[0].get("col") or 0)
+    shown = places.lines[line - 1].strip()
     place = Span(places.filename, places.origin(line), column, shown)
     return command, refusal(place, f"this is not SQL: {what}")
 
@@ -165,7 +167,8 @@ def _prepare(tree: exp.Expr, offset: int, dialect: str) -> int:
 
     Its positions then refer to the whole text, and its long chains are balanced.
     """
-    deepest, pending = 0, [(tree, 1)]
+    deepest = 0
+    pending = [(tree, 1)]
     while pending:
         node, depth = pending.pop()
         deepest = max(deepest, depth)
@@ -188,7 +191,8 @@ def _balance(top: exp.Expr) -> None:
         return {k: v for k, v in node.args.items() if v and k not in ("this", "expression")}
 
     own = {name: top.args[name] for name in ("distinct", "safe") if name in top.args}
-    parts, node = [top.expression], top.this
+    parts = [top.expression]
+    node = top.this
     while type(node) is type(top) and options(node) == {k: v for k, v in own.items() if v}:
         parts.append(node.expression)
         node = node.this

@@ -77,7 +77,8 @@ class Clauses(Places):
         signs = {"(": 1, ")": -1}
         depth = sum(signs.get(token.text, 0) for token in self.tokens[first : last + 1])
         while depth < 0 < first and self.tokens[first - 1].text == "(":
-            first, depth = first - 1, depth + 1
+            first = first - 1
+            depth = depth + 1
         while depth > 0 and last + 1 < len(self.tokens):
             last += 1
             depth += signs.get(self.tokens[last].text, 0)

@@ -135,7 +135,8 @@ def _select(node: exp.Select, outer: Frame | None, builder: Builder) -> SqlRelat
     frames = filtered(windowed(node, frames, builder), node.args.get("qualify"), builder)
     distinct = node.args.get("distinct")
     if distinct is not None and (on := distinct.args.get("on")) is not None:
-        frames, distinct = _first(node, on, on.expressions, frames, builder), None
+        frames = _first(node, on, on.expressions, frames, builder)
+        distinct = None
     if (limit := _limit(node)) is not None:
         frames = _first(node, limit, [], frames, builder)
     rows = []

@@ -182,7 +182,8 @@ class _Reader:
 
     def view(self, statement: Statement) -> None:
         """Translate CREATE VIEW into a collection of that name, unless it is replaced later."""
-        tree, name = statement.tree, plain_name(statement.tree.this)
+        tree = statement.tree
+        name = plain_name(statement.tree.this)
         if id(statement) in self._done:
             return
         self._done.add(id(statement))
@@ -207,7 +208,8 @@ class _Reader:
         values = isinstance(tree.expression, exp.Values)
         found = stated(tree.expression, Frame(), builder) if values else None
         rows = (found or query(tree.expression, None, builder)).rows
-        table, facts = self.relations[name], []
+        table = self.relations[name]
+        facts = []
         named = filled_columns(tree) or table.names
         defaults = self._defaults(name, named, tree, builder)
         (target,) = table.rows

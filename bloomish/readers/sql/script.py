@@ -115,7 +115,8 @@ def read_script(
 
 def _statement(chunk: Sequence[Token], places: Clauses, dialects: Sequence[str]) -> Statement:
     start, end = chunk[0].start, chunk[-1].end + 1
-    span, said = places.at(start, end), _remark(chunk, places)
+    span = places.at(start, end)
+    said = _remark(chunk, places)
     declaring = chunk[0].text.upper() in _DECLARING
     found = words(places.text[start:end], dialects[0]) if declaring else ()
     tree, error = parsed(span, chunk, found, places, dialects)
@@ -201,7 +202,8 @@ def declares(statement: Statement) -> bool:
 
     Dumps of a database are full of them.
     """
-    tree, found = statement.tree, statement.words
+    tree = statement.tree
+    found = statement.words
     if query_at(found) is not None or position(found, "SELECT") and kind_at(found):
         return False
     match tree:

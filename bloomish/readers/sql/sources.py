@@ -51,7 +51,8 @@ def known_clauses(node: exp.Expr, builder: Builder) -> None:
 
 def from_clause(select: exp.Select, outer: Frame | None, builder: Builder) -> list[Frame]:
     """Translate FROM and its joins into frames, one for each alternative source of rows."""
-    frames, from_ = [Frame(outer=outer)], select.args.get("from_")
+    frames = [Frame(outer=outer)]
+    from_ = select.args.get("from_")
     for node in (*([from_.this] if from_ else ()), *(select.args.get("laterals") or ())):
         frames = _join(frames, node, exp.Join(), builder)
     for join in select.args.get("joins") or ():
@@ -72,11 +73,13 @@ def source(node: exp.Expr, left: Frame, builder: Builder) -> list[Frame]:
     if isinstance(node, exp.Final):
         builder.gap(node, "FINAL is not supported")
         node = node.this
-    alias, names = node.alias.lower(), [one.lower() for one in node.alias_column_names]
+    alias = node.alias.lower()
+    names = [one.lower() for one in node.alias_column_names]
     if isinstance(node, exp.Subquery) and isinstance(node.this, exp.Table | exp.Subquery):
         frames = source(node.this, left, builder)  # only brackets
-        for frame in frames if alias else ():
-            frame.columns = {(alias, name): one for (_, name), one in frame.columns.items()}
+        if alias:
+            for frame in frames:
+                frame.columns = {(alias, name): one for (_, name), one in frame.columns.items()}
     else:
         frames = _rows(node, alias, names, left, builder)
     for join in node.args.get("joins") or ():
@@ -104,9 +107,11 @@ def _rows(
             relation = builder.stored(stated(node, left, builder), builder.part("values"))
         case exp.Lateral() if isinstance(node.this, exp.Subquery):
             builder.judged_only(node, "LATERAL")
-            relation, outer = builder.query(node.this, left, builder), left
+            relation = builder.query(node.this, left, builder)
+            outer = left
         case _:
-            relation, outer = _function(node, left, builder), left
+            relation = _function(node, left, builder)
+            outer = left
     # The relation's columns are unknown, and one value, `OTHERS`, stands for its whole row. Give
     # that value to each column that the alias names.
     if names and relation.names == (OTHERS,):
@@ -170,7 +175,8 @@ def _function(node: exp.Expr, left: Frame, builder: Builder) -> SqlRelation:
 
 def _as_window(node: exp.MatchRecognize) -> exp.Select:
     """Model MATCH_RECOGNIZE for the analysis as a window function over the ordered rows."""
-    by, order = node.args.get("partition_by") or [], node.args.get("order")
+    by = node.args.get("partition_by") or []
+    order = node.args.get("order")
     spec = exp.WindowSpec(kind="ROWS", start="UNBOUNDED", end="CURRENT ROW")
     called = exp.Anonymous(this="MATCH_RECOGNIZE")
     window = exp.Window(this=called, partition_by=by, order=order, spec=spec)
@@ -217,10 +223,11 @@ def _join(lefts: list[Frame], node: exp.Expr, join: exp.Join, builder: Builder) 
         if kind == "ANTI" or side in ("LEFT", "FULL"):
             whole = _merged(left, rights[0], hidden)
             frames.append(_alone(left, partners, whole, node, side or kind, builder))
-    for right in rights if side in ("RIGHT", "FULL") else ():
-        partners = _partners(right, lefts, names, join, builder)
-        whole = _merged(lefts[0], right, hidden)
-        frames.append(_alone(right, partners, whole, node, side, builder))
+    if side in ("RIGHT", "FULL"):
+        for right in rights:
+            partners = _partners(right, lefts, names, join, builder)
+            whole = _merged(lefts[0], right, hidden)
+            frames.append(_alone(right, partners, whole, node, side, builder))
     if method == "ASOF":
         builder.judged_only(node, "ASOF JOIN", "ASOF")
         columns = [*join.args["on"].find_all(exp.Column)] if join.args.get("on") else []

@@ -78,7 +78,8 @@ def closes(select: exp.Select) -> bool:
     groups has. Flink always waits like this for the windows of GROUP BY TUMBLE(...) and FROM
     TABLE(TUMBLE(...)).
     """
-    group, from_ = select.args.get("group"), select.args.get("from_")
+    group = select.args.get("group")
+    from_ = select.args.get("from_")
     if group is None or from_ is None:
         return False
     calls = [one.name.lower() for one in group.find_all(exp.Anonymous)]

@@ -30,7 +30,8 @@ def table(declared: Table, builder: Builder, changing: Clause | None = None) -> 
     if declared.said == "changing":
         what = f"{declared.name} is declared `changing`, so it can lose rows"
         changing = Clause("changing table", what, declared.span)
-    exact, key = builder.exact, declared.key
+    exact = builder.exact
+    key = declared.key
     columns = sorted(declared.columns, key=lambda column: exact and column.name not in key)
     values = [
         Value(builder.var(c.name), column_type(c, exact), exact and c.nullable) for c in columns

@@ -135,11 +135,12 @@ def _called(node: exp.Expr, frame: Frame, builder: Builder) -> Value:
         leaves.append(value(part, frame, builder))
         return exp.Parameter(this=exp.Literal.number(len(leaves)))
 
-    for part in () if builder.exact else node.find_all(exp.Anonymous):
-        known = part.name.lower().split("_")[0] in (*WINDOWS, "dbt")
-        known = known or part.name.upper() in _functions()
-        if not known and not volatile(part, builder.places):
-            builder.functions.setdefault(part.name.lower())
+    if not builder.exact:
+        for part in node.find_all(exp.Anonymous):
+            known = part.name.lower().split("_")[0] in (*WINDOWS, "dbt")
+            known = known or part.name.upper() in _functions()
+            if not known and not volatile(part, builder.places):
+                builder.functions.setdefault(part.name.lower())
     if any(one.args.get("symmetric") for one in node.find_all(exp.Between)):
         builder.judged_only(node, "BETWEEN SYMMETRIC")
     copy = node.copy()
@@ -181,7 +182,8 @@ def _named(node: exp.Column, frame: Frame, builder: Builder) -> Value | None:
             found = find(node, scope, builder)
             if found is not None:
                 return found
-    name, table = identifier(node.this), identifier(node.args.get("table"))
+    name = identifier(node.this)
+    table = identifier(node.args.get("table"))
     if not table and (meant := dict(frame.items).get(name)) is not None:
         others = [one for one in frame.items if one[0] != name]  # an alias cannot refer to itself
         found = value(meant, replace(frame, items=others), builder)
@@ -194,7 +196,8 @@ def _named(node: exp.Column, frame: Frame, builder: Builder) -> Value | None:
 
 def own_column(node: exp.Column, frame: Frame, builder: Builder) -> Value | None:
     """Return the value of a column that this query reads itself, or None."""
-    name, table = identifier(node.this), identifier(node.args.get("table"))
+    name = identifier(node.this)
+    table = identifier(node.args.get("table"))
     slots = [
         slot
         for slot in frame.columns

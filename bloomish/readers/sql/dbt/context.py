@@ -44,7 +44,10 @@ class Names:
 class DbtRelation:
     """What `ref`, `source` and `this` give. As a text, it is a name in our SQL."""
 
-    type, is_table, is_view, is_cte = "table", True, False, False
+    type = "table"
+    is_table = True
+    is_view = False
+    is_cte = False
     database = project = "main"
 
     def __init__(self, text: str) -> None:
@@ -96,7 +99,9 @@ class Context:
 
     def begin(self, model: Model, package: Package | None, text: str) -> None:
         """Make a model the one that is rendered."""
-        self.model, self.package, self._text = model, package, text
+        self.model = model
+        self.package = package
+        self._text = text
         self.config = Config()
         self.incremental: bool | None = None
         """What `is_incremental()` has answered."""
@@ -126,9 +131,10 @@ class Context:
     # ------------------------------------------------------------------- names
 
     def _lookup(self, name: str) -> Any:
-        for package in (self.package, self.project.root) if self.project and self.package else ():
-            if name in package.macros:
-                return self._macro(package.layout.name, name)
+        if self.project and self.package:
+            for package in (self.package, self.project.root):
+                if name in package.macros:
+                    return self._macro(package.layout.name, name)
         if name in self._fixed:
             return self._fixed[name]
         if name in ("this", "config", "model", "project_name"):

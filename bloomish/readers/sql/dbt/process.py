@@ -81,7 +81,8 @@ def main() -> None:
     with suppress(ValueError, OSError):  # the limit is lower already, or the system has none
         resource.setrlimit(resource.RLIMIT_AS, (TEMPLATE_MEMORY, TEMPLATE_MEMORY))
     signal.signal(signal.SIGPROF, signal.SIG_DFL)
-    projects, queue = Projects(job["dialect"]), [*job["texts"].items()]
+    projects = Projects(job["dialect"])
+    queue = [*job["texts"].items()]
     known = {str(absolute(one)) for one in (*job["texts"], *job["done"])}
     for file, text in queue:
         signal.setitimer(signal.ITIMER_PROF, 12 * job["seconds"])

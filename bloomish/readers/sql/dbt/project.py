@@ -103,7 +103,8 @@ def _keys(entry: dict[str, Any], column: Any = None) -> Iterator[list[str]]:
     for test in (*listed(entry.get("tests")), *listed(entry.get("data_tests"))):
         name, given = next(iter(test.items()), ("", {})) if isinstance(test, dict) else (test, {})
         if "test_name" in mapping(test):
-            name, given = test["test_name"], test
+            name = test["test_name"]
+            given = test
         given = mapping(given)
         given = given | mapping(given.get("config")) | mapping(given.get("arguments"))
         if key := tested_key(str(name), {"column_name": column} | given):

@@ -75,7 +75,8 @@ class Projects:
             frames = traceback.extract_tb(error.__traceback__)
             lines = (one.lineno for one in frames if one.filename == "<template>")
             model.error_line = next(lines, None) or getattr(error, "lineno", None) or 1
-            model.error, model.fix = _said(error), getattr(error, "fix", "")
+            model.error = _said(error)
+            model.fix = getattr(error, "fix", "")
             if not isinstance(error, Unreadable):
                 model.error = f"this template cannot be read: {model.error}"
         for needed in model.needs:
@@ -95,8 +96,11 @@ class _Rendering:
     """The work on one model."""
 
     def __init__(self, context: Context, model: Model, text: str) -> None:
-        self.context, self.model, self.text = context, model, text
-        self.project, self.file = context.project, absolute(model.file)
+        self.context = context
+        self.model = model
+        self.text = text
+        self.project = context.project
+        self.file = absolute(model.file)
         self.package = self.project.package_of(self.file) if self.project else None
         self.node = self.project.manifest.node(self.file, text) if self.project else {}
         self.snapshots = [name for name in _SNAPSHOT.findall(text) if name]
@@ -106,7 +110,8 @@ class _Rendering:
 
     def run(self) -> None:
         """Fill in the model."""
-        model, context = self.model, self.context
+        model = self.model
+        context = self.context
         context.begin(model, self.package, self.text)
         context.config(mapping(self.node.get("config")), *self._configured())
         try:
@@ -140,9 +145,11 @@ class _Rendering:
         if self.snapshots[1:]:
             raise Unreadable("this file has several snapshots", "give each a file of its own")
         source = _SNAPSHOT.sub("", _FOREIGN.sub(lambda found: blank(found[0]), self.text))
-        template, context = self.context.sandbox.template(source), self.context
+        template = self.context.sandbox.template(source)
+        context = self.context
         for _ in range(2):  # `config` may stand after `is_incremental()`
-            parts, size = [], 0
+            parts = []
+            size = 0
             try:
                 for part in template.generate():
                     parts.append(part)
@@ -159,7 +166,8 @@ class _Rendering:
 
     def _without_marks(self, sql: str) -> str:
         """Return SQL with a variable in the place of each unknown value."""
-        sandbox, dialect = self.context.sandbox, self.model.dialect
+        sandbox = self.context.sandbox
+        dialect = self.model.dialect
 
         def shown(found: re.Match[str], quote: str = "") -> str:
             unknown = sandbox.unknown(found[0])
@@ -191,7 +199,8 @@ class _Rendering:
             return ""
         lookup = self.context.sandbox.lookup("builtins")
         for node in (self.node, *self.project.manifest.read_by(self.node)):
-            name, source = node.get("name"), node.get("source_name")
+            name = node.get("name")
+            source = node.get("source_name")
             own = lookup.source(source, name) if source else lookup.ref(name, v=node.get("version"))
             if written := node.get("relation_name"):
                 sql = re.sub(rf"{re.escape(str(written))}(?!\w)", str(own), sql)

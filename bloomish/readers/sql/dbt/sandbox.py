@@ -124,7 +124,8 @@ class Sandbox(SandboxedEnvironment):
 
     def _compared(self, value: Any) -> Any:
         """Return `value`, which is about to be compared, after `known` has checked each item."""
-        for one in value if isinstance(value, list | tuple | set | dict) else [value]:
+        items = value if isinstance(value, list | tuple | set | dict) else [value]
+        for one in items:
             self.known(one)
         return value
 
@@ -145,7 +146,8 @@ class Sandbox(SandboxedEnvironment):
 
         An unknown setting is no error here, because most settings do not affect a verdict.
         """
-        marks, self.postponed = self.postponed or [], None
+        marks = self.postponed or []
+        self.postponed = None
         return self.worst(marks) or value
 
     def _computed(self, compute: Callable[[], Any], given: Sequence[Any]) -> Any:
@@ -205,7 +207,8 @@ class Sandbox(SandboxedEnvironment):
         if isinstance(obj, str) and (unknown := self.unknown(obj)):
             called = self.macro_mark(unknown.name) if unknown.kind is Kind.NAME else obj
             return self.worst((called, *given))
-        owner, name = getattr(obj, "__self__", None), getattr(obj, "__name__", "")
+        owner = getattr(obj, "__self__", None)
+        name = getattr(obj, "__name__", "")
         if isinstance(owner, type) and name in ("now", "utcnow", "today"):
             return self.mark(Kind.MOMENT, "the time of the run")
 
