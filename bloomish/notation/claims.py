@@ -99,7 +99,8 @@ def across(
     frame = user_frame()
     data = ir.Collection("", "input", columns, doc=comment_at(frame), span=span_at(frame))
     shown = Across(data, lattices=collection._lattices)
-    shown._source, shown._view = collection, views[0] if views else ""
+    shown._source = collection
+    shown._view = views[0] if views else ""
     return shown
 
 
@@ -265,7 +266,8 @@ def _mistakes(claims: CompiledClaims, roles: Mapping[str, Any]) -> Iterator[Prog
             what = f"no rule derives `{name}`, so it says nothing"
             yield error("CLA05", name, what, f"write when it is violated: `{name}(...) <= ...`")
     if not claims.invariants:
-        what, fix = f"{program.name} has no invariant", "declare `name = invariant(...)`"
+        what = f"{program.name} has no invariant"
+        fix = "declare `name = invariant(...)`"
         yield ProgramError(program.span, what, fix, code="CLA05")
     for name in claims.assumptions:
         read = [observed[one] for one in _behind(program, name) if one in observed]

@@ -269,7 +269,8 @@ class Collection(Declared, Operand):
         # The order of a set differs from run to run.
         listed = sorted(rows, key=order_key) if isinstance(rows, (set, frozenset)) else list(rows)
         for row in listed:
-            for cell in row if isinstance(row, tuple) else (row,):
+            cells = row if isinstance(row, tuple) else (row,)
+            for cell in cells:
                 if isinstance(cell, Term):
                     fail(
                         "FAC06",

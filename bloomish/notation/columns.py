@@ -99,7 +99,8 @@ def column_type(written: Any) -> ir.Type:
         if written[1:] == (Ellipsis,):
             return _any_number_of(written[0])
         return ir.TupleOf(tuple(column_type(item) for item in written))
-    origin, args = typing.get_origin(written), typing.get_args(written)
+    origin = typing.get_origin(written)
+    args = typing.get_args(written)
     if origin is tuple:
         return column_type(args) if args else ir.TupleOf(())
     if origin is list and len(args) == 1:

@@ -290,7 +290,8 @@ def _contents(embedding: Embedding) -> ir.Program:
     """
     if embedding._contents is None:
         program = ir.Program("", (), ())
-        roles, columns = tuple(embedding._roles.items()), tuple(embedding._columns.items())
+        roles = tuple(embedding._roles.items())
+        columns = tuple(embedding._columns.items())
         for cls in embedding._programs:
             module = ir.Module(embedding._name, source_of(cls), roles, columns, embedding._span)
             program = merged(program, embedded(compiled(cls).program, module))

@@ -48,7 +48,9 @@ class Embedding:
     def _within(self, outer: Embedding) -> Embedding:
         """Return this embedding as seen from one level further out, under the path of `outer`."""
         inner = Embedding(self._programs, self._span, self._roles, self._columns)
-        inner._name, inner._outer, inner._root = self._name, outer, outer._root
+        inner._name = self._name
+        inner._outer = outer
+        inner._root = outer._root
         inner._added = self._added
         return inner
 

@@ -66,7 +66,9 @@ class _Checker(RuleChecker):
 
     def named(self, expr: ir.Method, variables: Mapping[str, ir.Type]) -> ir.Expr:
         """Return what `x.name` means: a field, a part of a date, an Enum's value; raise Clash."""
-        name, of, text = expr.name[1:], expr.receiver, expr_text(expr)
+        name = expr.name[1:]
+        of = expr.receiver
+        text = expr_text(expr)
         written = self.expr(of, variables)
         type_ = plain(written)
         if isinstance(type_, ir.TupleOf) and type_.record:

@@ -145,12 +145,14 @@ def calls(function: Any, *, examples: Examples | None = None) -> Collection:
             f"`examples` takes a function, not {examples!r}",
             "write `examples=lambda chance: (chance.randrange(9),)`",
         )
-    declared, frame = function._decl, user_frame()
+    declared = function._decl
+    frame = user_frame()
     names = (*(f"argument_{place}" for place in range(len(declared.params))), "result")
     types = map(unmerged, (*declared.params, declared.result))
     columns = tuple(map(ir.Column, names, types))
     shown = Calls(ir.Collection("", "input", columns, doc=comment_at(frame), span=span_at(frame)))
-    shown._function, shown._examples = function, examples
+    shown._function = function
+    shown._examples = examples
     return shown
 
 

@@ -38,7 +38,8 @@ def may_end_after(collection: Declared, count: int) -> bool:
 
 def wrong_number(collection: Declared, count: int) -> NoReturn:
     """Refuse a literal or a head that gives the wrong number of columns by position."""
-    name, columns = collection.name, collection.columns
+    name = collection.name
+    columns = collection.columns
     fail(
         "COL01",
         f"`{name}` has {counted(len(columns), 'column')}, but {count} "
@@ -89,7 +90,8 @@ def head_args(
 def check_set(table: Declared, key: tuple[ir.HeadArg, ...], values: dict[str, ir.HeadArg]) -> None:
     """Refuse a `set` unless it has exactly the key, and values for other columns."""
     size = key_size(table)
-    names, rest = [one.name for one in table.columns], table.columns[size:]
+    names = [one.name for one in table.columns]
+    rest = table.columns[size:]
     if table.kind != "table" or not rest:
         fail(
             "COL13",

@@ -81,7 +81,8 @@ class Shipped(Written):
 
     @classmethod
     def _type(cls, parameters: tuple[Any, ...]) -> ir.Lattice:
-        name, wanted = cls.__name__, ARITY[cls.__name__]
+        name = cls.__name__
+        wanted = ARITY[cls.__name__]
         if len(parameters) != wanted:
             takes = "no parameters" if wanted == 0 else f"{wanted} type{'s' * (wanted > 1)}"
             fail(

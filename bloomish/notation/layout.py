@@ -102,7 +102,8 @@ def lay_out(program: ir.Program, own: frozenset[str]) -> Layout:
     written = [cls for cls in program.classes[:-1] if cls.source not in inherited]
     main = program.classes[-1] if program.classes else ir.Class("")
     parts = {cls.source: Part(_name(cls), cls.doc, cls.span, cls.bases) for cls in (*written, main)}
-    parts[main.source].name, parts[main.source].doc = program.name, program.doc
+    parts[main.source].name = program.name
+    parts[main.source].doc = program.doc
     return _Placing(program, Layout(parts, {}), paths, inherited, covered).layout
 
 
@@ -206,10 +207,12 @@ class _Placing:
         Return the main class instead if that class neither declares nor inherits one of the
         `names`.
         """
-        home, start = self.main, 0
+        home = self.main
+        start = 0
         for source, part in self.layout.parts.items():
             if part.span.file == span.file and start < part.span.line <= span.line:
-                home, start = source, part.span.line
+                home = source
+                start = part.span.line
         ancestors = set(self._ancestors(home))
         return home if all(self.layout.owner(name) in ancestors for name in names) else self.main
 
@@ -227,7 +230,9 @@ def _extended(promised: Sequence[ir.Guard], part: Part) -> list[ir.Guard]:
     rules = [item for item in part.items if isinstance(item, ir.Rule)]
     found: dict[str, ir.Guard] = {}
     for guard in sorted(promised, key=lambda guard: len(guard.ordered + guard.regained)):
-        for rule in (rule for rule in rules if rule.head.startswith(f"{guard.scope}.")):
+        for rule in rules:
+            if not rule.head.startswith(f"{guard.scope}."):
+                continue
             is_named = not {*guard.span.protocols}.isdisjoint(rule.span.protocols)
             if is_named or rule.origin.startswith(INSERTED):
                 found.setdefault(guard.scope, replace(guard, span=ir.Span()))

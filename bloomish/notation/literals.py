@@ -379,7 +379,8 @@ def state(head: Atom, op: str, body_value: Any) -> Rule:
     head._take()
     body._take()
     uses = head._uses | body._uses
-    literals, span = body._literals(), span_at(frame)
+    literals = body._literals()
+    span = span_at(frame)
     inside.statements.rules.append(
         Stated(head._collection, args, operator_, literals, uses, span, sets=head._sets)
     )

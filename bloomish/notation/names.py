@@ -180,14 +180,15 @@ def _variables(rules: Iterable[ir.Rule]) -> list[str]:
 def _words(rules: Iterable[ir.Rule]) -> set[str]:
     """Return the names of the language, such as `field` or `count`, that these rules use."""
     words: set[str] = set()
-    for part in (part for rule in rules for part in walk(rule)):
-        match part:
-            case ir.Aggregate(name):
-                words.add(name)
-            case ir.Field(_, _, type_):
-                words |= {"field", *_type_words(type_)}
-            case _:
-                words |= _WORDS.get(type(part), set())
+    for rule in rules:
+        for part in walk(rule):
+            match part:
+                case ir.Aggregate(name):
+                    words.add(name)
+                case ir.Field(_, _, type_):
+                    words |= {"field", *_type_words(type_)}
+                case _:
+                    words |= _WORDS.get(type(part), set())
     return words
 
 

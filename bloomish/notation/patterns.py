@@ -105,7 +105,8 @@ def _pattern(
         order(rule.body)
         return None
     except UnboundVariables as stuck:
-        waiting, bound = stuck.waiting, stuck.bound
+        waiting = stuck.waiting
+        bound = stuck.bound
     for atom in filter(is_positive, waiting):
         declared = collections[atom.collection]
         for arg, column in zip(atom.args, declared.columns, strict=True):

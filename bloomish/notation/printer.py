@@ -66,7 +66,9 @@ class _File(Names):
             self._lay_out(program)
         super().__init__(list(self.layouts.values()), self.sources)
         # The class that is being written, and how it refers to others.
-        self.layout, self.here, self.references = Layout({}, {}), "", _References(self.imported)
+        self.layout = Layout({}, {})
+        self.here = ""
+        self.references = _References(self.imported)
 
     def _lay_out(self, program: ir.Program) -> None:
         """Decide which classes to write for a program, and for its modules in this file."""
@@ -101,7 +103,8 @@ class _File(Names):
 
     def text(self) -> str:
         """Return the file."""
-        declared, records = self.declared_variables(), self.declared_records()
+        declared = self.declared_variables()
+        records = self.declared_records()
         blocks = ["\n".join(_import(*one) for one in sorted(self.imports.items()))]
         if folders := _folders(self.imports):
             lines = (f"sys.path.insert(0, {folder!r})" for folder in folders)
@@ -121,7 +124,8 @@ class _File(Names):
                 inner = find(module.source)
                 assert inner is not None
                 references[module.source] = self.add(inner)
-        self.layout, self.references = layout, references
+        self.layout = layout
+        self.references = references
         for source, part in layout.parts.items():
             self.here = source
             references[source] = self._bind(part)
@@ -129,7 +133,8 @@ class _File(Names):
 
     def _bind(self, part: Part) -> str:
         """Write a class, unless the file has an equal one.  Return its name in this file."""
-        name, number = part.name, 1
+        name = part.name
+        number = 1
         while True:
             text = self._class(part, name)
             if self.classes.get(name) == text:
@@ -154,7 +159,8 @@ class _File(Names):
     def _body(self, part: Part, owner: str) -> list[str]:
         """Return declarations and statements with the comments that the source text has."""
         lines: list[str] = []
-        before, last = "", ir.Span()
+        before = ""
+        last = ir.Span()
         for item in part.items:
             span = _span(part, item)
             comments, apart = _between(last, span)
@@ -163,7 +169,8 @@ class _File(Names):
                 apart = True
                 comments = [f"# {about}", *comments] if about.startswith(INSERTED) else comments
             apart |= isinstance(item, ir.Guard) and not span.line
-            before, last = about, span if span.line else last
+            before = about
+            last = span if span.line else last
             if apart and lines:
                 lines.append("")
             lines += [*comments, *self._item(part, item, owner)]

@@ -71,7 +71,8 @@ class ClassBody(Scope):
             )
         self._check_name(name)
         if isinstance(value, Embedding):
-            value._name, value._root = name, self
+            value._name = name
+            value._root = self
         else:
             value._data = replace(value._data, name=value._data.name or name)
             value._root = self

@@ -21,7 +21,8 @@ from bloomish.notation.recorded import Boundary
 from bloomish.notation.source import fail, span_at, user_frame
 
 KINDS = ("fd", "sealed", "injective", "ends")
-OF_TABLES, OF_MESSAGES = ("copies", "varies", "decides"), ("together", "apart")
+OF_TABLES = ("copies", "varies", "decides")
+OF_MESSAGES = ("together", "apart")
 
 
 def protocol(
@@ -158,10 +159,12 @@ def assume(
             f'write `assume("{kind}", link, key="src", ...)`',
         )
     collection._needs_name()
-    keys, values = _columns(collection, key), _columns(collection, value)
+    keys = _columns(collection, key)
+    values = _columns(collection, value)
     if below:
         _check_watermark(kind, collection, below, bool(keys or values))
-        kind, keys = "watermark", (below,)
+        kind = "watermark"
+        keys = (below,)
     elif kind == "ends":
         if collection._data.kind != "input" or values:
             fail(

@@ -40,11 +40,16 @@ class ForeignKey(Collection):
         super().__init__(
             ir.Collection("", "invariant", columns, doc=comment_at(frame), span=span_at(frame))
         )
-        self._source, self._places, self._target, self._cascades = source, places, target, cascades
+        self._source = source
+        self._places = places
+        self._target = target
+        self._cascades = cascades
 
     def _rule(self) -> Stated:
         """Return the rule that finds the references to a missing row."""
-        source, target, span = self._source, self._target, self._data.span
+        source = self._source
+        target = self._target
+        span = self._data.span
         key = tuple(ir.Var(column.name) for column in self.columns)
         at = dict(zip(self._places, key, strict=True))
         row = tuple(at.get(place, ir.Wild()) for place in range(len(source.columns)))

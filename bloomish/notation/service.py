@@ -50,13 +50,16 @@ _PARTS = {
     ADD: "only a `counter` has `add`",
     FAILED: "only a task with a number of attempts has it: `task(...).limits(attempts=5)`",
 }
-_REMEMBER, _PARTITION = "_bloomish_remember", "_bloomish_partition"
+_REMEMBER = "_bloomish_remember"
+_PARTITION = "_bloomish_partition"
 _RETIRED = "_bloomish_retired"
 _ERASE = "_bloomish_erase_within"
-_TIME_LIMIT, _FEED = "_bloomish_time_limit", "_bloomish_change_feed"
+_TIME_LIMIT = "_bloomish_time_limit"
+_FEED = "_bloomish_change_feed"
 MOST_GROUPS = 256
 MOST_CONCURRENCY = 1000
-_INT, _STR = ir.Plain("int"), ir.Plain("str")
+_INT = ir.Plain("int")
+_STR = ir.Plain("str")
 
 
 class WithParts(Collection):
@@ -78,7 +81,8 @@ class WithParts(Collection):
         """Name the parts, now that the class body has assigned this collection."""
         named = []
         for name, one in self._parts.items():
-            one._data, one._root = replace(one._data, name=part(self.name, name)), root
+            one._data = replace(one._data, name=part(self.name, name))
+            one._root = root
             named += [one, *(one._name_parts(root) if isinstance(one, WithParts) else ())]
         return named
 
@@ -107,7 +111,8 @@ class Operation(WithParts):
 
     def __init__(self, operation: ir.Operation, parameters: dict[str, Any]) -> None:
         super().__init__("input", _parameters(parameters), parameters.values())
-        self._operation, self._parameters = operation, parameters
+        self._operation = operation
+        self._parameters = parameters
         self._run: Callable[..., Any] | None = None
         self._add_part(REFUSE, "scratch", (ir.Column("reason", _STR),))
         if operation.kind != "query":
@@ -291,7 +296,8 @@ def operation(*args: Any, **parameters: Any) -> Operation:
     passes the log.
     """
     _by_keyword("operation", args)
-    late, ordered = _option(parameters, "late"), _option(parameters, "ordered")
+    late = _option(parameters, "late")
+    ordered = _option(parameters, "ordered")
     return Operation(ir.Operation("", "operation", late=late, ordered=ordered), parameters)
 
 
@@ -454,7 +460,8 @@ def service_of(cls: type[Any]) -> ir.Service:
         tuple(ir.Counter(one.name, one._escrow) for one in declared if isinstance(one, Counter)),
         *getattr(cls, _REMEMBER, ()),
     )
-    split, seconds = getattr(cls, _PARTITION, (None,))[0], getattr(cls, _TIME_LIMIT, 0.0)
+    split = getattr(cls, _PARTITION, (None,))[0]
+    seconds = getattr(cls, _TIME_LIMIT, 0.0)
     stale = tuple((one.name, one._stale) for one in declared if _is_stale(one))
     feed, hours, _ = getattr(cls, _FEED, ((), 0.0, None))
     public = tuple(one.name for one in declared if _is_public(one))
@@ -536,7 +543,9 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
             fix = "delete the migration and its rules; a new migration needs a new name"
             raise ProgramError(retired_at, what, fix, code="SRV30")
     if not is_service:
-        for rule in (rule for rule in result.program.rules if READS_CALLER in rule.body):
+        for rule in result.program.rules:
+            if READS_CALLER not in rule.body:
+                continue
             what = f"`caller()` belongs in a service, but {cls.__name__} is a Program"
             fix = f"write `class {cls.__name__}(Service):`, or send the user in a column"
             raise ProgramError(rule.span, what, fix, code="SRV08")
