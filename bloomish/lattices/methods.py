@@ -68,7 +68,8 @@ class NoSuchMethod(LookupError):
 
     def __init__(self, what: str, fix: str = "") -> None:
         super().__init__(what)
-        self.what, self.fix = what, fix
+        self.what = what
+        self.fix = fix
 
 
 TRUTH = lattice("Bool")
@@ -119,7 +120,8 @@ def _on_structure(method: LatticeMethod) -> LatticeMethod:
 
 
 def _declared_methods(decl: ir.LatticeDecl) -> dict[str, LatticeMethod]:
-    results, parameters = dict(decl.results), dict(decl.parameters)
+    results = dict(decl.results)
+    parameters = dict(decl.parameters)
 
     def method(name: str, kind: ir.MethodClass) -> LatticeMethod:
         def bind(domain: Domain, type_: ir.Lattice) -> Function:
@@ -166,7 +168,8 @@ def _method(
 
         def result_type(type_: ir.Lattice, args: tuple[ir.Type, ...]) -> ir.Type:
             if result is _PRODUCT:
-                (mine,), other = type_.args, args[0] if args else ANY
+                (mine,) = type_.args
+                other = args[0] if args else ANY
                 theirs = other.args[0] if isinstance(other, ir.Lattice) and other.args else ANY
                 return lattice("SetUnion", ir.TupleOf((mine, theirs)))
             return settle(result, type_.args)
@@ -453,7 +456,8 @@ _method("Antichain", "versions", "plain", "0", (), lambda v, t: lattice("SetUnio
 _method("Antichain", "size", "plain", "0", (), INT)(_simple(len))
 
 # VectorClock, GCounter, PNCounter
-CLOCK, COUNTER = lattice("VectorClock"), lattice("GCounter")
+CLOCK = lattice("VectorClock")
+COUNTER = lattice("GCounter")
 
 
 @_method("VectorClock", "dominates", "monotone", "+-", (CLOCK,), TRUTH)

@@ -153,7 +153,8 @@ def _lex(type_: ir.Lattice, parts: Parts) -> _Built:
 
     This is a lattice because versions form a chain.
     """
-    chain, inner = _argument(type_, 0, parts), _argument(type_, 1, parts)
+    chain = _argument(type_, 0, parts)
+    inner = _argument(type_, 1, parts)
     if expand(chain.type).name not in ("Max", "Min"):
         raise TypeError("Lex: the first argument must be a chain, Max or Min")
 

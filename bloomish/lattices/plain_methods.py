@@ -12,7 +12,9 @@ from bloomish.ir.order import order_key
 from bloomish.ir.scalars import BY_NAME, EPOCH, EXACT, SECOND
 from bloomish.lattices.structure import FLOAT, INT, item_of, leaves
 
-_ANY, _BOOL, _STR = ir.Plain("Any"), ir.Plain("bool"), ir.Plain("str")
+_ANY = ir.Plain("Any")
+_BOOL = ir.Plain("bool")
+_STR = ir.Plain("str")
 
 
 class PlainMethod(NamedTuple):

@@ -95,7 +95,8 @@ def _plain_naming(type_: ir.Plain, near: Mapping[str, Any]) -> Naming | None:
     inner = naming(type_.of, {}, near) if type_.of else None
     if inner is None and not type_.python:
         return None
-    part, make = inner or _same, _List if type_.python else tuple
+    part = inner or _same
+    make = _List if type_.python else tuple
     if type_.name == "Optional":
         return lambda value: None if value is None else part(value)
     return lambda value: None if value is None else make(map(part, value))
