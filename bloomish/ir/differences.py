@@ -49,7 +49,8 @@ def changed_calls(old: ir.Program, new: ir.Program) -> Iterator[str]:
     """Yield the operations, queries, timers and tasks whose declarations or rules differ."""
 
     def declared(service: Written, name: str) -> str:
-        parameters, answer = Parameters.of(service, name), answer_columns(service, name)
+        parameters = Parameters.of(service, name)
+        answer = answer_columns(service, name)
         text = f"{service.operations[name].kind}({columns_text(parameters.columns)})"
         text += f".returns({columns_text(answer)})" if answer else ""
         return text + ", with caller()" * parameters.has_caller
@@ -60,7 +61,9 @@ def changed_calls(old: ir.Program, new: ir.Program) -> Iterator[str]:
     if services := services_of(old, new):
         before, after = ({name: declared(one, name) for name in one.operations} for one in services)
         yield from _changes(before, after)
-        for name in (name for name in after if before.get(name) == after[name]):
+        for name in after:
+            if before.get(name) != after[name]:
+                continue
             if rules(services[0], name) != rules(services[1], name):
                 yield f"~ {name} has other rules"
 
@@ -111,7 +114,8 @@ def broken_clients(old: ir.Program, new: ir.Program) -> Iterator[str]:
             continue
         if after.operations[name].kind != operation.kind:
             yield f"{name} is no {operation.kind} any more"
-        earlier, present = Parameters.of(before, name), Parameters.of(after, name)
+        earlier = Parameters.of(before, name)
+        present = Parameters.of(after, name)
         if present.has_caller and not earlier.has_caller:
             yield f"{name} needs a caller"
         names = former_names(earlier.columns, present.columns)

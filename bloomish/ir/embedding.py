@@ -77,7 +77,8 @@ class _Specialised:
     """
 
     def __init__(self, rule: ir.Rule, shapes: Mapping[str, Sequence[str]], new: Columns) -> None:
-        self.new, self.shapes = new, shapes
+        self.new = new
+        self.shapes = shapes
         self.variables: dict[str, Sequence[ir.Column]] = {}
         self.fields: dict[ir.Expr, tuple[int, int]] = {}
         """For each tuple: the position of its replaced field, and by how many positions the later

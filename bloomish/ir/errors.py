@@ -24,7 +24,8 @@ class Message(str):
 
     def __new__(cls, what: str, cure: str = "") -> Self:
         message = super().__new__(cls, f"{what}{HELP}{cure}" if cure else what)
-        message.what, message.cure = what, cure
+        message.what = what
+        message.cure = cure
         return message
 
     @staticmethod

@@ -9,11 +9,13 @@ from bloomish import ir
 from bloomish.ir.json import from_json, to_json
 from bloomish.ir.service import SERVING
 
-HIDDEN_SHAPES, HIDDEN_ROWS = f"{SERVING}.hidden_shape", f"{SERVING}.hidden_row"
-"""The tables with the text of each part, and with the hidden cells of each key.
+HIDDEN_SHAPES = f"{SERVING}.hidden_shape"
+"""The table with the text of each part."""
+HIDDEN_ROWS = f"{SERVING}.hidden_row"
+"""The table with the hidden cells of each key.
 
-A row of `HIDDEN_ROWS` has four values: the name of a table, a key, a tuple with the other cells of
-each row that has this key, and the number of a block.
+A row has four values: the name of a table, a key, a tuple with the other cells of each row that has
+this key, and the number of a block.
 """
 ANEW = "anew"
 """An edit lists under `TABLE anew` the rows that it deletes and inserts again.  They lose their

@@ -180,7 +180,9 @@ def _decode(data: Any) -> Any:
 def _take_stop(rule: dict[str, Any]) -> ir.StopAfter | None:
     """Remove "first" and "start" from the ordered atom of a rule, and return what they say."""
     body = rule.get("body")
-    for literal in body if isinstance(body, list) else ():
+    if not isinstance(body, list):
+        return None
+    for literal in body:
         order = literal.get("order") if isinstance(literal, dict) else None
         if isinstance(order, dict) and "first" in order:
             return ir.StopAfter(rule.get("head", ""), order.pop("first"), order.pop("start", ""))

@@ -23,13 +23,13 @@ def misread(old: ir.Type, new: ir.Type) -> Iterator[str]:
     match before, after:
         case ir.TupleOf(), ir.TupleOf():
             yield from moved(before.fields, after.fields, "field", after.record)
-            for one, other in zip(before.items, after.items, strict=False):
-                yield from misread(one, other)
+            for old_part, new_part in zip(before.items, after.items, strict=False):
+                yield from misread(old_part, new_part)
         case ir.Lattice(), ir.Lattice():
-            for one, other in zip(before.args, after.args, strict=False):
-                yield from misread(one, other)
-        case ir.Plain(of=one), ir.Plain(of=other) if one and other:
-            yield from misread(one, other)
+            for old_part, new_part in zip(before.args, after.args, strict=False):
+                yield from misread(old_part, new_part)
+        case ir.Plain(of=old_part), ir.Plain(of=new_part) if old_part and new_part:
+            yield from misread(old_part, new_part)
         case ir.Plain(), ir.Plain():
             values = dict(zip(after.members, after.choices, strict=False))
             for member, value in zip(before.members, before.choices, strict=False):
@@ -74,7 +74,8 @@ def former_names(old: Columns, new: Columns) -> list[str]:
     If a new column's name used to belong to another column, it gets a name that no old column has.
     """
     # A later version may still carry the same `Renamed`, which must not be applied a second time.
-    known, done = {one.name for one in old}, {(one.name, one.was) for one in old}
+    known = {one.name for one in old}
+    done = {(one.name, one.was) for one in old}
     renamed = {c.name: c.was for c in new if c.was in known and (c.name, c.was) not in done}
     return [
         renamed.get(one.name) or (f"new {one.name}" if one.name in renamed.values() else one.name)
@@ -88,10 +89,10 @@ def converts(old: ir.Type, new: ir.Type) -> bool:
     match before, after:
         case ir.TupleOf(ones), ir.TupleOf(others):
             return any(map(converts, ones, others))
-        case ir.Lattice(_, ones), ir.Lattice(_, others):
-            return any(map(converts, ones, others))
-        case ir.Plain(of=one), ir.Plain(of=other) if one and other:
-            return converts(one, other)
+        case ir.Lattice(_, old_args), ir.Lattice(_, new_args):
+            return any(map(converts, old_args, new_args))
+        case ir.Plain(of=old_part), ir.Plain(of=new_part) if old_part and new_part:
+            return converts(old_part, new_part)
     return before != after and (takes_ints(before) or takes_ints(after))
 
 

@@ -12,13 +12,16 @@ from bloomish.ir.walk import atoms_of
 
 FINISHED = f"{SERVING}.finished_migration"
 """The table with the name and the mark of each migration that the rows have been through."""
-CLOSING, OUTCOME = f"{SERVING}.migration_closing", f"{SERVING}.migration_outcome"
-"""The names of two tables.  `CLOSING` holds the migration attempt that has closed a group, and
-`OUTCOME` says how each attempt has ended."""
+CLOSING = f"{SERVING}.migration_closing"
+"""The table with the migration attempt that has closed a group."""
+OUTCOME = f"{SERVING}.migration_outcome"
+"""The table that says how each migration attempt has ended."""
 VOID = f"{SERVING}.void_base"
 """The table that has a row while a replica lacks its tables, because it has missed a migration."""
-PAST, ACCEPTED = f"{SERVING}.past_version", f"{SERVING}.accepted_version"
-"""Two tables: the versions that have run, and the versions that are allowed to lack a migration."""
+PAST = f"{SERVING}.past_version"
+"""The table of the versions that have run."""
+ACCEPTED = f"{SERVING}.accepted_version"
+"""The table of the versions that are allowed to lack a migration."""
 RETIRED = ""
 """The mark of a migration that was retired before the cluster began."""
 
@@ -53,7 +56,8 @@ def mark_of(migration: ir.Migration) -> str:
     """Return a hash of the old tables' names and of the rules that depend on them."""
     names = [one.name for one in old_tables(migration)]
     scratches = {one.name for one in migration.collections if one.kind == "scratch"}
-    sources, texts = [*names], set()
+    sources = [*names]
+    texts = set()
     for source in sources:  # the list grows while it is read
         for rule in migration.rules:
             if any(atom.collection == source for atom in atoms_of(rule)):

@@ -370,8 +370,10 @@ Kind = OneOf[
     "invariant", "eventually",
 ]  # fmt: skip
 
-CLOCK, CRASH = "clock", "crash"
-"""Collections that the simulator fills for a Dedalus program: deliveries, and crashed nodes."""
+CLOCK = "clock"
+"""The collection of deliveries, which the simulator fills for a Dedalus program."""
+CRASH = "crash"
+"""The collection of crashed nodes, which the simulator fills for a Dedalus program."""
 
 
 @frozen

@@ -10,8 +10,10 @@ from bloomish import ir
 
 T = TypeVar("T")
 Part = TypeVar("Part", ir.Program, ir.Rule)
-PROGRAMS, RULES = 8, 4096
-"""The size of the caches: results are kept for this many programs, and for this many rules."""
+PROGRAMS = 8
+"""The caches keep results for this many programs."""
+RULES = 4096
+"""The caches keep results for this many rules."""
 
 
 def once_per_program(compute: Callable[[ir.Program], T]) -> Callable[[ir.Program], T]:

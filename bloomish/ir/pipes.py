@@ -11,15 +11,22 @@ from bloomish.ir.walk import atoms_of
 
 PIPES = "stream_pipes"
 """The path of all these collections.  `analysis/coordination/templates/pipes.py` has the rules."""
-MOVED, POSITIONS = f"{PIPES}.moved", f"{PIPES}.positions"
-DECLARE_IDLE, IDLE = f"{PIPES}.declare_idle", f"{PIPES}.idle"
-PUT_ASIDE, ASIDE = f"{PIPES}.put_aside", f"{PIPES}.aside"
+MOVED = f"{PIPES}.moved"
+POSITIONS = f"{PIPES}.positions"
+DECLARE_IDLE = f"{PIPES}.declare_idle"
+IDLE = f"{PIPES}.idle"
+PUT_ASIDE = f"{PIPES}.put_aside"
+ASIDE = f"{PIPES}.aside"
 KEPT = 1_000
 """How many of the rows that were set aside or dropped a node keeps."""
 DROPPING = f"{PIPES}.dropping"
 """The path of the collections for the rows that a node drops."""
-DROP, DROPPED, DROP_COUNTS = f"{DROPPING}.drop", f"{DROPPING}.dropped", f"{DROPPING}.counts"
-BLAME, POSTPONE, REPLAYED = f"{DROPPING}.blame", f"{DROPPING}.postpone", f"{DROPPING}.replayed"
+DROP = f"{DROPPING}.drop"
+DROPPED = f"{DROPPING}.dropped"
+DROP_COUNTS = f"{DROPPING}.counts"
+BLAME = f"{DROPPING}.blame"
+POSTPONE = f"{DROPPING}.postpone"
+REPLAYED = f"{DROPPING}.replayed"
 
 
 def outbox(output: str) -> str:

@@ -63,7 +63,8 @@ class Scalar:
         try:
             value = self.parse(text.strip())
         except (ValueError, ArithmeticError):
-            shown, example = text[:100], self.text(self.example(1))
+            shown = text[:100]
+            example = self.text(self.example(1))
             raise ValueError(
                 f"{shown!r} is not a {self.name}\n  help: write it like {example}"
             ) from None
@@ -75,8 +76,10 @@ class Scalar:
 
 # -------------------------------------------------------------------- Decimal
 
-DIGITS, PLACES = 38, 100
-"""A Decimal has at most DIGITS digits, and no digit more than PLACES places from the point."""
+DIGITS = 38
+"""A Decimal has at most this many digits."""
+PLACES = 100
+"""No digit of a Decimal is more than this many places from the point."""
 _ROUNDED = decimal.Context(DIGITS, decimal.ROUND_HALF_EVEN)
 _QUOTIENT = decimal.Context(28, decimal.ROUND_HALF_EVEN)  # Python's default
 EXACT = decimal.Context(3 * PLACES, decimal.ROUND_HALF_EVEN)
@@ -111,8 +114,10 @@ def _parse_decimal(text: str) -> Decimal:
 
 # ---------------------------------------------------------------------- times
 
-EPOCH, SECOND = datetime(1970, 1, 1, tzinfo=UTC), timedelta(seconds=1)
-_FIRST_DAY, _MICROSECOND = EPOCH.toordinal(), timedelta(microseconds=1)
+EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+SECOND = timedelta(seconds=1)
+_FIRST_DAY = EPOCH.toordinal()
+_MICROSECOND = timedelta(microseconds=1)
 _DURATION = (
     r"^(-?)P(?:([0-9]+)W)?(?:([0-9]+)D)?"
     r"(?:T(?:([0-9]+)H)?(?:([0-9]+)M)?(?:([0-9]+(?:\.[0-9]{1,6})?)S)?)?$"
@@ -149,9 +154,11 @@ def _duration(value: timedelta) -> str:
 def _parse_duration(text: str) -> timedelta:
     """Read ISO 8601, or what Python prints: `3 days, 4:00:00`."""
     if found := re.fullmatch(_CLOCK, text):
-        sign, parts = "", ("0", *found.groups("0"))
+        sign = ""
+        parts = ("0", *found.groups("0"))
     elif (found := re.fullmatch(_DURATION, text)) and text[-1] not in "PT":
-        sign, parts = found[1], found.groups("0")[1:]
+        sign = found[1]
+        parts = found.groups("0")[1:]
     else:
         raise ValueError(text)
     weeks, days, hours, minutes = map(int, parts[:4])
@@ -298,8 +305,9 @@ _OPERATORS: dict[str, tuple[Callable[[Any, Any], Any], Callable[[Any, Any], Any]
 thread's decimal context."""
 
 
-OVERFLOW, DIVISION_BY_ZERO = "an overflow", "a division by zero"
-"""The causes of failures that can be named without any value."""
+# The causes of failures that can be named without any value.
+OVERFLOW = "an overflow"
+DIVISION_BY_ZERO = "a division by zero"
 
 
 class Incomputable(ValueError):
@@ -361,7 +369,8 @@ def to_extension(value: Any) -> tuple[int, bytes]:
         raise TypeError(f"{value!r} ({type(value).__name__}) cannot be sent")
     if scalar.cls is datetime and value.tzinfo is UTC:  # a shortcut for the most frequent case
         return scalar.code, _NARROW.pack(0, _since_epoch(value))
-    number, exponent = scalar.to_number(scalar.normal(value)), 0
+    number = scalar.to_number(scalar.normal(value))
+    exponent = 0
     if scalar.cls is Decimal:
         exponent = int(_ROUNDED.normalize(number).as_tuple().exponent)
         number = int(EXACT.scaleb(number, -exponent))

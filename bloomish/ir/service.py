@@ -15,7 +15,11 @@ from bloomish.ir.meaning import former_names
 from bloomish.ir.updates import set_places
 from bloomish.ir.walk import atoms_of
 
-REFUSE, ANSWER, ID, DUE, ADD = "refuse", "answer", "id", "due", "add"
+REFUSE = "refuse"
+ANSWER = "answer"
+ID = "id"
+DUE = "due"
+ADD = "add"
 SECRET = "secret"
 """`invite.secret` holds a value that only the cluster can compute from the id of the call."""
 HASHED = "«secret»"
@@ -30,9 +34,10 @@ RUN = "run"
 """`mail.run` names the function of the task `mail` among the externals."""
 SERVING = "serving"
 """The path of all collections that the compiler adds to a service."""
-METERED, BUDGET = (f"{SERVING}.ordered.", f"{SERVING}.commit."), f"{SERVING}.budget"
-"""The name prefixes of the collections that calls derive in the log, and the const that limits
-their rows."""
+METERED = (f"{SERVING}.ordered.", f"{SERVING}.commit.")
+"""The name prefixes of the collections that calls derive in the log."""
+BUDGET = f"{SERVING}.budget"
+"""The const that limits the rows of the `METERED` collections."""
 FIRST_RANKS = f"{SERVING}.first_ranks"
 """The const with the rankings of which the budget counts only the ranks that rules read."""
 AFTER, BEFORE = "after", "before__"
@@ -47,8 +52,10 @@ MATCHES = "matches__"
 TIMED = f"{SERVING}.viewed."
 """The name prefix of the rules that run calls outside the log.  Only these rules have a time
 limit."""
-SCANNING, DUE_ROWS = f"{SERVING}.scan.", f"{SERVING}.due"
-"""The name prefix of the rules that look for due rows, and the collection of the due rows."""
+SCANNING = f"{SERVING}.scan."
+"""The name prefix of the rules that look for due rows."""
+DUE_ROWS = f"{SERVING}.due"
+"""The collection of the due rows."""
 CALL_ID = "call__"
 """The variable with the id of the call, in compiled rules."""
 MAY_TAKE_LONG = f"{SERVING}.may_take_long"
@@ -59,8 +66,10 @@ VERSION = f"{SERVING}.version"
 """The const with a hash of the service's rules and of the names of its free operations."""
 FEED_ORIGIN = f"{SERVING}.feed_origin"
 """The table that says where the change feed began.  If the table is empty, the feed begins anew."""
-SECRET_KEY, DRAWN_KEY = f"{SERVING}.secret_key", f"{SERVING}.drawn_key"
-"""The table with the key of all secrets, and the input that proposes one at the start of a node."""
+SECRET_KEY = f"{SERVING}.secret_key"
+"""The table with the key of all secrets."""
+DRAWN_KEY = f"{SERVING}.drawn_key"
+"""The input that proposes a key of all secrets at the start of a node."""
 MADE_SECRET = f"{SERVING}.made_secret"
 """The output with the secret of each call, for traces.  These lack the key."""
 EDITED = f"{SERVING}.edited"
@@ -186,7 +195,8 @@ class Written:
 
     def is_split(self, table: str) -> bool:
         """Return whether `partition` splits a table among the groups."""
-        partition, first = self.service.partition, self.collections[table].columns[0]
+        partition = self.service.partition
+        first = self.collections[table].columns[0]
         return partition is not None and first.name == partition.by and self.key_size(table) > 0
 
     def merges(self, table: str) -> bool:
@@ -283,16 +293,17 @@ class Written:
         That is so if the rule reads the value from that column, or if a refusal requires it there.
         """
         sources = _sources(rule, arg)
-        for guard in (one for one in self.rules_of(name) if one.head == part(name, REFUSE)):
-            match sorted(guard.body, key=is_positive):
-                case [ir.Atom(table, row, True), ir.Atom(_, args, False)] if table == column[0]:
-                    named = [one for one in args if one != ir.Wild()]
-                    is_open = all(isinstance(one, ir.Var) for one in named) and len(
-                        {*named}
-                    ) == len(named)
-                    is_fixed = all(isinstance(one, ir.Const) for one in guard.args)
-                    if is_open and is_fixed and sources & _sources(guard, row[column[1]]):
-                        return True
+        for guard in self.rules_of(name):
+            if guard.head == part(name, REFUSE):
+                match sorted(guard.body, key=is_positive):
+                    case [ir.Atom(table, row, True), ir.Atom(_, args, False)] if table == column[0]:
+                        named = [one for one in args if one != ir.Wild()]
+                        is_open = all(isinstance(one, ir.Var) for one in named) and len(
+                            {*named}
+                        ) == len(named)
+                        is_fixed = all(isinstance(one, ir.Const) for one in guard.args)
+                        if is_open and is_fixed and sources & _sources(guard, row[column[1]]):
+                            return True
         return column in sources
 
 
@@ -323,7 +334,8 @@ def services_of(old: ir.Program, new: ir.Program) -> tuple[Written, Written] | N
 
 def keeps_first_column(old: ir.Collection, new: ir.Collection) -> bool:
     """Return whether each row of a table has the same first value in a new version."""
-    source, was = former_names(old.columns, new.columns)[0], old.columns[0]
+    source = former_names(old.columns, new.columns)[0]
+    was = old.columns[0]
     return source == was.name and new.columns[0].type == was.type
 
 

@@ -34,7 +34,8 @@ class Parameters(NamedTuple):
     @staticmethod
     def of(service: Written, name: str) -> Parameters:
         """Return the signature of an operation, a query or a task."""
-        columns, has_caller = service.collections[name].columns, service.operations[name].has_caller
+        columns = service.collections[name].columns
+        has_caller = service.operations[name].has_caller
         return Parameters(columns[: len(columns) - has_caller], has_caller)
 
     def caller_among(self, old: Parameters) -> str:
@@ -192,7 +193,9 @@ def changed_signatures(
     if (services := services_of(old, new)) is None:
         return
     before, after = services
-    for name in (name for name, one in before.operations.items() if one.kind == "operation"):
+    for name, one_1_ in before.operations.items():
+        if one_1_.kind != "operation":
+            continue
         earlier = Parameters.of(before, name)
         if name not in after.operations:
             yield name, Change(earlier, None)  # a later version may declare it again

@@ -19,7 +19,8 @@ def package_of(external: object) -> str:
 def syntax_of(external: Any) -> ast.AST:
     """Return the definition of a function or class, with the line numbers of its file."""
     lines, first = inspect.getsourcelines(external)
-    source, is_indented = "".join(lines), lines[0][0].isspace()
+    source = "".join(lines)
+    is_indented = lines[0][0].isspace()
     try:
         block: Any = ast.parse(f"if 1:\n{source}" if is_indented else source).body[0]
     except SyntaxError:  # a lambda in the middle of a statement

@@ -21,7 +21,9 @@ _BIND = {
     "==": 1, "!=": 1, "<": 1, "<=": 1, ">": 1, ">=": 1,
     "|": 2, "+": 4, "-": 4, "*": 5, "/": 5, "//": 5, "%": 5,
 }  # fmt: skip
-_AND, _UNARY, _PRIMARY = 3, 6, 7
+_AND = 3
+_UNARY = 6
+_PRIMARY = 7
 Text = tuple[str, int]  # a text, and how tightly its operator binds
 
 
@@ -134,7 +136,9 @@ class Writer:
         return self.expr(expr)
 
     def _binary(self, expr: ir.Binary) -> Text:
-        op, left, right = expr.op, expr.left, expr.right
+        op = expr.op
+        left = expr.left
+        right = expr.right
         if op == "or":
             return self._call("either", self.expr(left), self.expr(right))
         if op == "div":

@@ -28,7 +28,8 @@ def misread_calls(old: ir.Program, new: ir.Program) -> Iterator[str]:
     for name, operation in after.operations.items():
         if name not in before.operations or operation.kind == "timer":
             continue
-        earlier, present = Parameters.of(before, name), Parameters.of(after, name)
+        earlier = Parameters.of(before, name)
+        present = Parameters.of(after, name)
         if operation.kind == "task":
             yield from _of_task(name, earlier.columns[:-1], present.columns[:-1])
             continue
@@ -52,7 +53,9 @@ def misread_state(old: ir.Program, new: ir.Program, has_keys: bool) -> Iterator[
     if (services := services_of(old, new)) is None:
         return
     yield from _renamed_tasks(*services)
-    for name in (name for name in services[1].operations if name in services[0].operations):
+    for name in services[1].operations:
+        if name not in services[0].operations:
+            continue
         operation = services[1].operations[name]
         if operation.kind == "task":
             yield from _of_task(name, *(Parameters.of(one, name).columns[:-1] for one in services))
@@ -103,7 +106,8 @@ def _by_place(old: Columns, new: Columns, kind: str, owner: str) -> Iterator[str
 
 def _of_answer(operation: ir.Operation, old: Columns, new: Columns) -> Iterator[str]:
     """Yield the changes to an answer that would break old clients, or remembered answers."""
-    name, is_remembered = operation.name, operation.kind == "operation"
+    name = operation.name
+    is_remembered = operation.kind == "operation"
     fix = f"  help: keep it, and add a new column last; or declare {name} under another name"
     for one, other in zip(old, new, strict=False):
         if not (fits(one.type, other.type) or (fits(other.type, one.type) and not is_remembered)):
@@ -111,8 +115,12 @@ def _of_answer(operation: ir.Operation, old: Columns, new: Columns) -> Iterator[
                 f"the answer column `{other.name}` of {name} was {type_text(one.type)}, and is "
                 f"{type_text(other.type)}\n{fix}"
             )
-    for one in old[len(new) :] if is_remembered else ():
-        yield f"the answer column `{one.name}` of {name} is gone, and repeated calls get it\n{fix}"
+    if is_remembered:
+        for one in old[len(new) :]:
+            yield (
+                f"the answer column `{one.name}` of {name} is gone, and repeated calls get "
+                f"it\n{fix}"
+            )
 
 
 def _renamed_tasks(before: Written, after: Written) -> Iterator[str]:
