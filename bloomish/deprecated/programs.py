@@ -44,12 +44,14 @@ def _with_old_ballots(made: Compiled) -> Compiled:
     library, old = (
         import_module(f"bloomish.{m}") for m in ("programs.log.paxos", "deprecated.paxos")
     )
-    pythons, declared = dict(made.externals.functions), []
+    pythons = dict(made.externals.functions)
+    declared = []
     for one in made.program.functions:
         if one.name in old.__all__ and pythons[one.name] is getattr(library, one.name).__wrapped__:
             warn(f"`{one.name}` for ballots without an epoch", _AGAIN)
             function = getattr(old, one.name)
-            one, pythons[one.name] = function._decl, function.__wrapped__
+            one = function._decl
+            pythons[one.name] = function.__wrapped__
         declared.append(one)
     program = replace(made.program, functions=tuple(declared))
     return replace(made, program=program, externals=replace(made.externals, functions=pythons))

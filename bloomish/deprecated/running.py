@@ -51,7 +51,8 @@ def _launch(arguments: list[Any], keywords: dict[str, Any]) -> None:
     if (loaded := keywords.pop("loaded", None)) is not None:
         warn("`loaded=`", "give the roles as the target")
         keywords.pop("target", None)
-        keywords["target"], arguments[1:] = loaded, []
+        keywords["target"] = loaded
+        arguments[1:] = []
 
 
 def former_launch(constructor: Function) -> Function:

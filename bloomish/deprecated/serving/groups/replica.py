@@ -11,6 +11,10 @@ from bloomish.programs.serving.partitions.locks import Locks
 class Partitioned(*former_bases("Partitions")):  # type: ignore[misc]
     """A replica of one group, with the names that the compiler of release 0.5.0 used."""
 
-    group, declared = Contacts.own_group, Contacts.declared_node
-    requested, spread = Forwarding.client_request, Locks.spread_operation
-    split, gathering, bundled = Commits.split_table, Commits.gathering_call, Endings.commit_write
+    group = Contacts.own_group
+    declared = Contacts.declared_node
+    requested = Forwarding.client_request
+    spread = Locks.spread_operation
+    split = Commits.split_table
+    gathering = Commits.gathering_call
+    bundled = Endings.commit_write
