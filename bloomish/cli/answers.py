@@ -69,12 +69,14 @@ class Changes:
     """Prints the rows that an answer loses and gains."""
 
     def __init__(self, form: str, exact: bool = False) -> None:
-        self._form, self._exact = form, exact
+        self._form = form
+        self._exact = exact
         self._table: Table | None = None
 
     def show(self, lost: QueryResult, gained: QueryResult) -> None:
         """Print one change.  The first one has the heading."""
-        first, names = self._table is None, gained.columns
+        first = self._table is None
+        names = gained.columns
         self._table = table = self._table or Table(gained)
         changes = [*((False, row) for row in lost.rows), *((True, row) for row in gained.rows)]
         if self._form == "json":

@@ -49,7 +49,8 @@ class Attached:
     """A node or a store, and the commands that a user can type."""
 
     def __init__(self, source: Source, runner: asyncio.Runner) -> None:
-        self._source, self._runner = source, runner
+        self._source = source
+        self._runner = runner
         self._limit = LIMIT
         self.greeting = f"{source.program.name} at {source.node}"
         self.names = [name for name in source.collections if "." not in name]
@@ -103,7 +104,8 @@ class Attached:
         return call if named is not None and named.kind == "input" else None
 
     async def _call(self, call: ast.Call) -> None:
-        node, name = self._source.remote, ast.unparse(call.func)
+        node = self._source.remote
+        name = ast.unparse(call.func)
         if node is None:
             raise BloomishError("a stopped store takes no calls", cure="start the node")
         named = [(one.arg or "**", one.value) for one in call.keywords]

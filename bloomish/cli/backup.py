@@ -32,7 +32,8 @@ from bloomish.runtime.operate.whole_backup import Say, Whole, take_whole_backup
 from bloomish.runtime.store.errors import StoreError
 from bloomish.targets.roles import Roles, roles
 
-EVERY, KEEP = "1h", "3d"
+EVERY = "1h"
+KEEP = "3d"
 Written = TypeVar("Written", Taken, Whole)
 
 

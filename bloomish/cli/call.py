@@ -27,7 +27,8 @@ from bloomish.runtime.input.json_values import json_value
 from bloomish.runtime.inspect.query.questions import QueryResult
 from bloomish.runtime.network.framing import REQUEST
 
-REFUSED, UNKNOWN = 1, 3
+REFUSED = 1
+UNKNOWN = 3
 TIMEOUT = 10.0
 
 
@@ -185,14 +186,18 @@ async def called(
     options: Mapping[str, Any] | None = None,
 ) -> int:
     """Make a call, print what has become of it, and return the exit status."""
-    is_service, row, options = REPLY in node.collections, tuple(values.values()), options or {}
+    is_service = REPLY in node.collections
+    row = tuple(values.values())
+    options = options or {}
     if options and not is_service:
         option = next(iter(options)).replace("_", "-")
         raise BloomishError(f"`--{option}` is for services, and {node.program} is a program")
-    answer, more = None, dict[str, Any]()
+    answer = None
+    more = dict[str, Any]()
     try:
         if is_service:
-            signature, named = Signature(name, node.collections), dict(options)
+            signature = Signature(name, node.collections)
+            named = dict(options)
             asked = node.acting_as(named.pop("caller")) if "caller" in named else node
             row += (options.get("caller", ""),) * signature.has_caller
             if "cursor" in named and signature.cursor_option:

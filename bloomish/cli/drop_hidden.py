@@ -60,7 +60,9 @@ async def _run(file: ClusterFile, wanted: Sequence[str]) -> None:
     if not known:
         click.echo("nothing is hidden")
     for name, parts in hidden.items():
-        for one in (one for one in parts if one["table"] in (wanted or known)):
+        for one in parts:
+            if one["table"] not in (wanted or known):
+                continue
             await _drop(file, name, one["table"])
             click.echo(
                 f"{role_name(name)}: dropped {one['what']}, with {counted(one['rows'], 'row')}"

@@ -81,7 +81,8 @@ async def _run(editor: Editor, texts: Sequence[str], yes: bool, expect: str) -> 
     draft = await _drafted(editor, texts)
     for warning in dict.fromkeys(draft.warnings):
         print_warning(warning)
-    pairs, fingerprint = draft.pairs(), draft.fingerprint()
+    pairs = draft.pairs()
+    fingerprint = draft.fingerprint()
     for table, some in pairs.items():
         click.echo(f"{table}:")
         _show(editor, table, some)

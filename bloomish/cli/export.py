@@ -169,7 +169,8 @@ def _links_to(path: Path, content: bytes) -> bool:
 
 def _require_exported(folder: Path, contents: Mapping[str, bytes]) -> None:
     """Raise BloomishError if the export would change a file that no earlier export has written."""
-    has_head, listing = begins_with(b"# Made by `bloomish export "), folder / "kustomization.yaml"
+    has_head = begins_with(b"# Made by `bloomish export ")
+    listing = folder / "kustomization.yaml"
     listed = read_text(listing) if listing.is_file() and has_head(listing) else ""
 
     def is_exported(path: Path) -> bool:

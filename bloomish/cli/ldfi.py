@@ -135,7 +135,8 @@ def ldfi(
     dedalus = all(text.lower().endswith(".ded") for text in targets)
     if dedalus and not target.coordinate:
         reading = read_dedalus([Path(text) for text in targets])
-        program, notes = reading.program, list(map(str, reading.warnings))
+        program = reading.program
+        notes = list(map(str, reading.warnings))
         if not nodes:
             names = ",".join(mentioned_nodes(program)) or "a,b,c"
             raise BloomishError("a .ded program needs nodes", cure=f"write --nodes {names}")

@@ -96,7 +96,9 @@ def load(
 def _run(
     place: Place, paths: Sequence[tuple[str, str]], skips: bool, reading: Reading, patience: float
 ) -> int:
-    work, problem, status = None, "", 1
+    work = None
+    problem = ""
+    status = 1
     try:
         with ProgressLine() as line:
             progress = line if sys.stderr.isatty() else _now_and_then()
@@ -110,7 +112,8 @@ def _run(
         if work is None:
             click.echo("bloomish: interrupted before any row was loaded", err=True)
             return 130
-        problem, status = INTERRUPTED, 130
+        problem = INTERRUPTED
+        status = 130
     assert work is not None
     skipped = f", and skipped {work.skipped:,} whose keys were there" * bool(work.skipped)
     if problem:
@@ -135,7 +138,8 @@ async def _send(work: Load, place: Place, editor: Editor, groups: Sequence[Any])
     needed = work.groups
     targets = [(number, role) for number, role in groups if number in needed]
     try:
-        for number, role in targets if groups else [(0, place.node)]:
+        numbered_roles = targets if groups else [(0, place.node)]
+        for number, role in numbered_roles:
             async with replace(place, node=role).open() as source:
                 own = replace(await Editor.of(source, editor.patience), version=editor.version)
                 await work.into(own, number if groups else None)

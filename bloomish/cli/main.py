@@ -82,8 +82,10 @@ COMMANDS = dict(sorted(one for commands in TASKS.values() for one in commands.it
 Each command is the function of the same name in the module of the same name, with `_` for `-`.
 """
 
-INTERNAL_ERROR, INPUT_OUTPUT_ERROR = 70, 74
-"""EX_SOFTWARE and EX_IOERR of sysexits.h."""
+INTERNAL_ERROR = 70
+"""EX_SOFTWARE of sysexits.h."""
+INPUT_OUTPUT_ERROR = 74
+"""EX_IOERR of sysexits.h."""
 TRACEBACK = "BLOOMISH_TRACEBACK"
 """Environment variable that asks for the traceback of an unexpected exception."""
 

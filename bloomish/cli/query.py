@@ -79,7 +79,8 @@ def query(
     if postgresql:
         if follow or form not in ("text", "csv"):
             raise click.UsageError("--postgresql writes CSV, and cannot follow.")
-        form, exact = POSTGRESQL, True
+        form = POSTGRESQL
+        exact = True
     elif exact and form not in ("csv", "json"):
         raise BloomishError("`--exact` is for files", cure="add `--format csv` or `--format json`")
 

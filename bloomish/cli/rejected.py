@@ -46,7 +46,8 @@ async def _print(file: ClusterFile, as_json: bool) -> int:
                 names.append(group["node"])
         except NodeUnavailable as fault:
             click.echo(f"bloomish: {fault}", err=True)
-            rows, status = [], 1
+            rows = []
+            status = 1
         for one in rows:
             if as_json:
                 line = {"node": name, "collection": one.collection, "row": row_json(one.row)}

@@ -44,7 +44,8 @@ def run_reloading(
     """Run `bloomish run` with these arguments until a signal, anew after each change."""
     with TemporaryDirectory(prefix="bloomish-reload-") as folder:
         afresh = f"stop this command, and delete {data}" if data else "start this command again"
-        data, cluster_file = data or f"{folder}/data", cluster_file or f"{folder}/cluster.toml"
+        data = data or f"{folder}/data"
+        cluster_file = cluster_file or f"{folder}/cluster.toml"
         require_of_a_run(Path(cluster_file))
         command = ["run", "--data", data, "--cluster", cluster_file, *arguments]
         deadline = time.monotonic() + seconds if seconds is not None else float("inf")
@@ -83,7 +84,8 @@ class _Reloader:
                     _say(f"{', '.join(Path(one).name for one in changed)} changed")
                     self._try_version()
                 elif self.child is not None and self.child.poll() is not None:
-                    self.status, self.child = self.child.returncode, None
+                    self.status = self.child.returncode
+                    self.child = None
                     self._say_ended()
         finally:
             self._stop()
@@ -116,7 +118,8 @@ class _Reloader:
             # This file signals that a version is ready.
             require_of_a_run(Path(self.cluster_file))
             Path(self.cluster_file).unlink(missing_ok=True)
-            self.child, self.status = _python("bloomish", *self.command), 0
+            self.child = _python("bloomish", *self.command)
+            self.status = 0
             return
         _say(problem)
         if is_refusal:
@@ -141,7 +144,8 @@ class _Reloader:
     def _stop(self) -> None:
         if self.child is not None:
             self.child.terminate()
-            status, self.child = self.child.wait(), None
+            status = self.child.wait()
+            self.child = None
             self.status = 0 if abs(status) in (signal.SIGTERM, 128 + signal.SIGTERM) else status
 
     def _say_ended(self) -> None:
@@ -214,7 +218,8 @@ def _sources(target: TargetSpec, read: Iterable[str]) -> list[str]:
 
 def _main(question: str) -> None:
     spec, data, cluster_file, report = json.loads(question)
-    target, compiled = TargetSpec(*spec), set[str]()
+    target = TargetSpec(*spec)
+    compiled = set[str]()
 
     def note(event: str, details: tuple[object, ...]) -> None:
         if event == "compile":  # a file with an error becomes no module

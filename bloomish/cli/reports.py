@@ -24,7 +24,8 @@ def printed_report(program: Checkable, asked: Asked) -> tuple[str, int]:
         drawing, report = picture(program, asked.form, asked.replicas, asked.explore)
         return drawing, exit_status(report, asked.strict)
     if (parts := parts_of(program)) is None:
-        report, services = _verdicts(program, asked), []
+        report = _verdicts(program, asked)
+        services = []
     else:
         services = _services(parts, asked)
         report = _verdicts(parts.others, asked) if parts.others else parts.empty

@@ -264,7 +264,8 @@ def run(
         launcher=launcher,
     )
     session = _Session(declared, parsed, marks, watched, seconds, until_quiet, output, web)
-    session.keeps_data, session.evaluator = data is not None, evaluator
+    session.keeps_data = data is not None
+    session.evaluator = evaluator
     session.max_jump = max_jump
     is_free = all(one.source != "-" for one in parsed) and has_the_terminal()
     session.is_typed = is_free and bool(inputs_of(declared))
@@ -507,7 +508,8 @@ class _Session:
         """Insert each row that the user types.  After Ctrl-D, end the run once it is at rest."""
         from bloomish.cli.dashboard import show_once
 
-        ends, roles = self._ends(), set[str]()
+        ends = self._ends()
+        roles = set[str]()
         async for line in typed_lines():
             if not line.strip():
                 await show_once(cluster, self.output)
@@ -524,9 +526,10 @@ class _Session:
                 self.output.message(str(fault))
         typed_at = [n for role in self.declared.roles if role.name in roles for n in role.nodes]
         with suppress(RequestFailed):
-            for name, collection, rows in ends.rows(typed_at) if self.marks.closes else ():
-                nodes[name] = nodes.get(name) or await cluster.connect(name)
-                await nodes[name].insert(collection, rows)
+            if self.marks.closes:
+                for name, collection, rows in ends.rows(typed_at):
+                    nodes[name] = nodes.get(name) or await cluster.connect(name)
+                    await nodes[name].insert(collection, rows)
         with suppress(TimeoutError):
             await asyncio.wait_for(cluster.quiet(), LAST_WORK)
         self.ended.set()
@@ -573,7 +576,9 @@ class _Session:
         """Report every `eventually` that is empty at a node that still runs."""
         for role in self.declared.roles:
             names = [one.name for one in role.program.collections if one.kind == "eventually"]
-            for node in role.nodes if names else ():
+            if not names:
+                continue
+            for node in role.nodes:
                 if node not in nodes:
                     continue
                 async with cluster.connect(node) as client:

@@ -153,7 +153,9 @@ def sim(
     wanted = None if schedule is None else parse_schedule(schedule, cluster.nodes)
     with showing_progress(evaluator):
         summary = run_seeds(settings, range(seeds) if seed is None else (seed,), wanted)
-    report, tried, last = summary.report, summary.tried, summary.last
+    report = summary.report
+    tried = summary.tried
+    last = summary.last
     if last.violations:
         report["replay"] = replay(
             seed=last.seed,

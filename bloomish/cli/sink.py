@@ -52,7 +52,8 @@ def sink(pair: str, cluster_file: str, table: str, since: str, until_quiet: bool
         raise BloomishError(
             "a sink is [WHO:]OUTPUT=PLACE", cure="write it like per_minute=results.jsonl"
         )
-    file, target = ClusterFile.read(cluster_file), sink_at(place, table)
+    file = ClusterFile.read(cluster_file)
+    target = sink_at(place, table)
     try:
         with counting("result", "stored", "skipped") as counts:
             asyncio.run(run_sink(file, output, target, since, until_quiet, say, counts))

@@ -133,7 +133,8 @@ def source(
     feedings = [_feeding(pair, end) for pair in pairs]
     feedings[0].source.name = name or feedings[0].source.name
     reading = Reading(lateness, max_jump, Times(time_zone, time_unit), id_column)
-    stop, file = Stop(until_quiet or end, end, max_waiting), ClusterFile.read(cluster_file)
+    stop = Stop(until_quiet or end, end, max_waiting)
+    file = ClusterFile.read(cluster_file)
     with counting("row", "inserted", *NOT_INSERTED) as counts:
         asyncio.run(run_sources(file, feedings, reading, stop, say, counts))
     others = any(counts[kind] for kind in NOT_INSERTED)

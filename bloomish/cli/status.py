@@ -147,7 +147,8 @@ def _rights(statuses: Statuses) -> Iterator[str]:
 
 
 def _primaries(statuses: Statuses) -> Iterator[str]:
-    hosted, members = hosted_nodes(statuses), members_of(statuses)
+    hosted = hosted_nodes(statuses)
+    members = members_of(statuses)
     for node, name in primaries(statuses).items():
         line = f"{node}: the primary is {name}, in reign {members[node][name]['reign']:,}"
         rejected = hosted[node]["rejected_rows"]
@@ -156,7 +157,9 @@ def _primaries(statuses: Statuses) -> Iterator[str]:
 
 def _frontiers(statuses: Statuses) -> Iterator[str]:
     for name, one in statuses.items():
-        for stream in () if isinstance(one, str) else one.get("frontiers", ()):
+        if isinstance(one, str):
+            continue
+        for stream in one.get("frontiers", ()):
             reached = f"has reached {stream['time']}" if stream["time"] else "has no frontier yet"
             holders = ", ".join(stream["held_by"]) or "its clients"
             state = "has ended" if stream.get("has_ended") else f"{reached}, held by {holders}"
@@ -210,7 +213,8 @@ def _table(statuses: Statuses) -> Table:
         if isinstance(one, str):
             table.add_row(visible(name), state_of(one))
             continue
-        logs, free = one["logs"], one["disk_free_bytes"]
+        logs = one["logs"]
+        free = one["disk_free_bytes"]
         state = state_of(one)
         if name in hosts:
             state = "primary" if state == "up" else f"primary, {state}"

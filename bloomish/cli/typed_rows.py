@@ -116,7 +116,9 @@ def has_the_terminal() -> bool:
 
 async def typed_lines() -> AsyncIterator[str]:
     """Yield the lines that the user types, until Ctrl-D."""
-    loop, terminal, rest = asyncio.get_running_loop(), sys.stdin.fileno(), b""
+    loop = asyncio.get_running_loop()
+    terminal = sys.stdin.fileno()
+    rest = b""
     while True:
         readable = asyncio.Event()
         loop.add_reader(terminal, readable.set)

@@ -164,7 +164,8 @@ async def _play(
     drifting = await _run(DESTRUCTIVE, actions, evaluator, progress)
     terminal.print(report.replicas(drifting))
 
-    checked, shown = check(DESTRUCTIVE.target), _witness()
+    checked = check(DESTRUCTIVE.target)
+    shown = _witness()
     terminal.print(report.verdict(checked))
     terminal.print(report.schedules(shown))
 

@@ -25,9 +25,10 @@ SHOPPERS = ("shopper-0", "shopper-1", "shopper-2")
 REPLICAS = ("replica-0", "replica-1", "replica-2")
 BATCH = 10
 """Maximum number of actions that a device sends at once."""
-POLL, STILL = 0.1, 1.5
-"""Seconds between two polls of the replicas, and seconds for which the replicas must not have
-changed."""
+POLL = 0.1
+"""Seconds between two polls of the replicas."""
+STILL = 1.5
+"""Seconds for which the replicas must not have changed."""
 
 Action = tuple[str, tuple[Any, ...]]  # the input that takes it, and the row
 Holdings = dict[str, dict[str, int]]  # session -> item -> quantity
@@ -144,14 +145,16 @@ async def at_rest(
     Nodes with a leader exchange heartbeats for ever, so waiting for silence would not end.
     """
     printed: dict[str, list[Any]] = {name: [] for name in REPLICAS}
-    last, changed = None, time.monotonic()
+    last = None
+    changed = time.monotonic()
     while time.monotonic() < changed + STILL:
         for name, watch in watches.items():
             printed[name] += watch.ready()
         carts = [await nodes[name].contents("cart") for name in REPLICAS]
         now = (carts, [len(rows) for rows in printed.values()])
         if now != last:
-            last, changed = now, time.monotonic()
+            last = now
+            changed = time.monotonic()
         await asyncio.sleep(POLL)
     return printed
 

@@ -13,7 +13,8 @@ from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.web.api.server import WebServer
 from bloomish.runtime.web.console.serving import console_and_apis
 
-USERS, ITEMS = ("ada", "bo", "cy", "di", "ed"), ("tea", "cup", "spoon", "teapot")
+USERS = ("ada", "bo", "cy", "di", "ed")
+ITEMS = ("tea", "cup", "spoon", "teapot")
 CALLS = 10
 """About how many calls the customers make in a second."""
 
@@ -37,7 +38,8 @@ async def _shop_at(cluster: RunningCluster, random: Random) -> None:
     """Make calls for ever.  Nobody restocks teapots, so their buyers are refused."""
     async with cluster.connect("shop") as shop:
         while True:
-            user, item = random.choice(USERS), random.choice(ITEMS)
+            user = random.choice(USERS)
+            item = random.choice(ITEMS)
             calls = [
                 ("in_stock", item),
                 ("buy", user, {item: random.randint(1, 3)}),

@@ -29,7 +29,9 @@ class Scenes:
 
 class _Play:
     def __init__(self, evaluator: str, say: Callable[[str], None]) -> None:
-        self._evaluator, self._say, self.scenes = evaluator, say, Scenes()
+        self._evaluator = evaluator
+        self._say = say
+        self.scenes = Scenes()
 
     @asynccontextmanager
     async def _running(self, name: str, coordinate: bool) -> AsyncIterator[dict[str, RemoteNode]]:

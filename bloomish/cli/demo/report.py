@@ -37,7 +37,8 @@ def opening(actions: int) -> str:
 
 def replicas(outcome: Outcome) -> str:
     """Compare the replicas: a line per session, with the units in its cart and on its receipt."""
-    carts, receipts = set(outcome.differing("carts")), set(outcome.differing("receipts"))
+    carts = set(outcome.differing("carts"))
+    receipts = set(outcome.differing("receipts"))
     names = "".join(f"{name:>{WIDTH}}" for name in REPLICAS)
     wide = 3 * WIDTH
     lines = [
@@ -65,7 +66,8 @@ def _conclusion(outcome: Outcome) -> list[str]:
     """Say whether the replicas agree."""
     lines = []
     for what in ("carts", "receipts"):
-        differing, sessions = outcome.differing(what), outcome.sessions(what)
+        differing = outcome.differing(what)
+        sessions = outcome.sessions(what)
         if not sessions:
             lines.append(f"{what:9} none yet")
             continue

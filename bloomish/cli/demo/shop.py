@@ -16,7 +16,8 @@ from bloomish.runtime.simulation.world.fault_schedule import LinkFault
 TARGET = "bloomish.programs.services.shop"
 REPLICAS = ("shop-0", "shop-1", "shop-2")
 CUT = LinkFault("partition", REPLICAS[:2], REPLICAS[2:], 0, 0)
-OK, NO_ANSWER = "ok", "no answer"
+OK = "ok"
+NO_ANSWER = "no answer"
 PATIENCE = 2.0
 """Seconds for which the customer on the minority side of the partition waits."""
 
@@ -42,7 +43,9 @@ class ShopStory:
 
 class _Play:
     def __init__(self, nodes: dict[str, RemoteNode], say: Callable[[str], None]) -> None:
-        self.nodes, self.say, self.story = nodes, say, ShopStory()
+        self.nodes = nodes
+        self.say = say
+        self.story = ShopStory()
 
     async def call(
         self, replica: str, name: str, *values: object, key: str | None = None, timeout: float = 60
@@ -68,7 +71,9 @@ class _Play:
             self.story.contradictions.append(what)
 
     async def run(self, network: ProxyNetwork) -> ShopStory:
-        call, say, (first, second, alone) = self.call, self.say, REPLICAS
+        call = self.call
+        say = self.say
+        first, second, alone = REPLICAS
         say("\n2. Three replicas run the shop. It has one teapot, and 60 cups.\n")
         await call(first, "restock", "teapot", 1)
         await call(alone, "restock", "cup", 60)
