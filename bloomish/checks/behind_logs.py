@@ -21,9 +21,10 @@ from bloomish.checks.ephemeral import SOURCES, ephemeral_collections, is_volatil
 from bloomish.ir.once import once_per_program
 from bloomish.ir.walk import atoms_of, chooses, walk
 
-ORDERED, SEEN = ".ordered_", ".at_"
-"""The infixes, after the path of a log, in the names of two kinds of views.  One kind has the log's
-commands for this node, and the other its commands for any node."""
+ORDERED = ".ordered_"
+"""Follows the path of a log in the name of a view with the log's commands for this node."""
+SEEN = ".at_"
+"""Follows the path of a log in the name of a view with the log's commands for any node."""
 UNPROVED = "unproved"
 """A const of a log: the tables in its snapshots that are not proved to be equal at all replicas."""
 BOXES = ("submit", "keep")
@@ -115,7 +116,8 @@ class _Flow:
 
     def behind(self, path: str) -> BehindLog:
         """Return the collections that depend on the log at `path`, as a `BehindLog`."""
-        program, declared = self._program, self._declared
+        program = self._program
+        declared = self._declared
         fed = self._reached([f"{path}.deliver"])
         views = [rule for rule in self._readers[f"{path}.deliver"] if ORDERED in rule.head]
         # The shared state is built to tolerate snapshots.  Its clients are told that an answer may
@@ -227,10 +229,13 @@ class _Flow:
         table too.  Replicas then usually end equal.
         """
         paired: set[str] = set()
-        for view in (name for name in self._declared if name.startswith(self._logs)):
-            for rule in self._readers[view] if SEEN in view else ():
-                pair = {view.replace(SEEN, ORDERED, 1), rule.head}
-                paired |= pair if pair <= self._causes[table] else set()
+        for view in self._declared:
+            if not view.startswith(self._logs):
+                continue
+            if SEEN in view:
+                for rule in self._readers[view]:
+                    pair = {view.replace(SEEN, ORDERED, 1), rule.head}
+                    paired |= pair if pair <= self._causes[table] else set()
         return bool(paired) and paired == self._causes[table]
 
 
@@ -247,7 +252,8 @@ def _read_addresses(rule: ir.Rule, addresses: Mapping[str, set[int]]) -> list[ir
 
 def _asks_the_address(rule: ir.Rule, addresses: Mapping[str, set[int]]) -> bool:
     """Return whether a rule uses the address of its node for more than copying."""
-    read, parts = _read_addresses(rule, addresses), [*walk(rule)]
+    read = _read_addresses(rule, addresses)
+    parts = [*walk(rule)]
     if not all(isinstance(arg, ir.Var | ir.Here) for arg in read):
         return True
     if chooses(rule) and not {ir.Here(), *read}.isdisjoint(rule.args):

@@ -42,7 +42,9 @@ def with_cascades(program: ir.Program, cascades: Sequence[Cascade]) -> ir.Progra
     service = Written(program)
     for cascade in cascades:
         _check(service, cascade)
-    collections, rules, operations = dict(service.collections), [*program.rules], []
+    collections = dict(service.collections)
+    rules = [*program.rules]
+    operations = []
     for operation in service.service.operations:
         added = _Drops(service, operation.name, collections).rules_for(cascades)
         rules += added
@@ -71,7 +73,9 @@ class _Drops:
     def __init__(
         self, service: Written, operation: str, collections: dict[str, ir.Collection]
     ) -> None:
-        self._service, self._operation, self._collections = service, operation, collections
+        self._service = service
+        self._operation = operation
+        self._collections = collections
         self._rules: list[ir.Rule] = []
         self._dropped: dict[str, str] = {}
         self._written: dict[str, str] = {}
@@ -83,7 +87,9 @@ class _Drops:
         targets = dict.fromkeys(one.target for one in cascades)
         losing = [table for table in targets if self._writes(table, drops=True)]
         for table in losing:
-            for cascade in (one for one in cascades if one.target == table):
+            for cascade in cascades:
+                if cascade.target != table:
+                    continue
                 self._follow(cascade, goes_on=cascade.source in targets)
                 losing += {cascade.source}.difference(losing)
         return self._rules

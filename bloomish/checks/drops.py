@@ -34,7 +34,8 @@ def filters_its_keys(service: Written, rule: ir.Rule) -> bool:
 def _without_fetch(service: Written, rule: ir.Rule) -> ir.Rule | None:
     """Rewrite a drop as a rule over keys, if it reads its table only to fetch other columns."""
     size = service.key_size(rule.head)
-    key, rest = rule.args[:size], rule.args[size:]
+    key = rule.args[:size]
+    rest = rule.args[size:]
     for place, literal in enumerate(rule.body):
         if is_positive(literal) and (literal.collection, literal.args) == (rule.head, rule.args):
             keys = replace(rule, args=key, body=rule.body[:place] + rule.body[place + 1 :])

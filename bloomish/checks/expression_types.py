@@ -309,7 +309,8 @@ class ExpressionChecker:
     def _plain_method(
         self, expr: ir.Method, receiver: ir.Type, variables: Mapping[str, ir.Type]
     ) -> ir.Type:
-        methods, text = plain_methods(receiver), expr_text(expr.receiver)
+        methods = plain_methods(receiver)
+        text = expr_text(expr.receiver)
         call = f"`{text}.{expr.name}(...)`"
         if expr.name not in methods:
             if receiver == ANY and expr.name not in OF_TEXT:
@@ -323,7 +324,8 @@ class ExpressionChecker:
             what = f"{call}: `{text}` is {type_text(receiver)}, which has no such method"
             raise Clash("LAT01", what, fix)
         method = methods[expr.name]
-        wanted, given = method.parameters, len(expr.args)
+        wanted = method.parameters
+        given = len(expr.args)
         if given < len(wanted) - method.optional or (given > len(wanted) and not method.more):
             raise Clash(
                 "LAT03",
@@ -339,7 +341,8 @@ class ExpressionChecker:
         return INT if expr.name == "round" and not given else method.result
 
     def _field(self, expr: ir.Field, variables: Mapping[str, ir.Type]) -> ir.Type:
-        of, text = plain(self.expr(expr.of, variables)), expr_text(expr.of)
+        of = plain(self.expr(expr.of, variables))
+        text = expr_text(expr.of)
         if of == ANY or item_of(of):
             return expr.type
         if not isinstance(of, ir.TupleOf):

@@ -52,7 +52,9 @@ def tolerated(program: ir.Program) -> dict[str, str]:
 def tolerated_warnings(program: ir.Program) -> Iterator[str]:
     """Yield a warning for each recursive rule that is not monotone."""
     found = tolerated(program)
-    for rule in (rule for rule in program.rules if rule.name in found):
+    for rule in program.rules:
+        if rule.name not in found:
+            continue
         if not is_ignored("evaluation-order", rule.span):
             yield Diagnostic(
                 "evaluation-order",

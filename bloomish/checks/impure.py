@@ -53,7 +53,10 @@ def impure_warnings(
 ) -> Iterator[Diagnostic]:
     """Yield a warning for each impure function that these rules call."""
     called = {one.function for rule in rules for one in walk(rule) if isinstance(one, ir.Call)}
-    for name in (one.name for one in program.functions if one.name in called):
+    for one_1_ in program.functions:
+        if one_1_.name not in called:
+            continue
+        name = one_1_.name
         found: dict[Source, ir.Span] = {}
         for source, place in impure_reads(externals.functions.get(name), set()):
             if not is_ignored("impure-function", place):

@@ -36,7 +36,10 @@ def checks_late(rule: ir.Rule, declared: Mapping[str, ir.Collection], own: Conta
     for one in filter(is_positive, rule.body):
         for cell, column in zip(one.args, declared[one.collection].columns, strict=True):
             sources.setdefault(cell, set()).add(column.type)
-    for source in (one.source for one in rule.body if isinstance(one, ir.Each)):
+    for one_1_ in rule.body:
+        if not isinstance(one_1_, ir.Each):
+            continue
+        source = one_1_.source
         if not any(isinstance(type_, ir.Lattice) for type_ in sources.get(source, ())):
             return True
     for arg, column in zip(rule.args, declared[rule.head].columns, strict=True):
@@ -67,7 +70,8 @@ def _within(type_: ir.Type) -> Iterator[ir.Type]:
     if isinstance(type_, ir.Plain):
         yield from _within(type_.of) if type_.of else ()
     else:
-        for part in type_.items if isinstance(type_, ir.TupleOf) else type_.args:
+        part_types = type_.items if isinstance(type_, ir.TupleOf) else type_.args
+        for part in part_types:
             yield from _within(part)
 
 

@@ -102,7 +102,8 @@ def _merge_laws(
     operations: Operations, elements: Elements, rng: random.Random, span: ir.Span
 ) -> Iterator[Broken]:
     name = operations.type.name
-    merge, bottom = operations.merge, operations.bottom
+    merge = operations.merge
+    bottom = operations.bottom
 
     def broken(law: str, what: str, *used: Any) -> Broken:
         return Broken(name, law, what, used, _MERGE_FIXES[law], span)
@@ -182,7 +183,8 @@ def _method_laws(
         what = f"{method.name} is marked @{method.kind}, but its result is not a lattice value"
         fix = f"name the lattice of the result: `@{method.kind}(Max(int))`"
         return [Broken(type_.name, method.kind, what, (), fix, span)]
-    into, conform = values.operations(result), values.conform(result)
+    into = values.operations(result)
+    conform = values.conform(result)
     function = method.bind(values, type_)
 
     def apply(a: Any, args: tuple[Any, ...]) -> Any:

@@ -49,7 +49,9 @@ def _over_lists(program: ir.Program, total: ir.Rule) -> Iterator[ir.Each]:
         if rule.head in read and not any(isinstance(arg, ir.Aggregate) for arg in rule.args)
     )
     for rule in (total, *copying):
-        for each in (one for one in rule.body if isinstance(one, ir.Each)):
+        for each in rule.body:
+            if not isinstance(each, ir.Each):
+                continue
             if not (isinstance(each.source, ir.Method) and each.source.name == ENUMERATED):
                 checker = RuleChecker(program)
                 if item_of(plain(checker.expr(each.source, checker.rule(rule)))):
@@ -57,7 +59,8 @@ def _over_lists(program: ir.Program, total: ir.Rule) -> Iterator[ir.Each]:
 
 
 def _warning(total: str, rule: ir.Rule, each: ir.Each) -> Diagnostic:
-    written, source = literal_text(each), expr_text(each.source)
+    written = literal_text(each)
+    source = expr_text(each.source)
     what = f"{total} sees equal items of the list `{source}` only once"
     item = expr_text(each.items[0]) if len(each.items) == 1 else "pair"
     cure = f"to match every item, write `each({item}, {source}, position=_)`"

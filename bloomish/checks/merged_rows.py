@@ -25,16 +25,19 @@ def merged_rows(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterable[Diagn
         sums = [a.value for a in rule.args if isinstance(a, ir.Aggregate) and a.name == "sum"]
         values: list[ir.HeadArg] = [value for value in sums if value is not None]
         values += rule.args[-1:] if rule.head in adds and not sums else ()
-        for merging, dropped in (one for v in values for one in _merges(program, rule, v, set())):
-            warning = Diagnostic(
-                "merged-rows",
-                rule.span,
-                f"{'`sum_`' if sums else '`add`'} sees equal rows of the scratch `{merging.head}` "
-                f"only once, because the rule at {where(merging.span)} drops {dropped}",
-                f"give `{merging.head}` a column for {dropped}, so that each match has a "
-                "row of its own",
-            )
-            found.setdefault((rule.span.file, rule.span.line), warning)
+        for v in values:
+            for one_1_ in _merges(program, rule, v, set()):
+                merging, dropped = one_1_
+                warning = Diagnostic(
+                    "merged-rows",
+                    rule.span,
+                    f"{'`sum_`' if sums else '`add`'} sees equal rows of the scratch "
+                    f"`{merging.head}` only once, because the rule at {where(merging.span)} drops "
+                    f"{dropped}",
+                    f"give `{merging.head}` a column for {dropped}, so that each match has a "
+                    "row of its own",
+                )
+                found.setdefault((rule.span.file, rule.span.line), warning)
     return found.values()
 
 
@@ -52,7 +55,9 @@ def _merges(
             if (atom.collection, column) in seen or "." in atom.collection:
                 continue
             seen.add((atom.collection, column))
-            for one in (one for one in program.rules if one.head == atom.collection):
+            for one in program.rules:
+                if one.head != atom.collection:
+                    continue
                 if not any(isinstance(arg, ir.Aggregate) for arg in one.args):
                     yield from ((one, name) for name in _dropped(program, one, one.args[column]))
                     yield from _merges(program, one, one.args[column], seen)
@@ -81,7 +86,10 @@ def _dropped(program: ir.Program, rule: ir.Rule, value: ir.HeadArg) -> Iterator[
         for atom, identity in atoms:
             if all(is_known(atom.args[place]) for place in identity):
                 known |= variables_of(atom)
-        for test in (one.test for one in rule.body if isinstance(one, ir.Condition)):
+        for one_1_ in rule.body:
+            if not isinstance(one_1_, ir.Condition):
+                continue
+            test = one_1_.test
             if isinstance(test, ir.Binary) and test.op == "==":
                 sides = (test.left, test.right), (test.right, test.left)
                 known |= {a.name for a, b in sides if isinstance(a, ir.Var) and is_known(b)}

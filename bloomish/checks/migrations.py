@@ -36,7 +36,9 @@ def without_migrations(
         _Check(declared, service, one, found[:place], found[place + 1 :]).run()
     own = {name for one in found for name in _own_collections(program, service, one.name)}
     rules = (r for r in program.rules if own.isdisjoint((r.head, *_read(r))))
-    for facts in (one for one in program.facts if one.collection in own):
+    for facts in program.facts:
+        if facts.collection not in own:
+            continue
         what = f"`{facts.collection}` belongs to a migration, so it cannot have facts"
         raise ProgramError(facts.span, what, "keep the facts in a `const`", code="SRV30")
     collections = (one for one in program.collections if one.name not in own)
@@ -90,7 +92,9 @@ class _Check:
         earlier: Iterable[ir.Migration],
         later: Iterable[ir.Migration],
     ) -> None:
-        self.declared, self.service, self.migration = declared, service, migration
+        self.declared = declared
+        self.service = service
+        self.migration = migration
         self.own = {one.name for one in old_tables(migration)}
         self.earlier = {table.name for one in earlier for table in old_tables(one)}
         self.later = {table.name for one in later for table in old_tables(one)}
@@ -116,7 +120,9 @@ class _Check:
     def body(self, rule: ir.Rule) -> None:
         name = self.migration.name
         words = [word for kind, word in _NOT_STORED if mentions(rule, kind)]
-        for word in ["caller()"] if CALLER.name in _read(rule) else words:
+        if CALLER.name in _read(rule):
+            words = ["caller()"]
+        for word in words:
             what = f"reads `{word}`, but may depend only on stored rows"
             raise self.error(rule, what, "write a constant")
         for atom in atoms_of(rule):

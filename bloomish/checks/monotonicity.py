@@ -86,7 +86,9 @@ class Monotonicity:
         head: Sequence[ir.Column],
         misreads_min: bool = False,
     ) -> None:
-        self._checker, self._rule, self._misreads_min = checker, rule, misreads_min
+        self._checker = checker
+        self._rule = rule
+        self._misreads_min = misreads_min
         self.cells: dict[str, Position] = {}
         self.compared: set[int] = set()
         """The atoms in which a growing value is compared with a given one."""
@@ -206,7 +208,8 @@ class Monotonicity:
             if name != "SetUnion" and not (name == "MapUnion" and (binds_a_value or skips_values)):
                 source = _moved(source.way, None, [source], Doubt.TYPES)
             self._use(source, each.source, "each() needs a set or a map that grows", "`each` over ")
-        for item in each.items[:-1] if binds_a_value else each.items:
+        looked_up = each.items[:-1] if binds_a_value else each.items
+        for item in looked_up:
             self._use(self._into(item, BOOL), item, "each() looks its value up")
 
     def _judge_head(self, columns: Sequence[ir.Column]) -> None:
@@ -325,14 +328,19 @@ class Monotonicity:
 
     def _binary(self, expr: ir.Binary) -> Motion:
         """Return how the result of arithmetic, of a comparison, or of `and` and `or` moves."""
-        op, left, right = expr.op, self._motion(expr.left), self._motion(expr.right)
+        op = expr.op
+        left = self._motion(expr.left)
+        right = self._motion(expr.right)
         parts = [part for part in (left, right) if part.cells]
-        own, other = parts[0].lattice, parts[-1].lattice
+        own = parts[0].lattice
+        other = parts[-1].lattice
         constant = expr.right if left.cells else expr.left
         is_number = all(p.lattice is None or _is_number(p.lattice) for p in parts)
-        way, lattice = UNKNOWN, None
+        way = UNKNOWN
+        lattice = None
         if op in ("and", "or"):
-            way, lattice = _together(parts), TRUTH if own == other == TRUTH else None
+            way = _together(parts)
+            lattice = TRUTH if own == other == TRUTH else None
         elif op in (">", ">=", "<", "<="):
             high, low = (left, right) if op[0] == ">" else (right, left)
             way = either(high.way, opposite(low.way))
@@ -345,13 +353,16 @@ class Monotonicity:
             if isinstance(constant, ir.Const) and isinstance(constant.value, bool):
                 way = parts[0].way if constant.value is (op == "==") else opposite(parts[0].way)
         elif op == "+":
-            way, lattice = _together(parts), own
+            way = _together(parts)
+            lattice = own
         elif op == "-":
-            way, lattice = either(left.way, opposite(right.way)), None if right.cells else own
+            way = either(left.way, opposite(right.way))
+            lattice = None if right.cells else own
         elif len(parts) == 1 and (op == "*" or (op in ("/", "//", "div") and left.cells)):
             factor = constant.value if isinstance(constant, ir.Const) else None
             if self._is_nonnegative(constant):
-                way, lattice = parts[0].way, own if factor and op != "div" else None
+                way = parts[0].way
+                lattice = own if factor and op != "div" else None
             elif isinstance(factor, (int, float)):
                 way = opposite(parts[0].way)
         is_odd = op in ("+", "-", "*", "/", "//", "div") and not is_number
@@ -371,7 +382,8 @@ class Monotonicity:
             return self._unknown(expr)
         self.marks.update([marked[own.name]] if own.name in marked else ())
         self.mixes |= expr.name in MIXING and has_any(own)
-        signs, types = dict(enumerate(method.polarity)), (own, *method.parameters(own))
+        signs = dict(enumerate(method.polarity))
+        types = (own, *method.parameters(own))
         parts = []
         for i, arg in enumerate((expr.receiver, *expr.args)):
             part = self._argument(arg, types[i]) if signs.get(i, "0") != "0" else None

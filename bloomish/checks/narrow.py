@@ -64,9 +64,11 @@ def _parts_fit(value: ir.Type, column: ir.Type) -> bool:
     An item does not fit if it may be None, or a value outside an Enum, where the column forbids
     that.
     """
-    mine, wanted = items_of(plain(value)) or (), items_of(plain(column)) or ()
+    mine = items_of(plain(value)) or ()
+    wanted = items_of(plain(column)) or ()
     for one, other in zip(mine, wanted * len(mine), strict=False):
-        own, choices = choices_of(one), set(choices_of(other))
+        own = choices_of(one)
+        choices = set(choices_of(other))
         if is_optional(one) and not takes_none(other):
             return False
         if (choices and not (own and choices.issuperset(own))) or not _parts_fit(one, other):
@@ -94,7 +96,8 @@ def _not_none(test: ir.Expr, holds: bool = True) -> Iterator[ir.Expr]:
 
 class _Rule:
     def __init__(self, checker: RuleChecker, rule: ir.Rule) -> None:
-        self.checker, self.rule = checker, rule
+        self.checker = checker
+        self.rule = rule
         self.types: Mapping[str, ir.Type] = checker.rule(rule)
         self.tests = [
             test
@@ -108,7 +111,9 @@ class _Rule:
             declared = checker.schema.collections[atom.collection].columns
             for arg, column in zip(atom.args, declared, strict=True):
                 self.columns.setdefault(arg, []).append(column.type)
-        for each in (one for one in rule.body if isinstance(one, ir.Each)):
+        for each in rule.body:
+            if not isinstance(each, ir.Each):
+                continue
             elements = checker.elements(self.type(each.source), each)
             for item, element in zip(each.items, elements, strict=True):
                 self.columns.setdefault(item, []).append(element)

@@ -21,8 +21,10 @@ from bloomish.ir.walk import atoms_of, group_of
 from bloomish.lattices.plain_methods import ENUMERATED
 from bloomish.lattices.structure import expand
 
-ARGUMENTS, CALL = ir.Var("arguments"), ir.Var(CALL_ID)
-"""Two variables: the tuple of a call's arguments, and the call's id."""
+ARGUMENTS = ir.Var("arguments")
+"""The variable for the tuple of a call's arguments."""
+CALL = ir.Var(CALL_ID)
+"""The variable for the call's id."""
 SPLITTING = {"Address": "str"} | {name: name for name in "int bool bytes str UUID date".split()}
 EXACT = SPLITTING | {name: name for name in BY_NAME}
 """The types in which equal values are identical, unlike 1 and 1.0 in `Any`.  Only the types in
@@ -86,7 +88,9 @@ def checked_rows(service: Written, operation: str) -> list[Access]:
 
 class _Tracer:
     def __init__(self, service: Written, name: str) -> None:
-        self._service, self._name, self._rules = service, name, service.rules_of(name)
+        self._service = service
+        self._name = name
+        self._rules = service.rules_of(name)
         parameters = service.collections[name].columns
         self._given: tuple[Origins, ...] = tuple(
             (Origin(ir.Field(ARGUMENTS, place, one.type), one.type),)
@@ -163,13 +167,15 @@ class _Tracer:
             yield from self._view(f"{self._name}.due", self._given)
 
     def checked_rows(self) -> Iterator[Access]:
-        service, minted = self._service, self._service.minted()
+        service = self._service
+        minted = self._service.minted()
         for rule in self._rules:
             if (written := service.write_of(rule)) is None:
                 continue
             table, kind = written
             row = self._columns(rule.head, rule.args, self._variables(rule, {}))
-            size, unknown = service.key_size(table), (None,) * len(row)
+            size = service.key_size(table)
+            unknown = (None,) * len(row)
             of_key = (*row[:size], *unknown[size:])
             if kind != "drop":
                 is_whole = kind == "put" and not service.merges(table)
@@ -188,8 +194,9 @@ class _Tracer:
             return
         self._followed.add((name, row, gains))
         for rule in self._invariant_rules:
-            for atom in (one for one in atoms_of(rule) if one.collection == name):
-                yield from self._changed_match(rule, atom, row, gains != atom.negated)
+            for atom in atoms_of(rule):
+                if atom.collection == name:
+                    yield from self._changed_match(rule, atom, row, gains != atom.negated)
 
     def _changed_match(
         self, rule: ir.Rule, atom: ir.Atom, row: tuple[Origins, ...], gains: bool
@@ -216,7 +223,8 @@ class _Tracer:
                 for place, origins in enumerate(head)
             )
             yield from self._view(rule.head, group)
-            for direction in (True, False) if combines else (gains,):
+            directions = (True, False) if combines else (gains,)
+            for direction in directions:
                 yield from self._changed(rule.head, group, direction)
 
     @cached_property
@@ -268,7 +276,8 @@ def _items(wholes: Origins, place: int) -> Origins:
     for one in wholes or ():
         if not isinstance(one.type, ir.TupleOf) or place >= len(one.type.items):
             return None
-        type_, value = one.type.items[place], one.value
+        type_ = one.type.items[place]
+        value = one.value
         item = value.items[place] if isinstance(value, ir.TupleExpr) else None
         found.append(Origin(item or ir.Field(value, place, type_), type_, one.ranging))
     return None if wholes is None else tuple(found)
@@ -312,7 +321,8 @@ def _tuples(items: Sequence[Origins]) -> Origins:
 
 def _elements(literal: ir.Each, known: Mapping[str, Origins]) -> Origins:
     """Return the elements of a tuple, a list or a set, or the keys of a map."""
-    sources, found = _of(literal.source, known), list[Origin]()
+    sources = _of(literal.source, known)
+    found = list[Origin]()
     for source in sources or ():
         if isinstance(source.value, ir.TupleExpr) and isinstance(source.type, ir.TupleOf):
             found += map(Origin, source.value.items, source.type.items, repeat(source.ranging))

@@ -68,7 +68,8 @@ class Partitioning:
 
     def __init__(self, service: Written, span: ir.Span | None = None) -> None:
         assert service.service.partition is not None
-        self._service, self.by = service, service.service.partition.by
+        self._service = service
+        self.by = service.service.partition.by
         self._groups = service.service.partition.groups
         self.split = [*filter(service.is_split, service.tables)]
         self._check_type(span or service.program.span)
@@ -91,7 +92,8 @@ class Partitioning:
             fix = f"declare the column first, as in `table({self.by}=Key(str), ...)`"
             raise ProgramError(span, what, fix, code="SRV07")
         for table in tables:
-            type_, first = table.columns[0].type, tables[0].columns[0].type
+            type_ = table.columns[0].type
+            first = tables[0].columns[0].type
             if not exact(type_) or exact(type_) != exact(first):
                 raise ProgramError(
                     table.span,
@@ -121,7 +123,8 @@ class Partitioning:
     def _keys(self, name: str, access: Access) -> tuple[Origin, ...]:
         if access.table not in self.split:
             return (UNSPLIT,)
-        keys, type_ = access.columns[0], self._service.collections[access.table].columns[0].type
+        keys = access.columns[0]
+        type_ = self._service.collections[access.table].columns[0].type
         if keys is not None and all(exact(one.type) == exact(type_) for one in keys):
             return keys
         verb = "writes" if access.writes else "reads"
@@ -138,7 +141,9 @@ class Partitioning:
 
     def _reads_to_write(self, access: Access) -> bool:
         """Return whether the outcome of a write depends on the row that is there."""
-        service, rule, table = self._service, access.rule, access.table
+        service = self._service
+        rule = access.rule
+        table = access.table
         _, kind = service.write_of(rule) or ("", "put")
         if kind == "drop":
             return blind_body(service, rule) is None
@@ -148,10 +153,11 @@ class Partitioning:
     def _checked(self, written: set[str]) -> Iterator[tuple[ir.Rule, list[str]]]:
         """Yield the rules of invariants over these tables, each with all tables that it reads."""
         service = self._service
-        for rule in (rule for name in service.invariants for rule in service.views.get(name, ())):
-            below = {t for one in atoms_of(rule) for t in service.tables_below(one.collection)}
-            if below & written:
-                yield rule, sorted(below)
+        for name in service.invariants:
+            for rule in service.views.get(name, ()):
+                below = {t for one in atoms_of(rule) for t in service.tables_below(one.collection)}
+                if below & written:
+                    yield rule, sorted(below)
 
     def _excusing(self, rows: list[Rows], written: set[str]) -> list[Rows]:
         """Return the other rows that a call needs in order to tell an old violation from a new one.
@@ -282,7 +288,8 @@ def moved_answers(old: ir.Program, new: ir.Program) -> Iterator[str]:
     for name, operation in after.operations.items():
         if operation.kind != "operation" or name not in before.operations:
             continue
-        earlier, present = Parameters.of(before, name), Parameters.of(after, name)
+        earlier = Parameters.of(before, name)
+        present = Parameters.of(after, name)
         # Both lists have the old names of the arguments.  The caller comes last.
         names = [*(one.name for one in earlier.columns), ""]
         later = [*former_names(earlier.columns, present.columns), present.caller_among(earlier)]
@@ -340,7 +347,9 @@ def _normal(value: ir.Expr, rule: ir.Rule, within: frozenset[str]) -> ir.Expr:
         return replace(value, of=whole, type=UNSPLIT.type)
     if isinstance(value, ir.Var) and value.name not in within:
         tests = (one.test for one in rule.body if isinstance(one, ir.Condition))
-        for name, other in (pair for test in tests for pair in assignments(test)):
-            if name == value.name and (not isinstance(other, ir.Var) or other.name < name):
-                return _normal(other, rule, within | {name})
+        for test in tests:
+            for pair in assignments(test):
+                name, other = pair
+                if name == value.name and (not isinstance(other, ir.Var) or other.name < name):
+                    return _normal(other, rule, within | {name})
     return value

@@ -69,7 +69,9 @@ def callers(program: ir.Program, service: ir.Service) -> dict[str, list[str]]:
     again = True
     while again:
         again = False
-        for rule in (rule for rule in program.rules if rule.head in scratches):
+        for rule in program.rules:
+            if rule.head not in scratches:
+                continue
             read = [found[one.collection] for one in atoms_of(rule) if one.collection in found]
             if read and (new := set.intersection(*read) - found.get(rule.head, set())):
                 found.setdefault(rule.head, set()).update(new)
@@ -80,9 +82,12 @@ def callers(program: ir.Program, service: ir.Service) -> dict[str, list[str]]:
 def _unshared(program: ir.Program, service: ir.Service) -> ir.Program:
     """Copy each scratch that several operations derive, and the rules that mention it."""
     found = callers(program, service)
-    taken, copies = {one.name for one in program.collections}, {}
+    taken = {one.name for one in program.collections}
+    copies = {}
     for name, some in found.items():
-        for operation in some if len(some) > 1 else ():
+        if len(some) <= 1:
+            continue
+        for operation in some:
             copy = f"{name}_of_{operation}"
             while copy in taken:
                 copy += "_"
@@ -117,7 +122,9 @@ def _unshared(program: ir.Program, service: ir.Service) -> ir.Program:
         for one in program.collections
         for operation in found.get(one.name, [""])
     )
-    for facts in (one for one in program.facts if one.collection in shared):
+    for facts in program.facts:
+        if facts.collection not in shared:
+            continue
         what = f"several operations derive `{facts.collection}`, so it cannot have facts"
         raise ProgramError(facts.span, what, "keep the facts in a `const`", code="SRV13")
     rules = (copy for rule in program.rules for copy in copied(rule))
@@ -126,10 +133,12 @@ def _unshared(program: ir.Program, service: ir.Service) -> ir.Program:
 
 def of_missing_row(rule: ir.Rule, owner: str) -> ir.Rule:
     """Return the rule that refuses a call if the row that it sets is missing."""
-    body, key = stated_body(rule), key_of(rule)
+    body = stated_body(rule)
+    key = key_of(rule)
     row = (*fetch_of(rule).args[: len(key)], *(ir.Wild() for _ in rule.sets))
     missing = ir.Atom(rule.head, row, negated=True, span=rule.span)
-    name, reason = f"{rule.name}_missing", ir.Const(f"no such row in {rule.head}")
+    name = f"{rule.name}_missing"
+    reason = ir.Const(f"no such row in {rule.head}")
     return ir.Rule(name, part(owner, REFUSE), (reason,), "<=", (*body, missing), "set", rule.span)
 
 
@@ -210,7 +219,8 @@ class _Check:
         return owners
 
     def head(self, rule: ir.Rule, owner: str | None) -> None:
-        name, kind = rule.head, self.collections[rule.head].kind
+        name = rule.head
+        kind = self.collections[rule.head].kind
         if kind == "table" or name in self.adds:
             self.write(rule, owner)
         elif rule.op != "<=":
@@ -244,7 +254,8 @@ class _Check:
             raise ProgramError(rule.span, what, fix, code="SRV17")
 
     def reads_time(self, rule: ir.Rule) -> bool:
-        work, seen = [rule], {rule.head}
+        work = [rule]
+        seen = {rule.head}
         while work:
             rule = work.pop()
             if mentions(rule, ir.Now):

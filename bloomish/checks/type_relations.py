@@ -127,7 +127,8 @@ def fits(value: ir.Type, column: ir.Type) -> bool:
         return True
     if isinstance(column, ir.Lattice):
         return _lifts(value, column)
-    value, column = plain(value), plain(column)
+    value = plain(value)
+    column = plain(column)
     if (item := item_of(column)) is not None:
         # Items of an unknown type, and those of a set or a map, are checked when the rule runs.
         if value == ANY or isinstance(value, ir.Lattice):

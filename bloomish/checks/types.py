@@ -33,7 +33,8 @@ class RuleChecker(ExpressionChecker):
         def give(name: str, type_: ir.Type, where: str) -> None:
             known = types.get(name)
             if known is None:
-                types[name], source[name] = type_, where
+                types[name] = type_
+                source[name] = where
                 return
             met = meet(known, type_)
             if met is None:

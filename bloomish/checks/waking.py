@@ -59,7 +59,9 @@ def waiting_rules(program: ir.Program) -> dict[str, frozenset[str] | None]:
         return frozenset(events.intersection(names))
 
     waiting = {}
-    for rule in program.rules if ephemeral else ():
+    if not ephemeral:
+        return waiting
+    for rule in program.rules:
         totals = any(isinstance(arg, ir.Aggregate) for arg in rule.args)
         missed = [
             atom.collection

@@ -34,7 +34,8 @@ def watermarks(program: ir.Program) -> list[Watermark]:
     ending = {one.collection for one in program.assumptions if one.kind in ("watermark", "ends")}
     found = []
     for one in stated:
-        (name,), own = one.key, inputs[one.collection]
+        (name,) = one.key
+        own = inputs[one.collection]
         place = next((place for place, column in enumerate(own) if column.name == name), 0)
         covered = {
             input: at
