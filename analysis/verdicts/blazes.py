@@ -145,7 +145,8 @@ def _reconcile(
     labels: Mapping[str, Label],
 ) -> Label:
     """Return the label that one path gives to its output, by the paper's rules 1 to 4 and p."""
-    label, annotation = labels.get(path.input, ASYNC), path.annotation
+    label = labels.get(path.input, ASYNC)
+    annotation = path.annotation
     disordered = label.severity in (Severity.ASYNC, Severity.RUN)
     mismatched = label.severity is Severity.SEAL and not _fits(flow, annotation.gate, label.key)
     if not annotation.confluent and not annotation.writes and (disordered or mismatched):

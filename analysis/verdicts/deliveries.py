@@ -158,10 +158,11 @@ class Deliveries:
             while queue:
                 node = queue.pop()
                 ends = node != collection and self._keeps_its_rows(node)
-                for unit in () if ends or node in self._logs else self.system.producers[node]:
-                    new = {use.node: None for use in unit.positives if use.node not in found}
-                    found |= new
-                    queue += new
+                if not ends and node not in self._logs:
+                    for unit in self.system.producers[node]:
+                        new = {use.node: None for use in unit.positives if use.node not in found}
+                        found |= new
+                        queue += new
         return self._known_sources[collection]
 
     def _keeps_its_rows(self, node: str) -> bool:
@@ -275,9 +276,10 @@ class Deliveries:
         """Yield a loss for each rule whose rows in memory a crash can erase while it waits."""
         for node in self._sources(table):
             for unit in self.system.producers[node]:
-                for use in unit.positives if self._waits(unit) else ():
-                    if self._is_forgotten(use.node, unit, table):
-                        yield Loss(unit, table, "", True, forgotten=use.node)
+                if self._waits(unit):
+                    for use in unit.positives:
+                        if self._is_forgotten(use.node, unit, table):
+                            yield Loss(unit, table, "", True, forgotten=use.node)
 
     def _waits(self, unit: Unit) -> bool:
         """Return whether a rule waits for an answer, or for more than one message."""

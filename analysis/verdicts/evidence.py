@@ -42,7 +42,9 @@ class Evidence:
         fifo_logs: bool = False,
     ) -> None:
         """Treat the collections `sources` as inputs, and ignore the rules that fill them."""
-        self.system, self.replicas, self._sources = system, replicas, sources
+        self.system = system
+        self.replicas = replicas
+        self._sources = sources
         given = {
             name: frozenset(
                 c.name for c in role.program.collections if system.id(name, c.name) in sources
@@ -104,11 +106,13 @@ class Evidence:
         return Judgement(FLAGGED, (), missing(gap.fact, self.own(gap.place), gap.why))
 
     def _judge(self, id: str, proposed: Word) -> Judgement:
-        places, gaps = self.places(id), []
-        for place in places if proposed == FLAGGED else ():
-            if any(one.guard and not one.given for one in upstream(place)):
-                # A protocol decides the order of its rows.
-                return Judgement(FLAGGED, (), missing("ENDS", place))
+        places = self.places(id)
+        gaps = []
+        if proposed == FLAGGED:
+            for place in places:
+                if any(one.guard and not one.given for one in upstream(place)):
+                    # A protocol decides the order of its rows.
+                    return Judgement(FLAGGED, (), missing("ENDS", place))
         for found in self._attempts(places, proposed):
             if found.proof.gap is None:
                 return found
@@ -133,7 +137,8 @@ class Evidence:
 
     def proved(self, id: str) -> Proved | None:
         """Return what is proved about the rules of a collection, if anything is."""
-        found, places = self.mode(id) or Proved(), self._own_rules(id)
+        found = self.mode(id) or Proved()
+        places = self._own_rules(id)
         if places and self.system.nodes[id].plain_values:
             has_its_key = all(map(self.prover.has_no_conflict, self.places(id)))
             found = replace(found, has_its_key=has_its_key)
@@ -163,7 +168,8 @@ class Evidence:
         return [] if any(map(self._is_handed_over, places)) else places
 
     def _mode(self, id: str) -> Proved | None:
-        prover, places = self.prover, self._own_rules(id)
+        prover = self.prover
+        places = self._own_rules(id)
         if not places:
             return None
         sources = [one for place in places for one in slice_of(place) if one.arrives]
@@ -267,11 +273,14 @@ class Evidence:
 
     def _repeats(self, sent: Place) -> bool:
         """Return whether each row is sent again and again, until it is acknowledged."""
-        role, places = sent.role, [sent]
+        role = sent.role
+        places = [sent]
         for place in places:
             if place.loses_rows or (place.arrives and place.collection.kind != "periodic"):
                 return False
-            for rule in () if place.table or place.constant else place.rules:
+            if place.table or place.constant:
+                continue
+            for rule in place.rules:
                 answers = [
                     a
                     for a in atoms_of(rule)

@@ -146,7 +146,8 @@ def _values(system: System, unit: Unit, finding: Finding) -> tuple[str, str]:
 
 
 def _overwrite(system: System, unit: Unit, finding: Finding) -> Iterator[Fix]:
-    name, (values, type_) = _name(system, unit.head), _values(system, unit, finding)
+    name = _name(system, unit.head)
+    values, type_ = _values(system, unit, finding)
     writers = system.producers[unit.head]
     if any(_tests_old_row(system, writer) for writer in writers):
         # No rewrite helps. Whichever change comes first passes the test, so the changes need an
@@ -322,7 +323,8 @@ def _read_once(system: System, unit: Unit) -> Iterator[Fix]:
 def _causes(system: System, unit: Unit) -> list[str]:
     """Return the channels and inputs whose rows a rule reads, also through views."""
     causes: list[str] = []
-    views, passed = [unit], {unit.head}
+    views = [unit]
+    passed = {unit.head}
     for view in views:
         for use in view.positives:
             node = system.nodes[use.node]

@@ -57,9 +57,10 @@ def findings_of(gap: Gap, blame: Blame, evidence: Evidence) -> tuple[Finding, ..
     `blame` has all findings of the inference, including the findings that proofs later withdrew.
     """
     is_key = gap.is_about_a_key
+    places = [gap.place] if is_key else slice_of(gap.place)
     found = [
         finding
-        for place in ([gap.place] if is_key else slice_of(gap.place))
+        for place in places
         for conclusion in blame.by_head.get(place.id, ())
         if _fills(conclusion.unit, place)
         for finding in conclusion.findings

@@ -94,7 +94,8 @@ def _loses_rows(inference: Inference, id: str) -> str:
 def _aggregated(system: System, id: str) -> list[str]:
     """Return the names of the aggregates in the views below a collection."""
     names: list[str] = []
-    seen, queue = {id}, deque([id])
+    seen = {id}
+    queue = deque([id])
     while queue:
         node = queue.popleft()
         if system.nodes[node].kind not in ("scratch", "output"):

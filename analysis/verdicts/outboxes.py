@@ -23,7 +23,8 @@ class Outboxes:
     """Finds rules that stop sending a row too early, because a table has lost it."""
 
     def __init__(self, known: Known, reaches_several: Callable[[Unit], bool]) -> None:
-        self.system, self.lineage = known.system, known.lineage
+        self.system = known.system
+        self.lineage = known.lineage
         self.dependencies = known.dependencies
         self.unfolding = Unfolding(known.system)
         self.reaches_several = reaches_several
@@ -91,7 +92,8 @@ class Outboxes:
 
     def _acknowledges(self, ack: Use, sending: Unit, kept: Use, end: Unit) -> bool:
         """Return whether an atom acknowledges the message for the very row that is removed."""
-        traced, message = self.lineage.trace(ack.node, sending.head), sending.rule.args
+        traced = self.lineage.trace(ack.node, sending.head)
+        message = sending.rule.args
         if traced is None:
             return False
         carried = {
@@ -107,7 +109,8 @@ class Outboxes:
         own = self._returns_to_sender(sending, ack.node)
         if not own and any(mentions(arg, ir.Here) for arg in message):
             return False  # another node's message may be acknowledged instead
-        level, named = Level.NODE if own else Level.RUN, {i for i, _ in carried}
+        level = Level.NODE if own else Level.RUN
+        named = {i for i, _ in carried}
         return len(self.dependencies.determined(kept.node, named, level)) == len(end.rule.args)
 
     def _returns_to_sender(self, sending: Unit, node: str) -> bool:
@@ -137,7 +140,8 @@ class Outboxes:
         Then it does no harm if one receiver never gets the message.  The answers may be counted at
         the node that asks.
         """
-        system, args = self.system, answer.atom.args
+        system = self.system
+        args = answer.atom.args
         named = {i for i, arg in enumerate(args) if not isinstance(arg, ir.Wild)}
         if system.nodes[answer.node].kind == "channel":
             named.add(0)  # a channel's first column is known: it is this node's address

@@ -42,7 +42,9 @@ class Protocols:
     """Judges the collections that depend on a protocol."""
 
     def __init__(self, inference: Inference, evidence: Evidence) -> None:
-        self.inference, self.system, self.evidence = inference, inference.system, evidence
+        self.inference = inference
+        self.system = inference.system
+        self.evidence = evidence
         self.promises = {
             id: frozenset(chain.from_iterable(found))
             for id, units in self.system.producers.items()
@@ -70,12 +72,14 @@ class Protocols:
     def keeps_a_log(self, node: Node) -> bool:
         """Return whether a collection belongs to an embedded module that keeps a log."""
         rules = [unit.rule for unit in self.system.producers[node.id]]
+        if not node.role:
+            return False
         return any(
             guard.ordered
             and guard.scope
             and within(node.collection.name, guard.scope)
             and all(covers(guard, rule) for rule in rules)
-            for guard in (self.system.program(node.role).guards if node.role else ())
+            for guard in self.system.program(node.role).guards
         )
 
     def feed(self, id: str) -> bool:
@@ -84,7 +88,8 @@ class Protocols:
 
     def _following(self, racing: set[str]) -> set[str]:
         """Return the `heirs` that no arrival, clock or race reaches except through a protocol."""
-        system, lineage = self.system, self.inference.known.lineage
+        system = self.system
+        lineage = self.inference.known.lineage
         arriving = {id for id, node in system.nodes.items() if node.kind in SOURCES}
         timed = {unit.head for unit in system.units if lineage.clocks(unit)}
         own = (racing | arriving | timed) - self.promises.keys()
@@ -129,7 +134,8 @@ class Protocols:
 
     def _parts(self, id: str, sources: frozenset[str]) -> tuple[list[str], list[str]]:
         """Return two lists: the `sources` that feed `id`, and the collections left to prove."""
-        nodes, producers = self.system.nodes, self.system.producers
+        nodes = self.system.nodes
+        producers = self.system.producers
         logs = {log for log in self.inference.known.lineage.logs if nodes[log].role}
         behind = self.system.upstream([id], lambda one: one not in logs)
         inner = {*sources, *self.promises, *((self.heirs | self._queued) - {id})}
@@ -156,7 +162,8 @@ class Protocols:
 
     def _copies_a_key(self, id: str) -> bool:
         """Return whether a table only copies a protocol's channel, and has that channel's key."""
-        nodes, units = self.system.nodes, self.system.producers[id]
+        nodes = self.system.nodes
+        units = self.system.producers[id]
         if len(units) != 1 or len(units[0].body) != 1 or units[0].op != "<=":
             return False
         (unit,) = units

@@ -97,9 +97,10 @@ def _may_share(first: Unit, one: Use, second: Unit, other: Use) -> bool:
 def _constants(unit: Unit, use: Use) -> dict[int, ir.Const]:
     """Return the constants that a rule wants in the columns of an atom."""
     equal = {}
-    for test in (test for condition in unit.conditions for test in conjuncts(condition.test)):
-        if isinstance(test, ir.Binary) and test.op == "==":
-            sides = (test.left, test.right), (test.right, test.left)
-            equal.update({a: b for a, b in sides if isinstance(b, ir.Const)})
+    for condition in unit.conditions:
+        for test in conjuncts(condition.test):
+            if isinstance(test, ir.Binary) and test.op == "==":
+                sides = (test.left, test.right), (test.right, test.left)
+                equal.update({a: b for a, b in sides if isinstance(b, ir.Const)})
     wanted = {place: equal.get(arg, arg) for place, arg in enumerate(use.atom.args)}
     return {place: arg for place, arg in wanted.items() if isinstance(arg, ir.Const)}

@@ -19,14 +19,16 @@ def proof_steps(theorems: Iterable[Theorem]) -> tuple[ProofStep, ...]:
     alike: dict[tuple[object, tuple[int, ...]], int] = {}
 
     def numbered(theorem: Theorem) -> int:
-        claim, step = theorem.claim, theorem.step
+        claim = theorem.claim
+        step = theorem.step
         assert isinstance(claim, Claim) and step is not None
         if claim not in numbers:
             claims = [one for one in theorem.premises if one.step is not None]
             premises = tuple(sorted({*map(numbered, claims)}))
             number = numbers[claim] = alike.setdefault((step, premises), len(steps) + 1)
             if number > len(steps):
-                name, statement = step.__name__.replace("_", " "), (step.__doc__ or "\n")
+                name = step.__name__.replace("_", " ")
+                statement = step.__doc__ or "\n"
                 fact = claim.fact.name.replace("_", " ")
                 steps.append(ProofStep(fact, (), name, statement.splitlines()[0], premises))
             known = steps[number - 1]

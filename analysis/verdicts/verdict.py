@@ -93,7 +93,8 @@ class Judge:
     def __init__(self, inference: Inference, evidence: Evidence, labelled: bool = True) -> None:
         self._labelled = labelled
         self.system: System = inference.system
-        self.evidence, self.replicas = evidence, dict(evidence.replicas)
+        self.evidence = evidence
+        self.replicas = dict(evidence.replicas)
         self.unproved = Blame(inference)
         """The blame from before the proofs, which still has the points of order that a proof
         withdraws."""
@@ -192,7 +193,8 @@ class Judge:
         return guess
 
     def _guess_by(self, id: str, blame: Blame) -> Guess:
-        node, mode = self.system.nodes[id], blame.inference.modes[id]
+        node = self.system.nodes[id]
+        mode = blame.inference.modes[id]
         findings = blame.findings(id) if mode is NONDET else ()
         if mode is PART and node.persisted:
             why = (
@@ -216,23 +218,29 @@ class Judge:
 
     def verdict(self, id: str) -> Verdict:
         """Return the verdict on one collection."""
-        node, guess = self.system.nodes[id], self._guess(id)
+        node = self.system.nodes[id]
+        guess = self._guess(id)
         found = self._judged(id, guess)
-        gap, word, blame = found.proof.gap, found.word, guess.blame
+        gap = found.proof.gap
+        word = found.word
+        blame = guess.blame
         is_open = gap is not None and not self._explains(guess, gap)
         findings = guess.findings if word in ("protocol", FLAGGED) else ()
         advice = LIVE if word == "eventual" and node.kind == "output" else ADVICE[word]
         if word == "protocol" != guess.word:
-            findings, blame = self.protocols.findings(id), self.blame
+            findings = self.protocols.findings(id)
+            blame = self.blame
         elif gap is not None and (is_open or gap.why == "no solver"):
             advice = gap_text(gap)
             if is_open:
-                findings, blame = findings_of(gap, self.unproved, self.evidence), self.unproved
+                findings = findings_of(gap, self.unproved, self.evidence)
+                blame = self.unproved
         elif word == FLAGGED and guess.rejected:
             advice = REJECTED
         lost = self.deliveries.behind(id)
         if lost and word != FLAGGED:
-            word, advice = FLAGGED, LOSSY
+            word = FLAGGED
+            advice = LOSSY
         flags = [self._flag(finding, blame, id, is_open) for finding in findings]
         flags += (self._flag(finding, blame, id, False) for finding in lost)
         mode = self.inference.modes[id]
@@ -269,7 +277,8 @@ class Judge:
             return Judgement(FLAGGED, (), every([]))  # The proofs do not model crashes.
         if guess.word == "protocol":
             return self.protocols.judge(id, guess.word)
-        found, units = self.evidence.judge(id, guess.word), map(self._unit, guess.findings)
+        found = self.evidence.judge(id, guess.word)
+        units = map(self._unit, guess.findings)
         # A rule that hands rows to a module must not take them back.
         gives = self.inference.known.contracts.gives
         if found.proof or not self.protocols.feed(id) or any(map(gives, units)):
@@ -288,14 +297,19 @@ class Judge:
         return guess.word == FLAGGED and bool(guess.findings) and not only_key
 
     def _with_evidence(self, verdict: Verdict, found: Judgement) -> Verdict:
-        facts, proof, is_own, is_skipped = found.facts, found.proof, False, False
-        id, node = verdict.collection, self.system.nodes[verdict.collection]
+        facts = found.facts
+        proof = found.proof
+        is_own = False
+        is_skipped = False
+        id = verdict.collection
+        node = self.system.nodes[verdict.collection]
         if verdict.word in MAY_BE_OWN and self.evidence.is_replicated(id):
             same = self.evidence.same(id) if node.kind != "channel" else None
             is_own = not same
             is_skipped = same is not None and same.gap is not None and SKIPPED in same.gap.why
             if same:
-                facts, proof = (*facts, "SAME"), every([proof, same])
+                facts = (*facts, "SAME")
+                proof = every([proof, same])
         if is_own and verdict.word == "ordered":
             label = "Diverge" if verdict.label and id in self.after_logs else verdict.label
             advice = SPLIT if id in self.split else OWN
@@ -371,7 +385,8 @@ class Judge:
             yield self._described(f"N{number}", finding, self.blame)
 
     def _described(self, id: str, finding: Finding, blame: Blame) -> Point:
-        unit, origin = self._unit(finding), blame.origin(finding)
+        unit = self._unit(finding)
+        origin = blame.origin(finding)
         is_within = finding.kind in RACES and self.evidence.follows_fifo_logs(unit.head)
         return Point(
             id,
