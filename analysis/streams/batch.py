@@ -50,7 +50,8 @@ from bloomish.ir.waits import MODULES, ORDER, ORIGIN, flat, inserted_paths, path
 from bloomish.ir.walk import atoms_of, group_of, mentions
 from bloomish.notation.cluster import CompiledCluster
 
-OPEN, FINAL = "open", "final"
+OPEN = "open"
+FINAL = "final"
 
 
 def as_batch(target: ir.Program | ir.Deployment) -> ir.Program | ir.Deployment:
@@ -117,13 +118,14 @@ def _verified(
 
 def _content(deployment: ir.Deployment) -> list[object]:
     """Return a deployment in a form for comparison, which ignores the order and names of rules."""
+    programs = [role.program for role in deployment.roles]
     return [
         (
             {replace(one, doc="") for one in program.collections},
             Counter((rule.head, rule.op, rule.args, rule.body) for rule in program.rules),
             {(facts.collection, facts.at, row) for facts in program.facts for row in facts.rows},
         )
-        for program in (role.program for role in deployment.roles)
+        for program in programs
     ]
 
 
@@ -142,7 +144,9 @@ def without_waits(program: ir.Program) -> ir.Program:
         if name.startswith(TIMELY) and (atoms := atoms_of(rule))
     }
     rules = []
-    for rule in (rule for rule in program.rules if is_own(rule.head)):
+    for rule in program.rules:
+        if not is_own(rule.head):
+            continue
         read = [one.collection for one in atoms_of(rule) if not is_own(one.collection)]
         path, _, name = read[0].partition(".") if read else ("", "", "")
         if name in ("result", "kept") and (opened := inserted.get(f"{path}.{OPEN}")):
@@ -179,7 +183,8 @@ def _batch_of(bare: ir.Deployment, waiting: Waiting) -> ir.Deployment:
 
 def _with_results(program: ir.Program, wait: Wait, flow: Flow) -> ir.Program:
     """Let the head of a waiting rule read its final rows, which a table keeps."""
-    rule, path = wait.stated.rule, path_of(wait)
+    rule = wait.stated.rule
+    path = path_of(wait)
     head = flow.declared[flow.head(wait.stated)]
     keys = [one.key for one in head.columns]
     if mentions(rule, ir.Aggregate) and not any(
@@ -216,7 +221,9 @@ def _with_ordered_results(program: ir.Program, queue: Queue, flow: Flow) -> ir.P
 
     A table whose rows are replaced becomes a view that may lose any row.
     """
-    added, rules, stated = list[ir.Collection](), list[ir.Rule](), list[ir.Assume]()
+    added = list[ir.Collection]()
+    rules = list[ir.Rule]()
+    stated = list[ir.Assume]()
 
     def copy(head: str, op: ir.Operator, source: ir.Collection, *more: ir.Literal) -> None:
         body = (atom(source.name, *cells(source)), *more)
@@ -242,10 +249,8 @@ def _with_ordered_results(program: ir.Program, queue: Queue, flow: Flow) -> ir.P
         head = flow.local(queue.role, name)
         if head.kind == "scratch" or name in queue.timers:
             continue
-        final, kept = (
-            result(f"{ORDER}.{FINAL}_{flat(head.name)}", head),
-            f"{ORDER}.kept_{flat(head.name)}",
-        )
+        final = result(f"{ORDER}.{FINAL}_{flat(head.name)}", head)
+        kept = f"{ORDER}.kept_{flat(head.name)}"
         if head.name in replaced:
             flag = replace(head, columns=(ir.Column("yes", BOOL),))
             gone = stored(f"{kept}_gone", result(f"{final.name}_gone", flag), flag.columns)

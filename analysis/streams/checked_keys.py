@@ -52,8 +52,9 @@ def with_checked_keys(
         program = replace(program, collections=collections)
         deployed = with_role(deployed, role, program, deployed.externals[role])
     splice = Guarded(deployed, flow)
-    for name in (name for name in keyed if name.role):  # the rows of a channel go on into a table
-        _check(splice, name)
+    for name in keyed:  # the rows of a channel go on into a table
+        if name.role:
+            _check(splice, name)
     return splice.deployed, keyed
 
 
@@ -62,8 +63,11 @@ def _without_replacing(deployed: CompiledCluster, waiting: Waiting) -> CompiledC
 
     That rule sends its rows once, so no later row replaces an earlier one.
     """
-    flow, waits = Flow(deployed.deployment), {wait.stated for wait in waiting.waits}
-    for one in (one for one in flow.rules if one.rule.op == "<+-" and one in waiting.feeding):
+    flow = Flow(deployed.deployment)
+    waits = {wait.stated for wait in waiting.waits}
+    for one in flow.rules:
+        if one.rule.op != "<+-" or one not in waiting.feeding:
+            continue
         read = [name for name in flow.reads(one) if name in flow.changing]
         senders = [maker for name in read for maker in flow.makers[name]]
         is_alone = len(read) == len(senders) == len(flow.makers[flow.head(one)]) == 1
@@ -91,7 +95,8 @@ def _is_grouped(flow: Flow, name: Name) -> bool:
 def _check(splice: Splice, name: Name) -> None:
     """Add an invariant that lists each key with several rows.  Only tests and operators read it."""
     declared = splice.flow.declared[name]
-    row, rows = cells(declared), ir.Var("rows")
+    row = cells(declared)
+    rows = ir.Var("rows")
     key = [cell for cell, column in zip(row, declared.columns, strict=True) if column.key]
     columns = tuple(
         ir.Column(cell.name, c.type) for cell, c in zip(row, declared.columns, strict=True) if c.key

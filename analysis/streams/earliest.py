@@ -33,8 +33,11 @@ def with_earliest_rows(deployed: CompiledCluster, survey: Survey) -> CompiledClu
     """Rewrite each minimum over a time that keeps a rule from waiting.  Return None if none."""
     flow = survey.flow
     hindered = {flow.head(one) for one, _ in survey.hindrances()}
-    splice, before = Guarded(deployed, flow), flow.upstream(hindered) & survey.stream
-    for one in (one for one in flow.rules if flow.head(one) in before):
+    splice = Guarded(deployed, flow)
+    before = flow.upstream(hindered) & survey.stream
+    for one in flow.rules:
+        if flow.head(one) not in before:
+            continue
         if (time := _minimum(flow, one)) is not None and _lacks_a_window(survey, one, time):
             _rewrite(splice, one, time)
     return None if splice.deployed is deployed else splice.deployed
@@ -58,11 +61,15 @@ def _lacks_a_window(survey: Survey, one: Unit, time: ir.Expr) -> bool:
 
 
 def _rewrite(splice: Guarded, one: Unit, time: ir.Expr) -> None:
-    role, rule, head = one.role, one.rule, splice.flow.declared[splice.flow.head(one)]
+    role = one.role
+    rule = one.rule
+    head = splice.flow.declared[splice.flow.head(one)]
     every, later, picked = (f"{flat(rule.name)}_{x}" for x in ("all", "later", "picked"))
     if any(splice.has(role, name) for name in (every, later, picked)):
         return
-    span, own, other = replace(rule.span, text=""), ir.Var("own"), ir.Var("other")
+    span = replace(rule.span, text="")
+    own = ir.Var("own")
+    other = ir.Var("other")
     args = dict(zip(cells(head), rule.args, strict=True))
     groups = {x: arg for x, arg in args.items() if not isinstance(arg, ir.Aggregate)}
     chosen = {x: a for x, a in args.items() if isinstance(a, ir.Aggregate) and a.name == "argmin"}
@@ -76,7 +83,8 @@ def _rewrite(splice: Guarded, one: Unit, time: ir.Expr) -> None:
         splice.scratch(role, name, *(ir.Column(x.name, types[x]) for x in columns))
         return ir.Rule(f"{name}_1", name, tuple(values), "<=", body, ORIGIN, span)
 
-    keys, first = [*groups, own], atom(every, *groups, own)
+    keys = [*groups, own]
+    first = atom(every, *groups, own)
     rules = [
         view(every, keys, [*groups.values(), time], *rule.body),
         view(later, keys, keys, first, atom(every, *groups, other), test(other, "<", own)),

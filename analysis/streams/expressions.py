@@ -156,9 +156,10 @@ def _direct(
 
 
 def _equalities(literal: ir.Literal) -> Iterator[tuple[ir.Expr, ir.Expr]]:
-    for test in conjuncts(literal.test) if isinstance(literal, ir.Condition) else ():
-        if isinstance(test, ir.Binary) and test.op == "==":
-            yield from ((test.left, test.right), (test.right, test.left))
+    if isinstance(literal, ir.Condition):
+        for test in conjuncts(literal.test):
+            if isinstance(test, ir.Binary) and test.op == "==":
+                yield from ((test.left, test.right), (test.right, test.left))
 
 
 def _forms(value: ir.Expr, equal: Sequence[tuple[ir.Expr, ir.Expr]]) -> list[ir.Expr]:

@@ -45,9 +45,13 @@ from bloomish.ir.text import Writer
 from bloomish.ir.waits import flat, is_inserted
 from bloomish.ir.walk import atoms_of, variables_of
 
-COPY, KEPT = "view_", "complete_"
-"""The name prefixes of a view's copy, and of the table with a view's complete rows."""
-FIRST, OLD, NEW = ir.Var("is_first"), ir.Var("old_bound"), ir.Var("new_bound")
+COPY = "view_"
+"""The name prefix of a view's copy."""
+KEPT = "complete_"
+"""The name prefix of the table with a view's complete rows."""
+FIRST = ir.Var("is_first")
+OLD = ir.Var("old_bound")
+NEW = ir.Var("new_bound")
 
 
 class Guarded(Splice):
@@ -58,7 +62,8 @@ class Guarded(Splice):
         _Guards(self, wait).insert()
 
     def list_windows(self, wait: Wait) -> None:
-        role, name = wait.stated.role, f"{path_of(wait)}.windows"
+        role = wait.stated.role
+        name = f"{path_of(wait)}.windows"
         self.scratch(role, name, ir.Column("window", self.flow.type_of(wait.stated, wait.window)))
         for window, body in _Guards(self, wait).possible_windows(wait.trace, Rise()):
             self.rule(role, name, [window], *body)
@@ -69,7 +74,8 @@ class Guarded(Splice):
         A view that a live output reads goes on showing open windows.
         """
         for role, copied in self.copied.items():
-            program, idle = role_of(self.deployed, role).program, set(copied)
+            program = role_of(self.deployed, role).program
+            idle = set(copied)
             while needed := idle & {
                 one.collection
                 for rule in program.rules
@@ -87,8 +93,11 @@ class _Guards:
     """Inserts the guarded rules of one wait."""
 
     def __init__(self, splice: Splice, wait: Wait) -> None:
-        self._splice, self._flow, self._wait = splice, splice.flow, wait
-        self._role, self._path = wait.stated.role, path_of(wait)
+        self._splice = splice
+        self._flow = splice.flow
+        self._wait = wait
+        self._role = wait.stated.role
+        self._path = path_of(wait)
         self._copies: dict[object, str] = {}
         self._kept: dict[str, Rise] = {}
         self._numbers = count(1)
@@ -96,7 +105,8 @@ class _Guards:
 
     def insert(self) -> None:
         """Derive the rule's `result`, and let the bound stand still while that is suspended."""
-        wait, result = self._wait, f"{self._path}.result"
+        wait = self._wait
+        result = f"{self._path}.result"
         if wait.trace:
             self._guard(result, wait.trace, Rise())
             self._state_reads()
@@ -108,7 +118,8 @@ class _Guards:
 
     def _state_reads(self) -> None:
         """Record which rows each window needs, so that a store can refuse another version."""
-        writer, rows = Writer(), set()
+        writer = Writer()
+        rows = set()
         kept = [(rise, name, True) for name, rise in self._kept.items()]
         bases = [(one.rise, one.column.of.name, one.rise.is_endless) for one in self._wait.paths]
         for rise, table, is_endless in (*bases, *kept):
@@ -121,7 +132,8 @@ class _Guards:
     # -- copies of views
 
     def _declare_copy(self, key: object, view: Name) -> str:
-        declared, stem = self._flow.declared[view], f"{self._path}.{COPY}{flat(view.name)}"
+        declared = self._flow.declared[view]
+        stem = f"{self._path}.{COPY}{flat(view.name)}"
         names = (stem if n == 1 else f"{stem}_copy{n}" for n in count(1))
         name = self._copies[key] = next(n for n in names if n not in self._copies.values())
         self._splice.scratch(self._role, name, *declared.columns)
@@ -138,7 +150,8 @@ class _Guards:
 
     def _at_once(self, head: str, one: Unit, guard: ir.Atom) -> None:
         """Derive `head` by a rule that has a single window.  All its views get the same guard."""
-        flow, views = self._flow, {}
+        flow = self._flow
+        views = {}
         for name in flow.reads(one):
             if flow.kind(name) == "scratch" and name in flow.changing:
                 if name not in self._copies:
@@ -151,8 +164,11 @@ class _Guards:
 
     def _guard(self, head: str, trace: Trace, outer: Rise) -> None:
         """Derive `head` by a rule whose rows belong to the windows `outer(trace.value)`."""
-        body, more = [*trace.stated.rule.body], list[ir.Literal]()
-        for read in (one for one in trace.reads if self._is_view(one)):
+        body = [*trace.stated.rule.body]
+        more = list[ir.Literal]()
+        for read in trace.reads:
+            if not self._is_view(read):
+                continue
             rise = outer.after(read.rise.bounded)
             name = self._copy(read, rise)
             if read.rise.is_endless:
@@ -187,9 +203,12 @@ class _Guards:
 
         The literal always holds.  It suspends the reader together with the copy.
         """
-        splice, role, declared = self._splice, self._role, self._flow.declared[column.of]
+        splice = self._splice
+        role = self._role
+        declared = self._flow.declared[column.of]
         name = copy.replace(f".{COPY}", f".{KEPT}", 1)
-        failing, row = copy.replace(f".{COPY}", ".failing_", 1), cells(declared)
+        failing = copy.replace(f".{COPY}", ".failing_", 1)
+        row = cells(declared)
         if name not in self._kept:
             self._kept[name] = rise
             table = ir.Collection(name, "table", unkeyed(declared.columns), durable=True)
@@ -209,15 +228,21 @@ class _Guards:
 
         The times in a table are grouped by window, so that a new bound scans only the windows.
         """
-        splice, role, own = self._splice, self._role, [ir.Var(one.name) for one in columns]
+        splice = self._splice
+        role = self._role
+        own = [ir.Var(one.name) for one in columns]
         tables = {one.atom.collection for one in trace.reads if not self._is_view(one)}
         if not any(is_positive(one) and one.collection in tables for one in binders):
             return self._due(trace.value, columns, binders, outer)
         if outer.choices:
-            value, type_ = trace.value, self._flow.type_of(trace.stated, trace.value)
+            value = trace.value
+            type_ = self._flow.type_of(trace.stated, trace.value)
         else:
-            value, type_, outer = outer.at(trace.value, iter(())).value, self._type, Rise()
-        number, group = next(self._numbers), next(unused_variables(trace.stated.rule, "group"))
+            value = outer.at(trace.value, iter(())).value
+            type_ = self._type
+            outer = Rise()
+        number = next(self._numbers)
+        group = next(unused_variables(trace.stated.rule, "group"))
         times, groups, wanted = (
             f"{self._path}.{n}_{number}" for n in ("times", "groups", "wanted")
         )
@@ -246,7 +271,9 @@ class _Guards:
         rise: Rise,
     ) -> ir.Atom:
         """Return an atom with the matches of `binders` for which a window of `value` closes."""
-        splice, role, name = self._splice, self._role, f"{self._path}.due_{next(self._numbers)}"
+        splice = self._splice
+        role = self._role
+        name = f"{self._path}.due_{next(self._numbers)}"
         taken = {x for one in (value, *binders) for x in variables_of(one)}
         first, old, new = (_unused(one, taken) for one in (FIRST, OLD, NEW))
         windows = rise.at(value, (n for k in count(1) if (n := f"choice_{k}") not in taken))
@@ -283,8 +310,9 @@ class _Guards:
             rise = outer.after(read.rise)
             for maker in read.makers:
                 yield from self.possible_windows(maker, rise)
-            for row in (row for facts in self._facts(read.column.of) for row in facts.rows):
-                yield _applied(rise, ir.Const(row[read.column.place])), begun
+            for facts in self._facts(read.column.of):
+                for row in facts.rows:
+                    yield _applied(rise, ir.Const(row[read.column.place])), begun
             return
         binders = _binders(trace, trace.stated.rule.body)
         views = {one.atom.collection for one in trace.reads if self._is_view(one)}
@@ -320,7 +348,10 @@ def _binders(trace: Trace, body: Sequence[ir.Literal]) -> list[ir.Literal]:
                 ways.append((one, variables_of(one) - ranged(one)))
             elif isinstance(one, ir.Condition):
                 ways += ((one, variables_of(x)) for n, x in assignments(one.test) if n == name)
-        for one, needs in (way for way in ways if way[1].isdisjoint({name, *above})):
+        for way in ways:
+            if not way[1].isdisjoint({name, *above}):
+                continue
+            one, needs = way
             parts = [binding(other, above | {name}) for other in sorted(needs)]
             if None not in parts:
                 return [*(literal for part in parts for literal in part or ()), one]
@@ -351,9 +382,15 @@ def originals(program: ir.Program) -> dict[str, str]:
     """Map each copy of a view, and each table with the complete rows of one, to that view."""
     views = {flat(one.name): one.name for one in program.collections if one.kind == "scratch"}
     found = {}
-    for name in (one.name for one in program.collections if is_inserted(program, one.name)):
+    for one_2_ in program.collections:
+        if not is_inserted(program, one_2_.name):
+            continue
+        name = one_2_.name
         own = name.partition(".")[2]
-        for stem in (own.removeprefix(one) for one in (COPY, KEPT) if own.startswith(one)):
+        for one_1_ in (COPY, KEPT):
+            if not own.startswith(one_1_):
+                continue
+            stem = own.removeprefix(one_1_)
             if view := views.get(stem) or views.get(stem.rpartition("_copy")[0]):
                 found[name] = view
     return found

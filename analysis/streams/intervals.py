@@ -96,13 +96,15 @@ def _stated(rule: ir.Rule, type_of: Callable[[ir.Expr], ir.Type]) -> dict[Pair, 
     """Map each pair `(a, b)` to the greatest `a - b` that a single condition allows."""
     most: dict[Pair, Any] = {}
     for low, high, is_strict in _all_comparisons(rule):
-        terms, constants = Counter[ir.Expr](), list[Any]()
+        terms = Counter[ir.Expr]()
+        constants = list[Any]()
         _add(low, 1, terms, constants)
         _add(high, -1, terms, constants)
         sides = {sign: term for term, sign in terms.items() if sign}
         if sides.keys() != {1, -1} or sum(map(bool, terms.values())) != 2:
             continue
-        pair, type_ = (sides[1], sides[-1]), type_of(sides[1])
+        pair = (sides[1], sides[-1])
+        type_ = type_of(sides[1])
         zero: Any = ZERO.get(type_)
         if type_ == type_of(sides[-1]) and {*map(type, [zero, *constants])} in ({int}, {timedelta}):
             bound = -sum(constants, zero)

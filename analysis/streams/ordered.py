@@ -45,7 +45,9 @@ class _Region:
     """Collects the rules behind a queue, and all that they read."""
 
     def __init__(self, flow: Flow, stream: Set[Name], role: str) -> None:
-        self._flow, self._stream, self._role = flow, stream, role
+        self._flow = flow
+        self._stream = stream
+        self._role = role
         self._rules = [one for one in ordering_rules(flow, stream) if one.role == role]
         self._names: dict[Name, None] = {}
 
@@ -83,7 +85,9 @@ class _Region:
         if self._is_overwritten(name):  # what is stored or sent of each state is the same, too
             views = flow.downstream([name], lambda one: flow.kind(flow.head(one)) == "scratch")
             readers = (one for view in sorted(views) for one in flow.readers[view])
-            for one in (one for one in readers if not flow.is_prompted(one)):
+            for one in readers:
+                if flow.is_prompted(one):
+                    continue
                 if flow.kind(flow.head(one)) in ("table", "channel") and self._only_joins(one):
                     yield one
 
@@ -120,7 +124,8 @@ class _Region:
 
     def _only_joins(self, last: Unit) -> bool:
         """Return whether a rule and its views neither negate nor aggregate what changes."""
-        flow, rules = self._flow, [last]
+        flow = self._flow
+        rules = [last]
         for one in rules:
             for atom, name in zip(atoms_of(one.rule), flow.reads(one), strict=True):
                 if name in flow.changing:
@@ -133,7 +138,9 @@ class _Region:
 
     def _check(self, one: Unit) -> None:
         """Raise Untimed if the ticks between two deliveries could change what a rule does."""
-        flow, rule, head = self._flow, one.rule, self._flow.head(one)
+        flow = self._flow
+        rule = one.rule
+        head = self._flow.head(one)
         if is_volatile(rule):
             raise Untimed(f"{rule.name} asks for the clock or for chance")
         if flow.kind(head) not in ("table", "channel") and rule.op != "<=":
@@ -150,7 +157,8 @@ class _Region:
 
     def _sets_a_default(self, one: Unit) -> bool:
         """Return whether a rule only adds constant rows in the first tick, for missing keys."""
-        flow, head = self._flow, self._flow.head(one)
+        flow = self._flow
+        head = self._flow.head(one)
         pairs = zip(atoms_of(one.rule), flow.reads(one), strict=True)
         others = [x for a, x in pairs if x in flow.changing and not (a.negated and x == head)]
         is_deleted = any(maker.rule.op == "<-" for maker in flow.makers[head])

@@ -58,11 +58,15 @@ def with_rest(deployed: CompiledCluster) -> Waiting:
     channels = sorted(name for name in feeding if not name.role)
     for role, program in flow.programs.items():
         read = {a.collection for one in rules if one.role == role for a in atoms_of(one.rule)}
-        for channel in (one for one in program.collections if one.name in read):
+        for channel in program.collections:
+            if channel.name not in read:
+                continue
             if channel.kind == "channel":
                 splice.rule(role, f"{PATH}.stirred", [YES], any_row(channel.name, channel))
     found = finished(splice, survey, [*stamps.offsets], channels)
-    found.ends, found.mechanism, found.growing = ends, "rest", ()
+    found.ends = ends
+    found.mechanism = "rest"
+    found.growing = ()
     return found
 
 
@@ -89,7 +93,8 @@ def with_merging_channels(deployed: CompiledCluster) -> CompiledCluster:
 
 def _merged_into(flow: Flow, reader: Unit, channel: Name) -> ir.Type | None:
     """Return the type of the table's column to which a rule only copies a channel's last value."""
-    rule, head = reader.rule, flow.declared[flow.head(reader)]
+    rule = reader.rule
+    head = flow.declared[flow.head(reader)]
     value = atoms_of(rule)[flow.reads(reader).index(channel)].args[-1]
     is_copied = isinstance(value, ir.Var) and value in rule.args and [*walk(rule)].count(value) == 2
     is_merged = (

@@ -99,12 +99,16 @@ def _following(survey: Survey, seed: Column) -> set[Column]:
 
 class _Rounds:
     def __init__(self, splice: Splice, survey: Survey, cycle: Sequence[Name]) -> None:
-        self._splice, self._survey, self._flow = splice, survey, survey.flow
+        self._splice = splice
+        self._survey = survey
+        self._flow = survey.flow
         self._in_cycle = survey.flow.upstream(cycle) & survey.stream
 
     def insert(self) -> Waiting:
         """Return the deployment with its barrier.  Raise Untimed if its rounds cannot be closed."""
-        flow, survey, splice = self._flow, self._survey, self._splice
+        flow = self._flow
+        survey = self._survey
+        splice = self._splice
         counted = survey.waits()
         after = [one for one, _ in survey.hindrances() if one in survey.sinks]
         if not counted or any(flow.head(one) in self._in_cycle for one in after):
@@ -122,7 +126,8 @@ class _Rounds:
             if not flow.changing.isdisjoint(flow.reads(one))
         ]
         stamps = self._stamps(counted)
-        early, late = self._depths(before, feeding - survey.stream), self._depths(after, set())
+        early = self._depths(before, feeding - survey.stream)
+        late = self._depths(after, set())
         whole = {Wait(one, WHOLE): FIRST + early[one] for one in before}
         whole |= {Wait(one, WHOLE): LAST + late[one] for one in after}
         stamps = replace(stamps, offsets={**stamps.offsets, **whole})
@@ -134,7 +139,8 @@ class _Rounds:
         ends = barrier.insert("Rounds", rules, feeding, stamps, always)
         channels = sorted(name for name in feeding if not name.role)
         found = finished(splice, survey, waits, channels)
-        found.ends, found.mechanism = ends, "rounds"
+        found.ends = ends
+        found.mechanism = "rounds"
         return found
 
     def _stamps(self, waits: Sequence[Wait]) -> Stamps:
@@ -146,7 +152,8 @@ class _Rounds:
             graph.add_weighted_edges_from((a, b, shift * width - 1) for a, b, shift in shifts)
             if not nx.negative_edge_cycle(graph):
                 lengths = nx.single_source_bellman_ford_path_length(graph, START)
-                offsets, steps = {wait: -lengths[wait] for wait in waits}, dict[Wait, int]()
+                offsets = {wait: -lengths[wait] for wait in waits}
+                steps = dict[Wait, int]()
                 for source, wait, shift in shifts:
                     step = shift * width + offsets[wait] - offsets[source]
                     steps[source] = min(step, steps.get(source, step))
@@ -193,14 +200,17 @@ class Barrier:
     """Lets all nodes close the same stamps, and each waiting rule emit its rows at its stamps."""
 
     def __init__(self, splice: Splice, survey: Survey) -> None:
-        self._splice, self._survey, self._flow = splice, survey, survey.flow
+        self._splice = splice
+        self._survey = survey
+        self._flow = survey.flow
 
     def check(self, one: Unit, may_replace: bool = False) -> None:
         """Raise Untimed unless a rule derives its rows at once, and takes none back.
 
         With `may_replace`, any rule may replace the rows of a table.
         """
-        flow, rule = self._flow, one.rule
+        flow = self._flow
+        rule = one.rule
         self._survey.check(one)
         is_stored = flow.kind(flow.head(one)) == "table" and flow.is_prompted(one)
         may_stage = self._survey.is_sink(one) or (is_stored and (rule.op == "<+" or may_replace))
@@ -231,7 +241,8 @@ class Barrier:
 
         `rules` derive the collections in `feeding`.  The stamps in `always` are closed in any case.
         """
-        splice, waiting = self._splice, (wait.stated for wait in stamps.offsets)
+        splice = self._splice
+        waiting = (wait.stated for wait in stamps.offsets)
         roles = [*dict.fromkeys(one.role for one in (*rules, *waiting))]
         inputs = sorted(name for name in feeding if self._flow.kind(name) == "input")
         for role in roles:
@@ -256,23 +267,26 @@ class Barrier:
             splice.declare(role, ir.Collection(end, "input", (ir.Column("yes", ir.Plain("bool")),)))
             splice.state(role, assumptions=(ir.Assume("ends", end, ()),))
         declared = self._flow.declared.get(Name(role, end))
-        ended, path = (
-            atom(end, *[WILD] * (len(declared.columns) if declared else 1)),
-            f"{PATH}_input",
-        )
+        ended = atom(end, *[WILD] * (len(declared.columns) if declared else 1))
+        path = f"{PATH}_input"
         passed = atom(f"{path}.passed", WILD, WILD)
         splice.embed(role, path, "Rising")
         splice.rule(role, f"{path}.given", [WHOLE], ended)
         splice.rule(role, f"{PATH}.may_begin", [YES], passed)
-        for input in (one for one in inputs if one.name != end):
-            splice.refuse_late(input, passed, None)
+        for input in inputs:
+            if input.name != end:
+                splice.refuse_late(input, passed, None)
         return Name(role, end)
 
     def _wait(self, wait: Wait, stamps: Stamps) -> None:
         """Let a rule emit each round when its stamp is closed."""
-        splice, role, path = self._splice, wait.stated.role, path_of(wait)
-        round_, stamp = ir.Var("round"), ir.Var("stamp")
-        width, offset = ir.Const(stamps.width), stamps.offsets[wait]
+        splice = self._splice
+        role = wait.stated.role
+        path = path_of(wait)
+        round_ = ir.Var("round")
+        stamp = ir.Var("stamp")
+        width = ir.Const(stamps.width)
+        offset = stamps.offsets[wait]
 
         def stamp_of(value: ir.Expr, later: int = 0) -> ir.Expr:
             return ir.Binary("+", ir.Binary("*", value, width), ir.Const(offset + later))
@@ -293,7 +307,10 @@ class Barrier:
 
     def _report_results(self, wait: Wait, step: int | None) -> None:
         """Report the stamp that a rule's results may cause, and report nothing while it fails."""
-        splice, role, path, stamp = self._splice, wait.stated.role, path_of(wait), ir.Var("stamp")
+        splice = self._splice
+        role = wait.stated.role
+        path = path_of(wait)
+        stamp = ir.Var("stamp")
         result = any_row(f"{path}.result", self._flow.declared[self._flow.head(wait.stated)])
         if step is not None:
             caused = ir.Binary("+", stamp, ir.Const(step))

@@ -53,8 +53,11 @@ from bloomish.notation.cluster import CompiledCluster
 
 TIMELY = f"{LATE}.timely_"
 """The name prefix of the view with an input's rows that are not late."""
-BOOL, INT, STR = ir.Plain("bool"), ir.Plain("int"), ir.Plain("str")
-WILD, YES = ir.Wild(), ir.Const(True)
+BOOL = ir.Plain("bool")
+INT = ir.Plain("int")
+STR = ir.Plain("str")
+WILD = ir.Wild()
+YES = ir.Const(True)
 NEUTRAL: dict[ir.Type, object] = {
     INT: 0,
     ir.Plain("float"): 0.0,
@@ -130,7 +133,8 @@ class Splice(ABC):
     """Changes a deployment step by step.  `flow` describes the user's rules."""
 
     def __init__(self, deployed: CompiledCluster, flow: Flow) -> None:
-        self.deployed, self.flow = deployed, flow
+        self.deployed = deployed
+        self.flow = flow
         self.copied: dict[str, dict[str, None]] = {}
         """For each role: the views that its waiting rules read through copies."""
         self.kept_views: dict[Name, None] = {}
@@ -196,7 +200,8 @@ class Splice(ABC):
 
     def list_nodes(self, role: str, head: str, roles: Iterable[str]) -> None:
         """Fill a scratch with the nodes of some roles."""
-        node, columns = ir.Var("node"), (ir.Column("address", ir.Plain("Address")),)
+        node = ir.Var("node")
+        columns = (ir.Column("address", ir.Plain("Address")),)
         for listed in roles:
             name = f"{head}_{listed}"
             self.declare(role, ir.Collection(name, "roster", columns, role=listed))
@@ -211,7 +216,9 @@ class Splice(ABC):
 
         Each atom in `bounds` has its function's argument in the last column, as a value of `Any`.
         """
-        names, body, values = choice_names(), list[ir.Literal](), list[ir.Expr]()
+        names = choice_names()
+        body = list[ir.Literal]()
+        values = list[ir.Expr]()
         times: dict[ir.Atom, ir.Var] = {}
         for source, type_, rise in dict.fromkeys(bounds):
             if source not in times:
@@ -241,7 +248,8 @@ class Splice(ABC):
         name = f"{path}.{CHOICES}{flat(declared.name)}_{'_'.join(map(str, used))}"
         if not self.has(role, name):
             row = cells(declared)
-            own, nothing = [row[place] for place in used], any_row(declared.name, declared)
+            own = [row[place] for place in used]
+            nothing = any_row(declared.name, declared)
             self.scratch(
                 role, name, *(ir.Column(x.name, t) for x, t in zip(own, types, strict=True))
             )
@@ -259,9 +267,12 @@ class Splice(ABC):
         A row is late if the atom `passed` has a match and `late` holds.  The literal `late` may
         refer to the input's columns by the variables that `cells()` returns.
         """
-        role, declared = input.role, self.flow.declared[input]
-        row, timely = cells(declared), TIMELY + flat(input.name)
-        refused, given = f"{LATE}.{flat(input.name)}", atom(input.name, *cells(declared))
+        role = input.role
+        declared = self.flow.declared[input]
+        row = cells(declared)
+        timely = TIMELY + flat(input.name)
+        refused = f"{LATE}.{flat(input.name)}"
+        given = atom(input.name, *cells(declared))
         program = role_of(self.deployed, role).program
         own = (rule for rule in program.rules if not is_inserted(program, rule.head))
         changed = {rule.name: [reading(rule, {input.name: timely})] for rule in own}
@@ -281,9 +292,12 @@ class Splice(ABC):
 
         The bound is in the scratch `given` under the rule's path.
         """
-        role, path, rule = wait.stated.role, path_of(wait), wait.stated.rule
+        role = wait.stated.role
+        path = path_of(wait)
+        rule = wait.stated.rule
         head = self.flow.declared[self.flow.head(wait.stated)]
-        row, columns = cells(head), unkeyed(head.columns)
+        row = cells(head)
+        columns = unkeyed(head.columns)
         self.scratch(role, f"{path}.result", *columns)
         self.results(wait)
         read = atom(f"{path}.result", *row)
@@ -300,8 +314,11 @@ class Splice(ABC):
         Rows form a bucket if the last window that needs them is the same.  So after a new mark, the
         deleting rules scan the buckets instead of all rows.
         """
-        role, declared = table.role, self.flow.declared[table]
-        path, row, names = reclaiming(table.name), cells(declared), choice_names()
+        role = table.role
+        declared = self.flow.declared[table]
+        path = reclaiming(table.name)
+        row = cells(declared)
+        names = choice_names()
         times = {path.column.place: row[path.column.place] for _, path in ways}
         timed = atom(table.name, *(times.get(place, WILD) for place in range(len(row))))
         lasts = [ir.Var(f"last_{number}") for number in range(1, len(ways) + 1)]
@@ -350,10 +367,12 @@ class Splice(ABC):
         These rules would derive each deleted row again, so the node would never come to rest.
         `times` maps the timed columns to their variables.
         """
-        flow, name = self.flow, f"{reclaiming(table.name)}.constant"
+        flow = self.flow
+        name = f"{reclaiming(table.name)}.constant"
         standing = [one for one in flow.makers[table] if flow.changing.isdisjoint(flow.reads(one))]
         columns = flow.declared[table].columns
-        for rule in (one.rule for one in standing):
+        for one_1_ in standing:
+            rule = one_1_.rule
             self.scratch(table.role, name, *(replace(columns[at], key=False) for at in times))
             self.rule(table.role, name, [rule.args[at] for at in times], *rule.body)
         return [atom(name, *times.values(), negated=True)] if standing else []
@@ -368,7 +387,8 @@ def finished(
 
     The `channels` become FIFO.  The channels on which results leave become durable.
     """
-    flow, reclaimed = splice.flow, survey.reclaimed(waits)
+    flow = splice.flow
+    reclaimed = survey.reclaimed(waits)
     splice.rest_views(waits)
     for table, ways in reclaimed.items():
         splice.reclaim(table, ways)

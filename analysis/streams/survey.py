@@ -176,9 +176,13 @@ class Survey:
     ) -> None:
         self.queues = {one.role: one for one in queues}
         self._ordered = {rule for one in queues for rule in one.rules}
-        self.flow, self.stream, self._settled = flow, stream, settled
-        self._has_watermarks, self._is_narrow = bool(marked), is_narrow
-        self._rise, self._implied = cache(self._find_rise), cache(self._find_implied)
+        self.flow = flow
+        self.stream = stream
+        self._settled = settled
+        self._has_watermarks = bool(marked)
+        self._is_narrow = is_narrow
+        self._rise = cache(self._find_rise)
+        self._implied = cache(self._find_implied)
         bases = [name for name in stream if flow.kind(name) in ("table", "channel")]
         self.timed = set(marked) | {
             Column(name, place)
@@ -212,7 +216,9 @@ class Survey:
 
         Every window is right.  The best one lets rows be deleted, and closes first.
         """
-        rule, reasons, found = one.rule, [], []
+        rule = one.rule
+        reasons = []
+        found = []
         candidates = [arg for arg in rule.args if not isinstance(arg, ir.Aggregate)]
         if not mentions(rule, ir.Aggregate):
             candidates += (arg for atom in atoms_of(rule) if not atom.negated for arg in atom.args)
@@ -275,7 +281,8 @@ class Survey:
 
     def _scale(self, path: Path, above: tuple[Column, ...]) -> Scale:
         """Return how a value follows the time of the inputs."""
-        column, sources = path.column, list[Scale]()
+        column = path.column
+        sources = list[Scale]()
         if self.flow.kind(column.of) != "input" and column not in above:
             with suppress(Untimed):
                 sources = [
@@ -310,12 +317,14 @@ class Survey:
 
         Unless `by_window` is set, a sink counts as a rule that does not wait.
         """
-        flow, found = self.flow, list[Feeder]()
+        flow = self.flow
+        found = list[Feeder]()
         declared = flow.declared[column.of]
         if declared.kind == "channel" and not flow.makers[column.of]:
             raise Untimed(f"{column.of} comes from outside the cluster, without a watermark")
         for one in flow.makers[column.of]:
-            rule, is_sink = one.rule, one in self.sinks
+            rule = one.rule
+            is_sink = one in self.sinks
             # A rule replaces only rows of its own window if that window is part of the key.
             stays_in_window = declared.columns[column.place].key and (
                 is_sink or one in self._ordered
@@ -355,7 +364,8 @@ class Survey:
 
     def _head_value(self, one: Unit, column: Column) -> ir.Expr:
         """Return the expression that a rule puts into a column, if it may be a time."""
-        value, declared = one.rule.args[column.place], self.flow.declared[column.of]
+        value = one.rule.args[column.place]
+        declared = self.flow.declared[column.of]
         own = declared.columns[column.place]
         if isinstance(value, ir.Aggregate) or self.flow.type_of(one, value) != own.type:
             raise NoTime(f"{NO_TIME}{own.name} of {declared.name}")
@@ -367,13 +377,17 @@ class Survey:
         `above` has the columns that the recursion has already visited.
         """
         self.check(one)
-        for rank in (arg for arg in one.rule.args if isinstance(arg, ir.Aggregate)):
+        for rank in one.rule.args:
+            if not isinstance(rank, ir.Aggregate):
+                continue
             groups = rank.by.items if isinstance(rank.by, ir.TupleExpr) else (rank.by,)
             if rank.name == "index" and value not in groups and self._reads_stream(one):
                 raise Untimed(
                     f"{one.rule.name} ranks the rows of all windows; give `index` a `per`"
                 )
-        reads, paths, faults = [], list[Path](), list[tuple[ir.Atom, Untimed]]()
+        reads = []
+        paths = list[Path]()
+        faults = list[tuple[ir.Atom, Untimed]]()
         for position, atom in self._stream_atoms(one):
             try:
                 column, rise, makers, below = self._through(one, value, atom, above)
@@ -389,15 +403,17 @@ class Survey:
         is_ordered = one in self._ordered
         if is_ordered and not (reads or faults):
             raise NoTime(f"{NO_TIME}{one.rule.name}, which no row triggers")
-        for atom, fault in () if is_ordered and reads else faults:
-            if reads and fault.dullness:
-                raise Untimed(
-                    f"in {one.rule.name}, it mixes windows: rows of {atom.collection} of any later "
-                    f"time may change the result for `{expr_text(value)}`. Give {atom.collection} "
-                    f"a column for the time, if it has none. Read it with `{expr_text(value)}` "
-                    "there, or with a time that a condition keeps from being later"
-                )
-            raise fault
+        if not is_ordered or not reads:
+            for atom, fault in faults:
+                if reads and fault.dullness:
+                    raise Untimed(
+                        f"in {one.rule.name}, it mixes windows: rows of {atom.collection} of any "
+                        f"later time may change the result for `{expr_text(value)}`. Give "
+                        f"{atom.collection} a column for the time, if it has none. Read it with "
+                        f"`{expr_text(value)}` there, or with a time that a condition keeps from "
+                        "being later"
+                    )
+                raise fault
         return Trace(one, value, tuple(reads), tuple(dict.fromkeys(paths)))
 
     def _stream_atoms(self, one: Unit) -> Iterator[tuple[int, ir.Atom]]:
@@ -413,7 +429,9 @@ class Survey:
         self, one: Unit, value: ir.Expr, atom: ir.Atom, above: tuple[Column, ...]
     ) -> tuple[Column, Rise, tuple[Trace, ...], list[Path]]:
         """Return the column of an atom that a value follows, the function, and `_paths` of it."""
-        reasons, rises, name = [], [], self.flow.name(one.role, atom.collection)
+        reasons = []
+        rises = []
+        name = self.flow.name(one.role, atom.collection)
         queue = self.queues.get(one.role)
         for place, column in enumerate(self.flow.declared[name].columns):
             if queue and (queue.times.get(name, place) != place or name in queue.early):
@@ -431,7 +449,8 @@ class Survey:
         self, column: Column, above: tuple[Column, ...]
     ) -> tuple[tuple[Trace, ...], list[Path]]:
         """Return how the rules of a view compute a column, and how it follows from the bases."""
-        kind, name = self.flow.kind(column.of), self.flow.declared[column.of].name
+        kind = self.flow.kind(column.of)
+        name = self.flow.declared[column.of].name
         if column in self.timed or column in above:
             return (), [Path(column, Rise())]
         if kind in ("table", "channel", "input"):
@@ -461,7 +480,8 @@ class Survey:
 
     def _find_implied(self, one: Unit) -> list[ir.Condition]:
         """Return the order of two times that a rule reads from a view, if the view ensures it."""
-        flow, found = self.flow, []
+        flow = self.flow
+        found = []
         for atom, name in zip(atoms_of(one.rule), flow.reads(one), strict=True):
             has_facts = any(x.collection == name.name for x in flow.programs[one.role].facts)
             if atom.negated or has_facts or name not in self.stream or flow.kind(name) != "scratch":
@@ -481,7 +501,8 @@ class Survey:
 
     def check(self, one: Unit) -> None:
         """Raise Untimed if the rows of a rule depend on when other rows arrive."""
-        flow, rule = self.flow, one.rule
+        flow = self.flow
+        rule = one.rule
         if one in self._ordered:
             return
         if is_volatile(rule):
@@ -506,7 +527,8 @@ class Survey:
 
     def other_readers(self, table: Name, waits: Iterable[Wait]) -> list[Unit]:
         """Return the rules that need the rows of a table for longer than their windows are open."""
-        flow, windowed = self.flow, {wait.stated for wait in waits if wait.paths}
+        flow = self.flow
+        windowed = {wait.stated for wait in waits if wait.paths}
 
         def is_view(one: Unit) -> bool:
             return flow.kind(flow.head(one)) == "scratch"

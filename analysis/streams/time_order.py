@@ -37,14 +37,18 @@ from bloomish.analysis.streams.survey import Column, Queue, Survey, Untimed
 from bloomish.ir.waits import NEXT, ORDER, flat
 from bloomish.ir.walk import atoms_of
 
-LATER, SHOWN = f"{ORDER}.later_", f"{ORDER}.shown_"
-"""The name prefixes of the rows that rules send to a timer, and of the rows of a final output."""
-COMMAND, NEVER = ir.Var("command"), atom(f"{ORDER}.never", WILD)
+LATER = f"{ORDER}.later_"
+"""The name prefix of the rows that rules send to a timer."""
+SHOWN = f"{ORDER}.shown_"
+"""The name prefix of the rows of a final output."""
+COMMAND = ir.Var("command")
+NEVER = atom(f"{ORDER}.never", WILD)
 
 
 def with_times(queue: Queue, survey: Survey) -> Queue:
     """Return a queue with the time column of each entry.  Raise Untimed if an entry has none."""
-    flow, times = survey.flow, dict[Name, int]()
+    flow = survey.flow
+    times = dict[Name, int]()
     for name in queue.entries:
         if timed := sorted(one for one in survey.timed if one.of == name):
             times[name] = min(timed, key=lambda one: survey.scale(one).step).place
@@ -56,8 +60,9 @@ def with_times(queue: Queue, survey: Survey) -> Queue:
     if len(units) != 1:
         names = " and ".join(one.of.name for one in arriving)
         raise Untimed(f"the times of {names} have different units")
-    for name in (name for name in queue.entries if name not in times):
-        times[name] = _named_time(flow.declared[name], columns[0])
+    for name in queue.entries:
+        if name not in times:
+            times[name] = _named_time(flow.declared[name], columns[0])
     early = (x for x in queue.timers if not _is_later(survey, Column(x, times[x])))
     return replace(queue, times=times, early=frozenset(early))
 
@@ -85,14 +90,18 @@ def _is_later(survey: Survey, timer: Column) -> bool:
 
 def insert_queue(splice: Splice, queue: Queue) -> None:
     """Let the rules of a role read its entries from a queue.  The caller derives the `frontier`."""
-    role, flow, keys = queue.role, splice.flow, keys_of(splice.flow, queue)
+    role = queue.role
+    flow = splice.flow
+    keys = keys_of(splice.flow, queue)
     splice.embed(role, ORDER, "InTimeOrder")
-    reads, heads = dict[str, str](), dict[str, str]()
+    reads = dict[str, str]()
+    heads = dict[str, str]()
     for rank, name in enumerate(queue.entries):
         declared = flow.local(role, name)
         source = TIMELY + flat(declared.name) if name.role else declared.name
         reads[source] = delivered = NEXT + flat(declared.name)
-        row, first = cells(declared), 0 if name.role else 1
+        row = cells(declared)
+        first = 0 if name.role else 1
         if name in queue.timers:
             source = heads[declared.name] = LATER + flat(declared.name)
             splice.scratch(role, source, *unkeyed(declared.columns))
@@ -129,12 +138,14 @@ def keys_of(flow: Flow, queue: Queue) -> Mapping[str, int]:
 
     Such rows share a tick.  Only the rules behind the queue, and their views, count for this.
     """
-    program, role = flow.programs[queue.role], queue.role
+    program = flow.programs[queue.role]
+    role = queue.role
     read: Set[Name] = {name for one in queue.rules for name in flow.reads(one)}
     while more := {
         name
         for view in read
-        for one in (flow.makers[view] if flow.kind(view) == "scratch" else ())
+        if flow.kind(view) == "scratch"
+        for one in flow.makers[view]
         for name in flow.reads(one)
     }.difference(read):
         read |= more
@@ -169,8 +180,10 @@ def without_queue(program: ir.Program) -> ir.Program:
         return {name: own[name.removeprefix(prefix)] for name in names}
 
     reads = {name: one.name for name, one in named(NEXT).items()}
-    heads, rules = named(LATER) | named(SHOWN), []
-    for rule in (reading(rule, reads) for rule in program.rules):
+    heads = named(LATER) | named(SHOWN)
+    rules = []
+    for rule_1_ in program.rules:
+        rule = reading(rule_1_, reads)
         if head := heads.get(rule.head):
             op: ir.Operator = "<~" if head.kind == "channel" else "<="
             rules.append(replace(rule, head=head.name, op=op))

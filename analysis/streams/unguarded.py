@@ -29,9 +29,13 @@ class Unguarded(Splice):
     """Inserts waits with the module `Closing`."""
 
     def results(self, wait: Wait) -> None:
-        role, path, rule = wait.stated.role, path_of(wait), wait.stated.rule
+        role = wait.stated.role
+        path = path_of(wait)
+        rule = wait.stated.rule
         head = self.flow.declared[self.flow.head(wait.stated)]
-        window, row, columns = ir.Var("window"), cells(head), unkeyed(head.columns)
+        window = ir.Var("window")
+        row = cells(head)
+        columns = unkeyed(head.columns)
         type_ = self.flow.type_of(wait.stated, wait.window)
         names = (f"window{'_' * length}" for length in count())
         column = ir.Column(next(n for n in names if all(n != c.name for c in columns)), type_)

@@ -75,7 +75,8 @@ def with_watermarks(
     """
     if not any(watermarks(role.program) for role in deployed.deployment.roles):
         return None
-    flow, unordered = Flow(deployed.deployment), dict[str, str]()
+    flow = Flow(deployed.deployment)
+    unordered = dict[str, str]()
     while True:
         roles = [role for role in ordered if role not in unordered]
         try:
@@ -113,7 +114,9 @@ def _with_queues(flow: Flow, roles: Sequence[str]) -> Survey:
     timed = [of_role(one.role, partial(with_times, one, first)) for one in queues]
     survey = Survey(flow, stream, marked, queues=timed)
     for queue in timed:
-        for column in (one for one in _arriving(queue) if one not in survey.timed):
+        for column in _arriving(queue):
+            if column in survey.timed:
+                continue
             why = f"{column.of.name} has no time with a watermark: {survey.why_not(column.of)}"
             raise _NoQueue(queue.role, why)
     return survey
@@ -126,13 +129,18 @@ def _arriving(queue: Queue) -> list[Column]:
 
 class _Watermarks:
     def __init__(self, splice: Splice, survey: Survey) -> None:
-        self._splice, self._flow, self._survey = splice, splice.flow, survey
+        self._splice = splice
+        self._flow = splice.flow
+        self._survey = survey
         self._marked = marked_columns(self._flow)
 
     def insert(self) -> Waiting:
         """Return the deployment with its waits and queues."""
-        splice, hindrances = self._splice, dict(self._survey.hindrances())
-        waits, queues, needs = self._survey.waits(), [*self._survey.queues.values()], self._needs()
+        splice = self._splice
+        hindrances = dict(self._survey.hindrances())
+        waits = self._survey.waits()
+        queues = [*self._survey.queues.values()]
+        needs = self._needs()
         circles = [part for part in nx.strongly_connected_components(needs) if len(part) > 1]
         circling = {one for part in circles for one in part} | {*nx.nodes_with_selfloops(needs)}
 
@@ -159,7 +167,9 @@ class _Watermarks:
         channels = dict.fromkeys(one.of for one in columns if not one.of.role)
         ends = dict.fromkeys(self._marked[one].of for one in columns if one in self._marked)
         found = finished(splice, self._survey, waits, [*channels])
-        found.hindrances, found.ends, found.queues = hindrances, [*ends], queues
+        found.hindrances = hindrances
+        found.ends = [*ends]
+        found.queues = queues
         return found
 
     def _feeders(self, of: Column | Wait | Queue) -> list[Feeder]:
@@ -178,7 +188,8 @@ class _Watermarks:
 
     def _behind_queue(self, feeder: Feeder) -> Feeder:
         """Replace an entry by its queue, because rules get the entry's rows only from there."""
-        queue, source = self._survey.queues.get(feeder.role), feeder.source
+        queue = self._survey.queues.get(feeder.role)
+        source = feeder.source
         is_entry = queue and isinstance(source, Column) and source.of in queue.entries
         return feeder._replace(source=queue) if queue and is_entry else feeder
 
@@ -224,8 +235,11 @@ class _Watermarks:
 
     def _refuse_late(self, column: Column) -> None:
         """Store the watermark of an input, and refuse the rows that are older than it."""
-        splice, watermark, path = self._splice, self._marked[column], self._path(column)
-        role, time = column.of.role, ir.Var("time")
+        splice = self._splice
+        watermark = self._marked[column]
+        path = self._path(column)
+        role = column.of.role
+        time = ir.Var("time")
         if not splice.has(role, f"{path}.passed"):
             width = len(self._flow.declared[watermark.of].columns)
             args = (time if place == watermark.place else WILD for place in range(width))
@@ -241,7 +255,8 @@ class _Watermarks:
         That needs two things: the producer sends each row in the tick of its input, and one
         watermark covers all these inputs.  The mark then shares a message with the rows.
         """
-        flow, role = self._flow, feeders[0].role
+        flow = self._flow
+        role = feeders[0].role
         senders = (one for one in flow.makers[column.of] if one.role == role)
         read = {name for one in senders for name in flow.reads(one) if name in self._survey.stream}
         sources = [one.source for one in feeders if isinstance(one.source, Column)]
@@ -252,7 +267,9 @@ class _Watermarks:
 
     def _mark(self, column: Column) -> None:
         """Send the bound of a channel from its producers to its consumers."""
-        splice, path, feeders = self._splice, self._path(column), self._feeders(column)
+        splice = self._splice
+        path = self._path(column)
+        feeders = self._feeders(column)
         producers = [*dict.fromkeys(one.role for one in feeders)]
         consumers = [*dict.fromkeys(one.role for one in self._flow.readers[column.of])]
         for role in producers:
