@@ -36,7 +36,9 @@ def incremental(
     found: SqlRelation, model: Model, statement: Statement, target: str, builder: Builder
 ) -> tuple[SqlRelation, Write]:
     """Judge how dbt stores the rows of a query in a table, like `writes.checked`."""
-    storage, span, tree = model.storage, statement.span, statement.tree
+    storage = model.storage
+    span = statement.span
+    tree = statement.tree
     if storage.strategy in _FIXED:
         kind, what, fix = _FIXED[storage.strategy]
         return found, Write("refresh", (Clause(kind, what, span, fix),))
@@ -74,9 +76,10 @@ def _key(
             names += [one.name.lower() for one in parse_one(f"({text})").find_all(exp.Column)]
         except SqlglotError:
             names.append(text.strip('`"[]').lower())
-    for name in names if OTHERS not in found.names else ():
-        if name not in found.names:
-            builder.gap(tree, f"rows are replaced by {name}, but the query has no such column")
+    if OTHERS not in found.names:
+        for name in names:
+            if name not in found.names:
+                builder.gap(tree, f"rows are replaced by {name}, but the query has no such column")
     return tuple(dict.fromkeys(names))
 
 
@@ -103,20 +106,25 @@ def _replaced(
     target: str, builder: Builder,
 ) -> Write:  # fmt: skip
     """Judge a strategy that replaces stored rows."""
-    storage, clauses = model.storage, [*write.clauses]
+    storage = model.storage
+    clauses = [*write.clauses]
     group = f"of each {', '.join(key)}" if key else "of the table"
     whole = f"select all rows {group} that may have changed, and not only the new ones"
-    for row in found.rows if storage.strategy != "merge" else ():
-        row, denied = without_test(row, target, builder)
-        covers = determined(found.columns(row, key), row.body, builder.keys)
-        if denied and (storage.coarse or not all(map(covers, denied))):
-            what = (
-                f"{storage.strategy} deletes the stored rows {group}, but the query leaves them out"
-            )
-            clauses.append(Clause("partial", what, span, whole))
-        elif denied and storage.strategy == "insert_overwrite":
-            what = "a stored partition is never written again, so rows that arrive late are lost"
-            clauses.append(Clause("late", what, span, whole))
+    if storage.strategy != "merge":
+        for row in found.rows:
+            row, denied = without_test(row, target, builder)
+            covers = determined(found.columns(row, key), row.body, builder.keys)
+            if denied and (storage.coarse or not all(map(covers, denied))):
+                what = (
+                    f"{storage.strategy} deletes the stored rows {group}, but the query leaves "
+                    "them out"
+                )
+                clauses.append(Clause("partial", what, span, whole))
+            elif denied and storage.strategy == "insert_overwrite":
+                what = (
+                    "a stored partition is never written again, so rows that arrive late are lost"
+                )
+                clauses.append(Clause("late", what, span, whole))
     if storage.some_rows:
         what = (
             "a stored row outside `incremental_predicates` is not replaced, and so it is repeated"

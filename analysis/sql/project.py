@@ -209,13 +209,15 @@ class Project:
             self._add(statement, Item(name, "statement", statement.span, gaps=(gap,)))
 
     def _view(self, name: str, statement: Statement) -> None:
-        tree, builder = statement.tree, self.builder.within(statement, name or "query")
+        tree = statement.tree
+        builder = self.builder.within(statement, name or "query")
         what: What = "view"
         if isinstance(tree, exp.Create):
             what = "table" if tree.kind == "TABLE" else "view"
             found = defined(tree, builder)
         else:
-            what, found = "query", query(tree, None, builder)
+            what = "query"
+            found = query(tree, None, builder)
         stored = builder.stored(found, builder.view)
         anew = name.split(" at line ")[0] in self.schema.remade
         anew = anew or bool(tree.args.get("replace") or tree.args.get("refresh"))
@@ -230,7 +232,8 @@ class Project:
 
     def _statement(self, statement: Statement) -> None:
         """Judge a statement that is no view."""
-        tree, span = statement.tree, statement.span
+        tree = statement.tree
+        span = statement.span
         if isinstance(tree, exp.Insert):
             fill_parameters(tree)
         if self._refreshes(tree):
@@ -285,7 +288,8 @@ class Project:
 
     def _increment(self, statement: Statement, model: Model) -> None:
         """Judge an incremental model of dbt, or a snapshot."""
-        name, span = model.name, statement.span
+        name = model.name
+        span = statement.span
         builder = self.builder.within(statement, f"insert_{name}")
         target = self._target(name, statement.tree, builder)
         found = query(statement.tree, None, builder)

@@ -113,7 +113,8 @@ class Reasons:
 
     def assumed(self, collection: str) -> tuple[str, ...]:
         """Return the undeclared tables from which a collection gets its rows."""
-        found, pending = set[str](), [collection] if collection else []
+        found = set[str]()
+        pending = [collection] if collection else []
         while pending:
             name = pending.pop()
             if name not in found:
@@ -188,9 +189,10 @@ class Reasons:
                         found += [own] if own and (whole or own.kind in DEPENDS) else []
                     further = whole and moves and own is None and not use.atom.negated
                     pending.append((use.atom.collection, further))
-            for item in self._fillers.get(name, ()) if name != target else ():
-                known = self.found.get(id(item), ())
-                found += [one for one in known if whole or one.kind in DEPENDS]
+            if name != target:
+                for item in self._fillers.get(name, ()):
+                    known = self.found.get(id(item), ())
+                    found += [one for one in known if whole or one.kind in DEPENDS]
         return found
 
     def _moves(self, unit: Unit, use: Use) -> bool:

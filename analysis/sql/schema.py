@@ -65,7 +65,8 @@ class Schema:
 
     def apply(self, statement: Statement, model: str = "") -> None:
         """Let a statement change the schema. A query that is a model defines a view."""
-        tree, found = statement.tree, statement.words
+        tree = statement.tree
+        found = statement.words
         defines = isinstance(tree, exp.Create) and isinstance(tree.expression, exp.Query)
         name = model or (self.names.meant(plain_name(tree.this)) if defines else "")
         if name or not found:
@@ -96,7 +97,8 @@ class Schema:
             self.names.add(table.name)
 
     def _define(self, name: str, statement: Statement) -> None:
-        args, exists = statement.tree.args, name in self.views and name not in self.dropped
+        args = statement.tree.args
+        exists = name in self.views and name not in self.dropped
         if exists and args.get("exists"):
             self.replaced.add(id(statement))
             return

@@ -82,8 +82,9 @@ def _from_elsewhere(reasons: Sequence[Clause], others: Sequence[SqlVerdict]) -> 
             yield f"    {_place(reason.span)}: {reason.what}"
     views = [one for one in others if one.what not in ("update", "delete")]
     flagged = {one.name: one for one in views if one.verdict != "append-only"}
-    for name, other in flagged.items() if reasons else ():
-        yield f"    reads {name}, which {said(other)}"
+    if reasons:
+        for name, other in flagged.items():
+            yield f"    reads {name}, which {said(other)}"
 
 
 def said(verdict: SqlVerdict) -> str:

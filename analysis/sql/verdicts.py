@@ -84,7 +84,9 @@ def check_sql_texts(texts: Iterable[tuple[str, str]], dialect: str = "") -> SqlR
     texts = list(texts)
     models = rendered(texts, dialect and known_dialect(dialect))
     unasked = dict.fromkeys(sorted(models.keys() - dict(texts).keys()), "")
-    scripts, unread, left_out = [], [], []
+    scripts = []
+    unread = []
+    left_out = []
     for name, text in (*texts, *unasked.items()):
         model = models.get(name)
         try:
@@ -100,7 +102,8 @@ def check_sql_texts(texts: Iterable[tuple[str, str]], dialect: str = "") -> SqlR
     project = Project(scripts, unasked)
     reasons = Reasons(project)
     verdicts = (_verdict(item, reasons) for item in project.items if item.shown)
-    assumed, functions = tuple(project.assumed.items()), tuple(project.builder.functions)
+    assumed = tuple(project.assumed.items())
+    functions = tuple(project.builder.functions)
     left_out += [(name, "dropped") for name in project.dropped]
     ignored = (one for script in scripts for one in script.statements if one.said == "ignore")
     left_out += [(f"{one.span.file}:{one.span.line}", "ignored") for one in ignored]
@@ -131,7 +134,8 @@ def _verdict(item: Item, reasons: Reasons) -> SqlVerdict:
     if any(one.kind in DEPENDS for one in found):
         verdict = "needs coordination"
     if item.gaps:
-        verdict, found = "not analysed", ()
+        verdict = "not analysed"
+        found = ()
     modes = {"retracting": "Flux", "needs coordination": "Nondet", "not analysed": "unknown"}
     mode = modes.get(verdict) or reasons.mode(item.collection).word
     assumes = item.write.assumes if item.write is not None else ()

@@ -70,14 +70,16 @@ def upsert(tree: exp.Insert | exp.Merge, key: tuple[str, ...]) -> Upsert:
     if conflict is None:
         return Upsert(tree.expression, key, *_rivalry((), key, replaces))
     named = tuple(map(column_name, conflict.args.get("conflict_keys") or ()))
-    newer, key = _compares_versions(conflict.args.get("where")), named or key
+    newer = _compares_versions(conflict.args.get("where"))
+    key = named or key
     rivals = _rivalry(conflict.expressions, key, bool(conflict.expressions), newer)
     return Upsert(tree.expression, key, *rivals)
 
 
 def fill_parameters(tree: exp.Insert) -> None:
     """Turn the parameters of an upsert into columns of a table that gains a row with each call."""
-    query, upserts = tree.expression, tree.args.get("conflict") or tree.args.get("alternative")
+    query = tree.expression
+    upserts = tree.args.get("conflict") or tree.args.get("alternative")
     parameters = [*query.find_all(*PARAMETERS)] if upserts and query is not None else []
     if isinstance(query, exp.Values):
         query = exp.Select(expressions=query.expressions[0].expressions)
@@ -146,8 +148,12 @@ def checked(
     Also return the query's rows, without any test that the target table lacks them (see
     `without_test`).
     """
-    rows, clauses, assumes, keys = [], [], [], []
-    how, keeps = made.how, {"window", *(() if _tests_partners(made.query) else ["outer join"])}
+    rows = []
+    clauses = []
+    assumes = []
+    keys = []
+    how = made.how
+    keeps = {"window", *(() if _tests_partners(made.query) else ["outer join"])}
     for whole in found.rows:
         row, denied = without_test(whole, target, builder)
         rows.append(row)
@@ -247,7 +253,8 @@ def _effect(update: exp.Expr, key: tuple[str, ...]) -> str:
     """
     if not isinstance(update, exp.EQ):
         return "overwrite"
-    changed, new = column_name(update.this), update.expression.unnest()
+    changed = column_name(update.this)
+    new = update.expression.unnest()
     reads_itself = any(column_name(one) == changed for one in new.find_all(exp.Column))
     if changed in key or (reads_itself and isinstance(new, _RISING)):
         return "merge"
@@ -297,7 +304,8 @@ def refreshes(statements: Sequence[Statement]) -> dict[int, exp.Expr]:
     """
     found: dict[int, exp.Expr] = {}
     deleted: dict[str, exp.Expr] = {}
-    for tree in (one.tree for one in statements):
+    for one_1_ in statements:
+        tree = one_1_.tree
         if isinstance(tree, exp.Delete | exp.TruncateTable):
             deleted[changed_table(tree)] = tree
         elif isinstance(tree, exp.Insert) and plain_name(tree.this) in deleted:
