@@ -52,7 +52,8 @@ def one_for(theory: Theory, clause: Clause, key: list[Term]) -> tuple[Term, list
     Unknown functions of the key choose one match of the clause.  Such functions always exist, so
     assuming them rules out no real call.  A clause uses the same functions in all states.
     """
-    own, row = clause.terms(range(len(key))), [value.term for value in clause.row]
+    own = clause.terms(range(len(key)))
+    row = [value.term for value in clause.row]
     name = "choice", clause.condition, *own
     choices = [(x, theory.unknown((name, x), key, x.sort)) for x in clause.variables]
     has = theory.define(key, let(choices, and_(clause.condition, all_equal(own, key))))

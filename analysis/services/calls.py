@@ -38,7 +38,9 @@ class Writes:
     """What one call does to one table."""
 
     def __init__(self, machine: Machine, state: State, changes: Sequence[Change]) -> None:
-        self.machine, self.state, self.changes = machine, state, changes
+        self.machine = machine
+        self.state = state
+        self.changes = changes
         self.name = changes[0].table
         self.collection = machine.written.collections[self.name]
         self.size = machine.written.key_size(self.name)
@@ -55,7 +57,8 @@ class Writes:
         return [self._clause(change) for change in self.changes if change.kind == kind]
 
     def _clause(self, change: Change) -> Clause:
-        machine, rule = self.machine, change.rule
+        machine = self.machine
+        rule = change.rule
         if change.blind:
             return machine.clause(rule, self.state)
         if change.kind == "add" and not one_match_per_key(machine.written, rule, self.size):
@@ -87,7 +90,8 @@ class Writes:
         """
         found = {change.kind: self._at(self.clauses(change.kind)) for change in self.changes}
         if "put" in found and "drop" in found:
-            put, drop = found["put"], found["drop"]
+            put = found["put"]
+            drop = found["drop"]
             found["drop"] = lambda *key: and_(drop(*key), not_(put(*key)))
         return found
 
@@ -124,8 +128,10 @@ class Writes:
         If the call sets a column to two values, the column gets either one.  So the axioms exclude
         no call.
         """
-        theory, key = self.machine.theory, self.machine.key(self.name)
-        columns, sorts = {**self._columns(before)}, self.machine.encoder.sorts(self.collection)
+        theory = self.machine.theory
+        key = self.machine.key(self.name)
+        columns = {**self._columns(before)}
+        sorts = self.machine.encoder.sorts(self.collection)
         for place in self.setting:
             new = theory.function(sorts[: self.size], sorts[place])(*key)
             is_set = self.sets(place, key)
@@ -138,10 +144,13 @@ class Writes:
 
         If writes conflict, the table has one of them.  The call then does not succeed.
         """
-        theory, key = self.machine.theory, self.machine.key(self.name)
+        theory = self.machine.theory
+        key = self.machine.key(self.name)
         has = and_(before.has(*key), not_(self.doing(["drop"], key)))
         cells = {place: column(*key) for place, column in before.columns.items()}
-        for change in (one for one in self.changes if one.kind != "drop"):
+        for change in self.changes:
+            if change.kind == "drop":
+                continue
             writes, row = one_for(theory, self._clause(change), key)
             for place in set_places(change.rule) or self.rest:
                 cells[place] = if_(writes, row[place], cells[place])
@@ -152,7 +161,9 @@ class Writes:
     @cached_property
     def amount(self) -> Function:
         """The function from a key to the amount that the call adds to its counter."""
-        theory, key, terms = self.machine.theory, self.machine.key(self.name), [ZERO]
+        theory = self.machine.theory
+        key = self.machine.key(self.name)
+        terms = [ZERO]
         for clause in self.clauses("add"):
             # If a rule adds the same amount in two states, both states share one function.
             name = "amount", clause.condition, *(value.term for value in clause.row)
@@ -165,7 +176,8 @@ class Writes:
 
     def conflicts(self) -> Iterator[Term]:
         """Yield a formula for each possible conflict: between two writes, or with a stored row."""
-        machine, key = self.machine, self.machine.key(self.name)
+        machine = self.machine
+        key = self.machine.key(self.name)
         for a, b in combinations(self.does, 2):
             yield exists(key, and_(self.does[a](*key), self.does[b](*key)))
         plain = [place for place in plain_places(self.collection) if place >= self.size]
@@ -196,8 +208,10 @@ class Writes:
         return self.machine.results[version]
 
     def _after(self) -> Table:
-        machine, key = self.machine, self.machine.key(self.name)
-        before, theory = machine.table(self.name, self.state), machine.theory
+        machine = self.machine
+        key = self.machine.key(self.name)
+        before = machine.table(self.name, self.state)
+        theory = machine.theory
         if machine.is_read_by_key(self.name):
             return self._after_by_key(before)
         if self.setting:
@@ -221,7 +235,8 @@ class Writes:
 
     def _changed(self) -> Rows | None:
         """Return the rows that may differ from the first state after the call, if known."""
-        machine, clauses = self.machine, [*map(self._clause, self.changes)]
+        machine = self.machine
+        clauses = [*map(self._clause, self.changes)]
         earlier = machine.table(self.name, self.state).changed
         is_plain = not self.setting and not machine.written.merges(self.name)
         if earlier is None or not is_plain or any(one.variables for one in clauses):
@@ -235,7 +250,8 @@ class Writes:
 
     def same(self, other: Writes) -> Iterator[Term]:
         """Yield the formulas that a call writes the same in two states: `self` and `other`."""
-        machine, key = self.machine, self.machine.key(self.name)
+        machine = self.machine
+        key = self.machine.key(self.name)
         for kind in self.does:
             mine, theirs = self.clauses(kind), other.clauses(kind)
             if kind in ("put", "merge") and mine != theirs:
@@ -268,7 +284,9 @@ class Outcome:
     """The outcome of a call in a state."""
 
     def __init__(self, machine: Machine, call: Call, state: State) -> None:
-        self.machine, self.call, self._before = machine, call, state
+        self.machine = machine
+        self.call = call
+        self._before = state
         self.footprint = machine.footprints.of(call.operation)
         stale = {table: machine.stale(table, call) for table in self.footprint.stale}
         self.state = State({**state.written, **stale}, call)
@@ -291,7 +309,9 @@ class Outcome:
 
     def requirements(self) -> list[Term]:
         """Return the parts of `succeeds`."""
-        machine, state, name = self.machine, self.state, self.call.operation
+        machine = self.machine
+        state = self.state
+        name = self.call.operation
         rules = machine.footprints.rules_of(name)
         read = [atom.collection for rule in rules for atom in atoms_of(rule)]
         due = TRUE
@@ -323,7 +343,8 @@ class Outcome:
 
     def same(self, other: Outcome) -> Term:
         """Return the formula that the call has the same answer and writes in another state."""
-        machine, name = self.machine, part(self.call.operation, ANSWER)
+        machine = self.machine
+        name = part(self.call.operation, ANSWER)
         alike = [
             one for table, mine in self.writes.items() for one in mine.same(other.writes[table])
         ]

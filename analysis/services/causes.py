@@ -82,10 +82,11 @@ def _tables(footprints: Footprints, rule: ir.Rule) -> frozenset[str]:
 def _unknown(footprints: Footprints, rules: list[ir.Rule]) -> tuple[str, ...]:
     """Return the parts of some rules that a proof treats as unknown."""
     found = [f"the recursion of {rule.head}" for rule in rules if rule.head in footprints.recursive]
-    for node in (node for rule in rules for node in walk(rule)):
-        match node:
-            case ir.Call(name):
-                found.append(f"the function `{name}`")
-            case ir.Aggregate("sum" | "count" | "avg" | "index" | "collect" as name):
-                found.append(f"the value of `{name}`")
+    for rule_1_ in rules:
+        for node in walk(rule_1_):
+            match node:
+                case ir.Call(name):
+                    found.append(f"the function `{name}`")
+                case ir.Aggregate("sum" | "count" | "avg" | "index" | "collect" as name):
+                    found.append(f"the value of `{name}`")
     return tuple(dict.fromkeys(found))

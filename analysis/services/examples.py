@@ -91,7 +91,8 @@ class Small:
 
         `other` returns a sample value for a type whose values the translation treats as opaque.
         """
-        theory, self._other = self.machine.theory, other
+        theory = self.machine.theory
+        self._other = other
         if (found := model(theory, goal, rlimit)) is None:
             return None
         self._found = [Fraction(0) if one is None else one for one in found.values(self._terms)]
@@ -119,7 +120,8 @@ class Small:
         return self._term(term)
 
     def _value(self, value: Value, type_: ir.Type) -> Reader:
-        values, plain = self.machine.values, carrier(type_)
+        values = self.machine.values
+        plain = carrier(type_)
         if isinstance(type_, ir.Plain) and type_.of:
             if is_optional(type_) and is_ordered(type_.of):
                 return self._optional(value, type_.of)
@@ -128,7 +130,8 @@ class Small:
             choices = (values.constant(one, type_).term for one in type_.choices)
             self.machine.theory.assume(or_(*(equal(value.term, one) for one in choices)))
         if is_chain(type_):
-            bottom, inner = self._term(value.bottom), self._value(value, plain)
+            bottom = self._term(value.bottom)
+            inner = self._value(value, plain)
             return lambda: None if bottom() else inner()
         if plain in (INT, FLOAT, BOOL):
             convert: Callable[[Any], Any] = (
@@ -137,7 +140,8 @@ class Small:
             number = self._term(value.term)
             return lambda: convert(number())
         if isinstance(plain, ir.Plain) and plain.name in BY_NAME:
-            name, point = plain.name, self._term(value.term)
+            name = plain.name
+            point = self._term(value.term)
             return lambda: scalar_near(name, point())
         if isinstance(plain, ir.Plain):
             text = self._text(value.term)
@@ -154,12 +158,15 @@ class Small:
         values = self.machine.values
         inner = values.cast(value, type_)
         self.machine.theory.assume(equal(value.term, values.cast(inner, value.type).term))
-        is_none, read = self._term(inner.bottom), self._value(inner, type_)
+        is_none = self._term(inner.bottom)
+        read = self._value(inner, type_)
         return lambda: None if is_none() else read()
 
     def _elements(self, whole: Value, inside: tuple[ir.Type, ...]) -> Reader:
         """Return the reader of a set, or of the pairs of a map."""
-        theory, values, sort = self.machine.theory, self.machine.values, inside[0]
+        theory = self.machine.theory
+        values = self.machine.values
+        sort = inside[0]
 
         def has(x: Term) -> Term:
             if inside[1:]:

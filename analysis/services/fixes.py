@@ -34,7 +34,9 @@ class Fixes:
     """Finds the fixes of a service.  `early` names the operations of the class free or escrow."""
 
     def __init__(self, prover: Prover, early: frozenset[str]) -> None:
-        self.prover, self.written, self.early = prover, prover.written, early
+        self.prover = prover
+        self.written = prover.written
+        self.early = early
 
     def of(self, operation: ir.Operation) -> Iterator[str]:
         """Yield the cheapest fix of an ordered operation."""
@@ -71,7 +73,8 @@ class Fixes:
 
     def _variants(self, name: str) -> Iterator[tuple[list[str], Prover]]:
         """Yield the service as it is, and then changed, with the mildest changes first."""
-        program, setting = self.written.program, with_sets(self.written, name)
+        program = self.written.program
+        setting = with_sets(self.written, name)
         # Skip the unchanged service if the operation reads a time stamp.  Setting single columns
         # avoids that read.
         if setting is None or not any(self.prover.stamps.faults(name)):
@@ -88,7 +91,8 @@ class Fixes:
 
         The tables are those that the operation reads only to decide whether to refuse a call.
         """
-        footprints, service = self.prover.footprints, self.written.service
+        footprints = self.prover.footprints
+        service = self.written.service
         tables = {*footprints.of(name).reads} - {*footprints.of(name).changes, *dict(service.stale)}
 
         def declared(names: Iterable[str]) -> ir.Program:
@@ -124,7 +128,8 @@ class Fixes:
 
     def escrow(self, operation: ir.Operation) -> Iterator[str]:
         """Yield the fix `escrow=True`, if that would let an ordered operation be answered early."""
-        written, name = self.written, operation.name
+        written = self.written
+        name = operation.name
         dropped = {rule.head for rule in written.program.rules if rule.op == "<-"}
         bounded = frozenset[str]().union(
             *bounds_of(written, written.counters.keys() - dropped).values()
@@ -147,18 +152,23 @@ class Fixes:
         if one.witness:
             impossible = ". If these rows cannot occur, state that as an invariant"
             return advice + impossible * bool(one.witness.state)
-        for part, prover in self._smaller(one) if not one.operation.ordered else ():
-            if prover.is_free(one.operation.name):
-                return f"{advice}. It would be free without {part}"
+        if not one.operation.ordered:
+            for part, prover in self._smaller(one):
+                if prover.is_free(one.operation.name):
+                    return f"{advice}. It would be free without {part}"
         return advice
 
     def _smaller(self, one: Explanation) -> Iterator[tuple[str, Prover]]:
         """Yield each invariant and rule of a conflict, with a prover for the service without it."""
-        written, without, name = self.written, self.prover.without, one.operation.name
+        written = self.written
+        without = self.prover.without
+        name = one.operation.name
         for invariant in one.invariants:
             yield f"the invariant {invariant}", Prover(written, without | {invariant})
         own = written.rules_of(name)
-        for gone in (rule for rule in one.rules if rule.name in one.operation.rules):
+        for gone in one.rules:
+            if gone.name not in one.operation.rules:
+                continue
             kept = [rule for rule in own if rule.span != gone.span]
             # Without writes, making the operation free gains nothing.
             if any(map(written.write_of, kept)):
@@ -220,7 +230,8 @@ def _as_set(service: Written, rule: ir.Rule) -> ir.Rule | None:
     """Return a `<+-` as a `set`, if it reads the old row only to copy some of its columns."""
     if rule.op != "<+-" or rule.sets or service.merges(rule.head):
         return None
-    size, uses = service.key_size(rule.head), Counter(walk(rule))
+    size = service.key_size(rule.head)
+    uses = Counter(walk(rule))
     for atom in filter(is_positive, rule.body):
         if atom.collection == rule.head and atom.args[:size] == rule.args[:size]:
             columns = service.collections[rule.head].columns

@@ -193,8 +193,9 @@ class Footprints:
         if self.written.operations[operation].kind == "timer":
             signs |= self._both([part(operation, DUE)])
         invariants = [name for name in self.invariants if not self.below(name).isdisjoint(changes)]
-        for rule in (rule for name in invariants for rule in self.rules[name]):
-            signs |= self._signs_in(rule)
+        for name_1_ in invariants:
+            for rule in self.rules[name_1_]:
+                signs |= self._signs_in(rule)
         return Footprint(
             changes,
             tuple(invariants),
@@ -269,7 +270,8 @@ class Footprints:
 
     def _is_plain(self, scratch: str) -> bool:
         """Return whether a scratch only joins, filters and copies rows, which never fails."""
-        collections, rules = self.written.collections, self.rules[scratch]
+        collections = self.written.collections
+        rules = self.rules[scratch]
         read = [collections[atom.collection] for rule in rules for atom in atoms_of(rule)]
         return (
             not any(c.key or isinstance(c.type, ir.Lattice) for c in collections[scratch].columns)

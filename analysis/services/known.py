@@ -26,7 +26,8 @@ class Known:
     """The cached answers about one service.  `shared` is whatever else every answer depends on."""
 
     def __init__(self, footprints: Footprints, shared: object) -> None:
-        self._footprints, self._shared = footprints, shared
+        self._footprints = footprints
+        self._shared = shared
         self._read_by = cache(self._digest_of_operation)
 
     def answer(self, question: str, operations: Sequence[str], find_out: Callable[[], Any]) -> Any:
@@ -48,7 +49,8 @@ class Known:
     def _read_by_all(self) -> str:
         """A digest of the invariants, which define the legal states, and of the declarations."""
         footprints = self._footprints
-        program, service = footprints.written.program, footprints.written.service
+        program = footprints.written.program
+        service = footprints.written.service
         minted = sorted((place, sorted(prefixes)) for place, prefixes in footprints.minted.items())
         declared = (service.counters, service.stale, program.functions, program.lattices)
         return _digest(
@@ -61,7 +63,8 @@ class Known:
 
     def _digest_of_operation(self, name: str) -> str:
         written = self._footprints.written
-        operation, rules = written.operations[name], written.rules_of(name)
+        operation = written.operations[name]
+        rules = written.rules_of(name)
         parts = (one for one in written.collections if one.startswith(f"{name}."))
         read = (atom.collection for rule in rules for atom in atoms_of(rule))
         names = (name, *parts, *read, *(rule.head for rule in rules))

@@ -70,7 +70,8 @@ def locked(service: Compiled) -> tuple[dict[str, Decision], str] | None:
 
     Raise BloomishError if the file is damaged or outdated.
     """
-    program, file = service.program, lock_file(service.program)
+    program = service.program
+    file = lock_file(service.program)
     if file is None or (entry := _entries(file).get(program.name)) is None:
         return None
     if entry.get("digest") != digest_of(service):
@@ -113,7 +114,8 @@ def save(service: Compiled, decisions: Mapping[str, Decision]) -> tuple[Path, di
 
     Return the file, and its earlier contents.
     """
-    name, file = service.program.name, lock_file(service.program)
+    name = service.program.name
+    file = lock_file(service.program)
     if file is None:
         raise BloomishError(f"{name} is written in no Python file, so its plan has no place")
     try:
@@ -163,9 +165,11 @@ def _entries(file: Path) -> dict[str, dict[str, Any]]:
 def _decisions(entry: Mapping[str, Any]) -> dict[str, Decision]:
     """Return the decisions of an entry that are well formed."""
     operations = entry.get("operations")
+    if not isinstance(operations, dict):
+        return {}
     return {
         name: Decision(one["class"], str(one.get("reason", "")))
-        for name, one in (operations.items() if isinstance(operations, dict) else ())
+        for name, one in operations.items()
         if isinstance(one, dict) and one.get("class") in ("free", "escrow", "ordered", "commit")
     }
 

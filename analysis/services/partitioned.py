@@ -22,7 +22,8 @@ def decisions_of(service: Written) -> dict[str, Decision]:
 
 def explained(service: Written) -> Explained:
     """Return the class of each operation and query, with what makes it slow."""
-    keys, found = Partitioning(service), []
+    keys = Partitioning(service)
+    found = []
     for name, operation in service.operations.items():
         word, reason = _decision(service, keys, name)
         notes = tuple(_warnings(service, keys, name))

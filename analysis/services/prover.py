@@ -39,11 +39,12 @@ from bloomish.checks.types import RuleChecker
 from bloomish.ir.service import REFUSE, Written, part
 from bloomish.ir.walk import atoms_of
 
-QUICK, SMALL, RLIMIT = 60_000, 200_000, 400_000
-"""The solver's steps for a first try at a question, for a small counterexample, and for a proof.
-
-A limit on time would make the classes depend on the machine.
-"""
+QUICK = 60_000
+"""The solver's steps for a first try at a question."""
+SMALL = 200_000
+"""The solver's steps for a small counterexample."""
+RLIMIT = 400_000
+"""The solver's steps for a proof.  A limit on time would make the classes depend on the machine."""
 MANY = 4
 """If at least this many operations write a table, the prover first tries one question for all of
 them: is the call stable however the table grows?"""
@@ -99,7 +100,8 @@ class Prover:
     def __init__(
         self, written: Written, without: frozenset[str] = frozenset(), remembers: bool = False
     ) -> None:
-        self.written, self.without = written, without
+        self.written = written
+        self.without = without
         self.is_refuted: Callable[[PairQuestion], bool] = lambda question: False
         """Returns whether calls that were really run break the condition of a canonical question.
         Then no proof exists, and the search for one can be left out."""
@@ -108,13 +110,15 @@ class Prover:
         self.calls = [name for name, one in written.operations.items() if one.kind != "query"]
         self._checker = _Checker(self.footprints.program)
         self._results: dict[PairQuestion, str] = {}
-        self._first_try, self._races = cache(self._recalled_try), cache(self._recalled_race)
+        self._first_try = cache(self._recalled_try)
+        self._races = cache(self._recalled_race)
         self._small = lru_cache(64)(self._translated_small)
         self._refuting: dict[PairQuestion, tuple[Prover, frozenset[str] | None]] = {}
         """Maps each refuted question to the prover that found the counterexample, and to the only
         tables that had rows in it."""
         self._writers = Counter(t for name in self.calls for t in self.footprints.of(name).changes)
-        self._raises, self._tolerates = cache(self._never_lowers), cache(self._survives_growth)
+        self._raises = cache(self._never_lowers)
+        self._tolerates = cache(self._survives_growth)
         self.never_succeeds = cache(self._never_succeeds)
         self._without = cache(partial(Prover, written, remembers=remembers))
         crowded = sorted(table for table, writers in self._writers.items() if writers >= MANY)
@@ -135,7 +139,8 @@ class Prover:
         marked = (replace(one, late=marks.get(one.name, one.late)) for one in service.operations)
         program = replace(self.written.program, service=replace(service, operations=tuple(marked)))
         other = Prover(Written(program), self.without)
-        other._results, other._first_try = self._results, self._first_try
+        other._results = self._results
+        other._first_try = self._first_try
         return other
 
     def with_escrow(self, more: Iterable[str] = ()) -> Prover:
@@ -202,14 +207,16 @@ class Prover:
 
     def _may_refuse(self, question: PairQuestion) -> bool:
         """Return whether one call changes a table that a `refuse` rule of the other call reads."""
-        footprints, (condition, f, g) = self.footprints, question
+        footprints = self.footprints
+        condition, f, g = question
         rules = footprints.rules.get(part(f, REFUSE), ()) if condition == "stable" else ()
         read = footprints.tables(one.collection for rule in rules for one in atoms_of(rule))
         return not read.difference(footprints.of(f).stale).isdisjoint(footprints.of(g).changes)
 
     def _is_easy(self, question: PairQuestion) -> bool:
         """Return whether the tables that two calls read and write prove a condition."""
-        footprints, (condition, f, g) = self.footprints, question
+        footprints = self.footprints
+        condition, f, g = question
         easy = {"stable": footprints.cannot_spoil, "commuting": footprints.commute}
         return easy.get(condition, footprints.cannot_notice)(f, g)
 
@@ -353,7 +360,8 @@ class Prover:
         return bool(self._known.answer(what, [name], prove)) if self._known else prove()
 
     def _excludes(self, name: str, negation: Callable[[Machine, Outcome], Term]) -> bool:
-        machine, start = Machine(self.footprints, self._checker), State()
+        machine = Machine(self.footprints, self._checker)
+        start = State()
         outcome = Outcome(machine, machine.call(name), start)
         try:
             legal = machine.legal(self.footprints.constraining(name), start)
@@ -388,7 +396,8 @@ class Prover:
         Most counterexamples need no other rows, and the invariants over the other tables slow the
         solver down.
         """
-        footprints, names = self.footprints, question[1:]
+        footprints = self.footprints
+        names = question[1:]
         rules = [rule for name in names for rule in footprints.rules_of(name)]
         tables = footprints.tables(one.collection for rule in rules for one in atoms_of(rule))
         tables = tables.union(*(footprints.of(name).changes for name in names))
@@ -420,7 +429,8 @@ class Prover:
 
         With `lemmas`, an aggregate whose matches are proved to stay is translated only once.
         """
-        start, calls = State(), [machine.call(name) for name in question[1:]]
+        start = State()
+        calls = [machine.call(name) for name in question[1:]]
         f, g = (Outcome(machine, call, start) for call in calls)
         invariants = self.footprints.constraining(*question[1:], stale=machine.rows > 0)
         given = [*(machine.legal([one], start) for one in invariants), *g.requirements()]

@@ -26,7 +26,8 @@ def growing(theory: Theory, given: Sequence[Term], claim: Term) -> Iterator[Theo
     is added once all its functions are known.
     """
     script = theory.script(())
-    bodies, known = dict(_DEFINITION.findall(script)), {"", *_CONSTANT.findall(script)}
+    bodies = dict(_DEFINITION.findall(script))
+    known = {"", *_CONSTANT.findall(script)}
 
     @cache
     def functions(text: str) -> frozenset[str]:

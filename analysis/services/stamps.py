@@ -24,7 +24,8 @@ class Stamps:
     """The columns that operations fill with `now()`, or with a function of it."""
 
     def __init__(self, footprints: Footprints) -> None:
-        self.footprints, self.written = footprints, footprints.written
+        self.footprints = footprints
+        self.written = footprints.written
         self.places: dict[str, set[int]] = {}
         for name in self.written.operations:
             for table, changes in footprints.of(name).changes.items():

@@ -106,10 +106,15 @@ class Machine:
         by_key: bool = False,
         filled: frozenset[str] | None = None,
     ) -> None:
-        self.footprints, self.written, self.checker = footprints, footprints.written, checker
-        self.encoder, self._by_key = KeyEncoder(for_examples=rows > 0), by_key
-        self.theory, self.values = self.encoder.theory, self.encoder.values
-        self.rows, self.filled = rows, filled
+        self.footprints = footprints
+        self.written = footprints.written
+        self.checker = checker
+        self.encoder = KeyEncoder(for_examples=rows > 0)
+        self._by_key = by_key
+        self.theory = self.encoder.theory
+        self.values = self.encoder.values
+        self.rows = rows
+        self.filled = filled
         self._arguments: dict[Term, Term] = {}
         """Maps each rule variable that reads a column of a call to the argument in that column."""
         self._counts: dict[Term, Term] = {}
@@ -138,7 +143,8 @@ class Machine:
 
     def call(self, operation: str) -> Call:
         """Return an arbitrary call of an operation, whose id differs from all other calls' ids."""
-        theory, columns = self.theory, self.written.collections[operation].columns
+        theory = self.theory
+        columns = self.written.collections[operation].columns
         args = [self.values.of_type(column.type, theory.constant) for column in columns]
         call = Call(operation, theory.constant(), args, len(self.calls))
         for other in self.calls:
@@ -162,7 +168,8 @@ class Machine:
 
     def key(self, table: str) -> list[Term]:
         """Return new variables for a key of a table."""
-        collection, size = self.written.collections[table], self.written.key_size(table)
+        collection = self.written.collections[table]
+        size = self.written.key_size(table)
         if any(place < size for place in cell_places(collection)):
             raise Unsupported("a key is a lattice")
         return self.theory.variables(self.encoder.sorts(collection)[:size])
@@ -172,7 +179,9 @@ class Machine:
 
         It has all rows of that state, and no lattice value or counter is lower.
         """
-        old, new, key = self.table(name, State()), self._any_table(name, "grown"), self.key(name)
+        old = self.table(name, State())
+        new = self._any_table(name, "grown")
+        key = self.key(name)
         if name in self.written.counters:
             assert old.count is not None and new.count is not None
             there = old.has(*key)
@@ -195,9 +204,11 @@ class Machine:
         return new
 
     def _any_table(self, name: str, version: str = "first") -> Table:
-        theory, collection = self.theory, self.written.collections[name]
+        theory = self.theory
+        collection = self.written.collections[name]
         sorts = [x.sort for x in self.key(name)]
-        size, has = len(sorts), theory.function(sorts, "Bool")
+        size = len(sorts)
+        has = theory.function(sorts, "Bool")
 
         def cell(place: int, key: Sequence[Term]) -> Value:
             return self._unknown_value((name, version, place), collection.columns[place].type, key)
@@ -246,7 +257,8 @@ class Machine:
         """Return the table with these keys, and these plain columns after the key."""
 
         def has_row(*row: Term) -> Term:
-            key, values = row[: min(columns)], row[min(columns) :]
+            key = row[: min(columns)]
+            values = row[min(columns) :]
             return and_(has(*key), all_equal(values, [one(*key) for one in columns.values()]))
 
         if self._by_key:
@@ -258,7 +270,8 @@ class Machine:
 
         The keys are all different, because their ids and prefixes are.
         """
-        id_, keys = ir.Var("id"), []
+        id_ = ir.Var("id")
+        keys = []
         for prefix, call in product(prefixes, self.calls):
             scope = self.encoder.scope(self.values, self.checker, {"id": STR}, _reads_no_clock)
             scope.bound["id"] = Value(call.id, STR)
@@ -309,7 +322,8 @@ class Machine:
         return tables, state.call if timed else None
 
     def _derived(self, collection: ir.Collection, state: State, key: Hashable) -> SymbolicRelation:
-        name, call = collection.name, state.call
+        name = collection.name
+        call = state.call
         if collection.kind == "input":
             if call is None or name not in (call.operation, part(call.operation, ID)):
                 return EMPTY
@@ -429,7 +443,8 @@ class Machine:
 
     def failing(self, rules: Iterable[ir.Rule], state: State) -> Term:
         """Return the formula that one of these rules fails, or a scratch has a key conflict."""
-        found, heads = [], {}
+        found = []
+        heads = {}
         for rule in rules:
             if mentions(rule, ir.Binary, ir.Call, ir.Method, ir.Field):
                 try:

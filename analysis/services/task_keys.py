@@ -24,7 +24,8 @@ def unstable_keys(service: Written, operation: ir.Operation) -> Iterator[Diagnos
     """Yield a warning for each task column that gets the id or the time of a timer or task."""
     if not operation.function:
         return
-    causes, due = _causes(service), part(operation.name, DUE)
+    causes = _causes(service)
+    due = part(operation.name, DUE)
     for place, column in enumerate(service.collections[due].columns):
         if (due, place) in causes:
             what, maker = causes[due, place]
@@ -45,7 +46,9 @@ def _causes(service: Written) -> Causes:
     size = -1
     while size < len(causes):
         size = len(causes)
-        for rule in (one for one in service.program.rules if one.op != "<-"):
+        for rule in service.program.rules:
+            if rule.op == "<-":
+                continue
             head, _ = service.write_of(rule) or (rule.head, "")
             owner = owners.get(rule.name, "")
             known = _variables(rule, owner, causes)

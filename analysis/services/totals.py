@@ -56,7 +56,8 @@ class Totals:
     """The totals of one question.  `counts` has the value of each variable that holds a count."""
 
     def __init__(self, encoder: Encoder, counts: Mapping[Term, Term]) -> None:
-        self.encoder, self._counts = encoder, counts
+        self.encoder = encoder
+        self._counts = counts
         self.known: dict[ir.Rule, list[_Total]] = {}
         """The totals of each rule, state by state."""
         self._first: dict[ir.Rule, _Total] = {}
@@ -69,13 +70,16 @@ class Totals:
         """
         if (summand := _summand(rule, moment)) is None:
             return self.encoder.clause(rule, moment)
-        theory, (place, value) = self.encoder.theory, summand
+        theory = self.encoder.theory
+        place, value = summand
         args = (*rule.args[:place], value, *rule.args[place + 1 :])
         matches = self.encoder.clause(replace(rule, args=args), moment)
         row = [*matches.row]
         group = [one.term for one in (*row[:place], *row[place + 1 :])]
-        gs, amount = theory.variables(term.sort for term in group), row[place]
-        total, zero = theory.function((g.sort for g in gs), amount.term.sort), _zero(amount)
+        gs = theory.variables(term.sort for term in group)
+        amount = row[place]
+        total = theory.function((g.sort for g in gs), amount.term.sort)
+        zero = _zero(amount)
         adds = if_(and_(matches.condition, all_equal(group, gs)), amount.term, zero)
         # A row of a counter is the same match in all states, whatever its count is.
         ms = [one for one in matches.variables if one not in self._counts]
@@ -96,7 +100,8 @@ class Totals:
         # In a state where a rule has no match, it has no variables either.  So totals are only
         # compared if they have the same number of variables.
         known = self.known.setdefault(replace(rule, name=f"{rule.name} {len(ms)}"), [])
-        new, first = _Total(total, weight), self._first.get(rule)
+        new = _Total(total, weight)
+        first = self._first.get(rule)
         if changed and first and {*map(len, changed)} == {len(ms)}:
             law(_by_rows(new, first, gs, changed), total)
         else:
@@ -152,7 +157,8 @@ def _summand(rule: ir.Rule, moment: Moment) -> tuple[int, ir.Expr] | None:
     Return None unless the aggregate is a total that can be translated exactly.
     """
     checker = moment.checker
-    columns, types = checker.schema.collections[rule.head].columns, checker.rule(rule)
+    columns = checker.schema.collections[rule.head].columns
+    types = checker.rule(rule)
     found = [(place, arg) for place, arg in enumerate(rule.args) if isinstance(arg, ir.Aggregate)]
     if len(found) != 1 or any(isinstance(column.type, ir.Lattice) for column in columns):
         return None

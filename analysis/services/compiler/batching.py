@@ -69,8 +69,10 @@ def _keys(
     own = [one for one in touched if one.table == table]
     if place is None:
         return [_WHOLE] if own else []
-    column, found = exact(service.collections[table].columns[place].type, EXACT), list[Origin]()
-    for origins in (one.columns[place] for one in own):
+    column = exact(service.collections[table].columns[place].type, EXACT)
+    found = list[Origin]()
+    for one_1_ in own:
+        origins = one_1_.columns[place]
         if origins is None or not column or any(exact(o.type, EXACT) != column for o in origins):
             return None
         found += origins

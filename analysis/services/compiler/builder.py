@@ -17,7 +17,9 @@ from bloomish.ir.service import SERVING
 from bloomish.ir.stops import ordered_places, with_head
 from bloomish.lattices.values import Values
 
-ANY, INT, STR = ir.Plain("Any"), ir.Plain("int"), ir.Plain("str")
+ANY = ir.Plain("Any")
+INT = ir.Plain("int")
+STR = ir.Plain("str")
 WILD = ir.Wild()
 CALL = origins.CALL
 """The variable with the id of a call.  Many calls run in one tick, so each row of a call begins

@@ -64,8 +64,11 @@ class Calls:
     def __init__(
         self, reader: Reader, name: str, evaluation: str, early: bool, commit: str = ""
     ) -> None:
-        self._reader, self._out, self._service = reader, reader.out, reader.service
-        self._operation, self._evaluation = self._service.operations[name], evaluation
+        self._reader = reader
+        self._out = reader.out
+        self._service = reader.service
+        self._operation = self._service.operations[name]
+        self._evaluation = evaluation
         self._rules = self._service.rules_of(name)
         self._parameters = self._service.collections[name].columns
         self._scratches: dict[str, Scratch] = {}
@@ -114,13 +117,15 @@ class Calls:
             if name == part(self._operation.name, SECRET):
                 self._secret(rows)
             else:
-                for rule in (rule for rule in self._rules if rule.head == name):
-                    self._out.rewritten(rule, rows(CALL, *head_of(rule)), self._body(rule))
+                for rule in self._rules:
+                    if rule.head == name:
+                        self._out.rewritten(rule, rows(CALL, *head_of(rule)), self._body(rule))
         return self._scratches[name]
 
     def _secret(self, rows: Scratch) -> None:
         """Add the rules that compute the secret of each call."""
-        key, secret = ir.Var("key"), ir.Var("secret")
+        key = ir.Var("key")
+        secret = ir.Var("secret")
         call = self._stage(CALL, *(WILD for _ in self._parameters))
         hashed = ir.Call(secret_of_call._decl.name, (key, CALL))
         self._out.rule(rows(CALL, hashed), call, atom(SECRET_KEY, WILD, key))
@@ -151,14 +156,18 @@ class Calls:
 
     def _own_refusals(self, head: str) -> list[ir.Rule]:
         """Return the implicit `refuse` rules: a timer is not due, or a new key is already taken."""
-        name, service = self._operation.name, self._service
-        row, id_ = fresh("v", len(self._parameters)), ir.Var("id")
+        name = self._operation.name
+        service = self._service
+        row = fresh("v", len(self._parameters))
+        id_ = ir.Var("id")
         call = atom(name, *row)
         bodies: list[tuple[str, tuple[ir.Literal, ...]]] = []
         if self._operation.kind == "timer":
             bodies.append((NOT_DUE, (call, absent(atom(part(name, DUE), *row)))))
         for (table, place), prefixes in service.minted().items():
-            for prefix in (one for one, minting in prefixes.items() if name in minting):
+            for prefix, minting in prefixes.items():
+                if name not in minting:
+                    continue
                 source = atom(part(name, SECRET if prefix.endswith(HASHED) else ID), id_)
                 text = prefix.removesuffix(HASHED)
                 key = ir.Binary("+", ir.Const(text), id_) if text else id_
@@ -170,12 +179,14 @@ class Calls:
     def _can_fail(self, rule: ir.Rule) -> bool:
         views = self._reader.views
         return views.can_fail(rule) or any(
-            name in self._own or (views.is_view(name) and not views.is_safe(name))
-            for name in (one.collection for one in atoms_of(rule))
+            atom.collection in self._own
+            or (views.is_view(atom.collection) and not views.is_safe(atom.collection))
+            for atom in atoms_of(rule)
         )
 
     def _next_stage(self, refused: Scratch) -> None:
-        row, before = fresh("v", len(self._parameters)), self._stage
+        row = fresh("v", len(self._parameters))
+        before = self._stage
         self._stage = self._out.per_call(f"{self._reader.path}.call", self._parameters)
         passed = absent(refused(CALL, WILD, WILD))
         self._out.rule(self._stage(CALL, *row), before(CALL, *row), passed)
@@ -183,7 +194,9 @@ class Calls:
     # --- the answer
 
     def _answer(self) -> None:
-        operation, out, path = self._operation, self._out, self._reader.path
+        operation = self._operation
+        out = self._out
+        path = self._reader.path
         declared = self._service.collections.get(part(operation.name, ANSWER))
         if declared is None:
             return
@@ -192,7 +205,8 @@ class Calls:
             if rule.head == declared.name:
                 out.rewritten(rule, rows(CALL, *head_of(rule)), self._body(rule))
         row = fresh("v", len(declared.columns))
-        whole, found = ir.TupleExpr(row), rows(CALL, *row)
+        whole = ir.TupleExpr(row)
+        found = rows(CALL, *row)
         if not operation.first:
             out.rule(self._its("answer", CALL, ir.Const(0), whole), found)
             return
@@ -218,7 +232,8 @@ class Calls:
 
         The row's rank encodes how much of the row the cursor needs.
         """
-        size, following = ir.Const(self._operation.first), ir.Var("following")
+        size = ir.Const(self._operation.first)
+        following = ir.Var("following")
         last = ranks(CALL, ir.Const(self._operation.first - 1), _ROW)
         between, by = (
             (page_prefix_in_order, order) if order[1:] else (page_prefix_between, order[0][0])
@@ -231,7 +246,9 @@ class Calls:
     # --- writes and invariants
 
     def _write(self, early: bool, reports: bool) -> list[Writes]:
-        out, service, reader = self._out, self._service, self._reader
+        out = self._out
+        service = self._service
+        reader = self._reader
         by_table: dict[str, list[ir.Rule]] = {}
         for rule in self._rules:
             if (written := service.write_of(rule)) is not None:
@@ -255,8 +272,9 @@ class Calls:
                 out.rule(self._its("failure", CALL, message), *body)
             # Fail the early attempt, so that the call goes through the log instead.  The log
             # carries the call's arguments and not its writes, so the set keeps its type.
-            for body in one.untyped_sets() if early and has_sets else ():
-                out.rule(self._its("failure", CALL, ir.Const("a set needs its type")), *body)
+            if early and has_sets:
+                for body in one.untyped_sets():
+                    out.rule(self._its("failure", CALL, ir.Const("a set needs its type")), *body)
             if reports:
                 for write, body in one.packed(marks=has_sets and not early):
                     out.rule(self._its("write", CALL, write), *body)

@@ -40,7 +40,9 @@ EVIDENCE = 100
 
 def add_edits(reader: Reader) -> None:
     """Add the rules with which an edit changes any table of the base."""
-    out, service, path = reader.out, reader.service, reader.path
+    out = reader.out
+    service = reader.service
+    path = reader.path
     if not service.tables:
         return
     conflict = out.per_call(f"{path}.conflict", _FAULT)
@@ -71,23 +73,29 @@ def _changes(reader: Reader, table: str, conflict: Scratch) -> Changes:
 
     Also add the rules that derive its conflicting keys into `conflict`.
     """
-    out, service, path = reader.out, reader.service, f"{reader.path}.{table}"
-    columns, size = unkeyed(service.collections[table].columns), service.key_size(table)
+    out = reader.out
+    service = reader.service
+    path = f"{reader.path}.{table}"
+    columns = unkeyed(service.collections[table].columns)
+    size = service.key_size(table)
     row = fresh("v", len(columns))
-    key, other = row[:size], (*row[:size], *fresh("w", len(row) - size))
+    key = row[:size]
+    other = (*row[:size], *fresh("w", len(row) - size))
     old, new = (out.per_call(f"{path}.{name}", columns) for name in ("old", "new"))
     found = out.per_call(f"{path}.found", columns[:size])
     for rows, sides in ((old, (_ROWS, WILD)), (new, (WILD, _ROWS))):
         given = atom(serving("running_change"), CALL, ir.Const(table), *sides)
         out.rule(rows(CALL, *unpacked(_ROW, columns)), given, ir.Each((_ROW,), _ROWS))
 
-    stored, stays = atom(table, *other), absent(found(CALL, *key))
+    stored = atom(table, *other)
+    stays = absent(found(CALL, *key))
     values = ir.TupleExpr(row[size:]), ir.TupleExpr(other[size:])
     out.rule(found(CALL, *key), old(CALL, *row), stored, *[test("==", *values)] * (key != row))
     changed = conflict(CALL, ir.Const(CHANGED + table), ir.TupleExpr(key))
     out.rule(changed, old(CALL, *row), stays)
     if key != row:
-        taken, differ = conflict(CALL, ir.Const(table), ir.TupleExpr(key)), test("!=", *values)
+        taken = conflict(CALL, ir.Const(table), ir.TupleExpr(key))
+        differ = test("!=", *values)
         out.rule(taken, new(CALL, *row), stored, differ, stays)
         out.rule(taken, new(CALL, *row), new(CALL, *other), differ)
     if table in service.counters:

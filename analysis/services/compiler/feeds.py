@@ -29,7 +29,8 @@ from bloomish.ir.text import type_text
 from bloomish.ir.walk import atoms_of
 from bloomish.programs.serving.functions import feed_ranks
 
-_TAG, _NONE = ir.Column("all", INT), ir.Const(None)
+_TAG = ir.Column("all", INT)
+_NONE = ir.Const(None)
 _RANKED = serving("feeding.rank")
 RANKS = 1 << 32
 """If rows are ranked, the stages of two tables are this far apart."""
@@ -42,12 +43,14 @@ def add_feed(out: Builder, service: Written) -> None:
     if tables:
         digest = blake2b(repr(shape).encode(), digest_size=8).hexdigest()
         out.state("feed_shape", (digest, service.service.feed_hours * 3600))
-    order, cycles = _parents_first(service), references_in_cycles(service)
+    order = _parents_first(service)
+    cycles = references_in_cycles(service)
     ranked = {one.collection for pair in cycles for one in pair}
     for table in tables:
         _add_table(out, service, table)
         # New rows are reported parents first.  Then deleted rows are reported children first.
-        place, step = order.get(table, 0), RANKS if cycles else 1
+        place = order.get(table, 0)
+        step = RANKS if cycles else 1
         stages = (place * step, (2 * len(order) - place) * step)
         _add_changes(out, service, table, stages, table in ranked)
     if cycles:
@@ -56,11 +59,12 @@ def add_feed(out: Builder, service: Written) -> None:
 
 def _references(service: Written) -> Iterator[tuple[ir.Atom, ir.Atom]]:
     """Yield the child and the parent of each reference between tables of the feed."""
-    for rule in (rule for name in service.invariants for rule in service.views.get(name, ())):
-        match sorted(atoms_of(rule), key=lambda one: one.negated):
-            case [ir.Atom(negated=False) as child, ir.Atom(negated=True) as parent]:
-                if {child.collection, parent.collection} <= {*service.service.feed}:
-                    yield child, parent
+    for name in service.invariants:
+        for rule in service.views.get(name, ()):
+            match sorted(atoms_of(rule), key=lambda one: one.negated):
+                case [ir.Atom(negated=False) as child, ir.Atom(negated=True) as parent]:
+                    if {child.collection, parent.collection} <= {*service.service.feed}:
+                        yield child, parent
 
 
 def _parents_first(service: Written) -> dict[str, int]:
@@ -72,8 +76,9 @@ def _parents_first(service: Written) -> dict[str, int]:
     for child, parent in _references(service):
         parents[child.collection].append(parent.collection)
     numbers: dict[str, int] = {}
-    for circle in components(parents, parents) if any(parents.values()) else ():
-        numbers |= dict.fromkeys(circle, len(numbers))
+    if any(parents.values()):
+        for circle in components(parents, parents):
+            numbers |= dict.fromkeys(circle, len(numbers))
     return numbers
 
 
@@ -99,8 +104,10 @@ def _add_ranks(out: Builder, service: Written, cycles: Sequence[tuple[ir.Atom, i
 
     links = out.scratch(serving("feeding.link"), (ir.Column("row", ANY), ir.Column("earlier", ANY)))
     for child, parent in cycles:
-        child, parent = _with_key(service, child, "child"), _with_key(service, parent, "parent")
-        row, other = _name(service, child), _name(service, parent)
+        child = _with_key(service, child, "child")
+        parent = _with_key(service, parent, "parent")
+        row = _name(service, child)
+        other = _name(service, parent)
         out.rule(links(row, other), _state(child, "after"), *only(parent, "after", "before"))
         out.rule(
             links(other, row), *only(child, "before", "after"), *only(parent, "before", "after")
@@ -147,13 +154,15 @@ def _shape(columns: Sequence[ir.Column]) -> list[object]:
 
 
 def _add_table(out: Builder, service: Written, table: str) -> None:
-    columns, size = unkeyed(service.collections[table].columns), service.key_size(table)
+    columns = unkeyed(service.collections[table].columns)
+    size = service.key_size(table)
     going = out.scratch(fed(table, "going"), (_TAG, *columns[:size]))
     coming, before, after = (
         out.scratch(fed(table, name), (_TAG, *columns)) for name in ("coming", "before", "after")
     )
     row = fresh("v", len(columns))
-    key, rest = row[:size], (WILD,) * (len(row) - size)
+    key = row[:size]
+    rest = (WILD,) * (len(row) - size)
     out.rule(before(ALL, *row), going(ALL, *key), atom(table, *row))
     out.rule(before(ALL, *row), coming(ALL, *key, *rest), atom(table, *row))
     out.rule(after(ALL, *row), coming(ALL, *row))
@@ -165,14 +174,20 @@ def _add_changes(
     out: Builder, service: Written, table: str, stages: tuple[int, int], is_ranked: bool
 ) -> None:
     """Add the rules that report the puts and the drops of a table, each in its stage."""
-    row, name = fresh("v", len(service.collections[table].columns)), ir.Const(table)
-    size, rank, stored = service.key_size(table), ir.Var("rank"), atom(table, *row)
+    row = fresh("v", len(service.collections[table].columns))
+    name = ir.Const(table)
+    size = service.key_size(table)
+    rank = ir.Var("rank")
+    stored = atom(table, *row)
     other = (*row[:size], *fresh("w", len(row) - size))
-    before, after, whole = _state(stored, "before"), _state(stored, "after"), ir.TupleExpr(row)
+    before = _state(stored, "before")
+    after = _state(stored, "after")
+    whole = ir.TupleExpr(row)
     any_before, any_after = (_state(_only_key(service, stored), one) for one in ("before", "after"))
 
     def report(stage: int, old: ir.Expr, new: ir.Expr, *body: ir.Literal) -> None:
-        first, key = ir.Const(stage), _name(service, stored)
+        first = ir.Const(stage)
+        key = _name(service, stored)
         unranked = [absent(atom(_RANKED, key, WILD))] * is_ranked
         out.rule(atom(serving("new_change"), first, name, old, new), *body, *unranked)
         if is_ranked:

@@ -66,7 +66,8 @@ FUNCTIONS = (*PAGING, *SORTING, has_an_untyped_set, secret_of_call, feed_ranks)
 
 def protocol_of(service: Written, **more: object) -> type:
     """Return the protocol with the features that a service uses, and those enabled in `more`."""
-    operations, views = service.operations.values(), Views(service)
+    operations = service.operations.values()
+    views = Views(service)
     features = {
         "Trials": any(
             one.kind != "query" and may_take_long(service, views, one.name) for one in operations
@@ -83,7 +84,8 @@ def protocol_of(service: Written, **more: object) -> type:
 
 def start(service: Written, cls: type, free: AbstractSet[str], role: str) -> ir.Program:
     """Return a protocol, with the tables and consts of a service."""
-    source, protocol = service.program, compiled(cls).program
+    source = service.program
+    protocol = compiled(cls).program
     operations = service.operations.values()
     called = [one._decl for one in PAGING] * any(map(has_pages, operations))
     called += [one._decl for one in SORTING] * any(one.then for one in operations)
@@ -133,7 +135,8 @@ def add_inputs(out: Builder, service: Written, routed: str = "") -> None:
     other options.
     """
     for name, operation in service.operations.items():
-        declared, answer = service.collections[name], service.collections.get(part(name, ANSWER))
+        declared = service.collections[name]
+        answer = service.collections.get(part(name, ANSWER))
         if operation.kind != "timer":
             label = result_input(name) if operation.kind == "task" else name
             first_page = (ir.Const(None),) * len(PAGE) * has_pages(operation)
@@ -172,7 +175,9 @@ def _add_input(
     The caller is among the options, so that a client which does not know about callers cannot
     mistake it for a parameter.
     """
-    name, has_caller, no = ir.Const(operation.name), operation.has_caller, ir.Const(False)
+    name = ir.Const(operation.name)
+    has_caller = operation.has_caller
+    no = ir.Const(False)
     parameters = declared.columns[: len(declared.columns) - has_caller]
     row = fresh("v", len(parameters))
     if operation.kind == "query":
@@ -256,10 +261,12 @@ def add_budget(out: Builder) -> None:
 
 def add_snapshots(out: Builder, service: Written, protocol: type) -> None:
     """Add the rules that save the service's tables in the log's snapshots, and restore them."""
-    parts, saved = ir.Var("parts"), ir.Var("saved")
+    parts = ir.Var("parts")
+    saved = ir.Var("saved")
     for table in (*service.tables, *map(serving, base_tables(protocol))):
         columns = out.collections[table].columns
-        stored, name = atom(table, *fresh("v", len(columns))), ir.Const(table)
+        stored = atom(table, *fresh("v", len(columns)))
+        name = ir.Const(table)
         out.rule(
             atom(serving("order.part"), ir.TupleExpr((name, *stored.args))),
             atom(serving("order.imaged"), WILD),

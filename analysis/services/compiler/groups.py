@@ -48,7 +48,8 @@ from bloomish.programs.serving.partitions.records import COMMIT, READING
 from bloomish.programs.serving.records import BARRIER, EDIT
 
 _TAG, _ROW, _NODE = map(ir.Var, ("tag", "row", "node"))
-_GROUP, _GROUPS = ir.Var("group"), ir.Var("groups")
+_GROUP = ir.Var("group")
+_GROUPS = ir.Var("groups")
 
 
 def compile_groups(source: Compiled, role: str = "") -> dict[str, Compiled]:
@@ -71,7 +72,8 @@ def compile_groups(source: Compiled, role: str = "") -> dict[str, Compiled]:
     kinds = {name: READING for name in several if service.operations[name].kind == "query"}
     frame.add_facts(out, service, frozenset(), kinds)
     frame.add_snapshots(out, service, protocol)
-    whole, partition = out.program(), replace(partition, roles=roles)
+    whole = out.program()
+    partition = replace(partition, roles=roles)
     return {
         name: Compiled(_of_group(whole, replace(partition, group=number), keys), externals)
         for number, name in enumerate(roles)
@@ -83,14 +85,16 @@ def _add_groups(out: Builder, roles: tuple[str, ...]) -> None:
     out.state("group_count", (len(roles),))
     out.state("debt_numbers", *((number, 0) for number in range(len(roles))))
     for number, role in enumerate(roles):
-        name, columns = serving(f"nodes{number}"), (ir.Column("node", ir.Plain("Address")),)
+        name = serving(f"nodes{number}")
+        columns = (ir.Column("node", ir.Plain("Address")),)
         out.declare(ir.Collection(name, "roster", columns, role=role))
         out.rule(atom(serving("declared_node"), ir.Const(number), _NODE), atom(name, _NODE))
 
 
 def _of_group(program: ir.Program, partition: ir.Partition, keys: Partitioning) -> ir.Program:
     assert program.service is not None and program.service.source is not None
-    role, tables = partition.roles[partition.group], Written(program.service.source).tables
+    role = partition.roles[partition.group]
+    tables = Written(program.service.source).tables
 
     def own(facts: ir.Facts) -> ir.Facts:
         if facts.collection not in tables:
@@ -129,7 +133,10 @@ class _Copies(State):
 
 class _Compiler:
     def __init__(self, out: Builder, service: Written, keys: Partitioning) -> None:
-        self.out, self.service, self.keys, self.views = out, service, keys, Views(service)
+        self.out = out
+        self.service = service
+        self.keys = keys
+        self.views = Views(service)
         self.indexed = with_indexes(service)
         self.indexed_views = Views(self.indexed)
         self.base = State(out, self.indexed, self.indexed_views, {})
@@ -141,7 +148,8 @@ class _Compiler:
         return Reader(self.out, self.indexed, self.indexed_views, self.base, serving(path), clock)
 
     def run(self) -> None:
-        out, service = self.out, self.service
+        out = self.out
+        service = self.service
         out.state("split_table", *((table,) for table in self.keys.split))
         touch(out, BARRIER, ())
         add_edits(self.reader(f"ordered.{EDIT}", LOGGED))
@@ -181,9 +189,11 @@ class _Compiler:
 
     def commit(self, name: str, reach: Reach) -> None:
         """Add the rules that gather the rows of a commit, and those that run it."""
-        out, service = self.out, self.service
+        out = self.out
+        service = self.service
         out.state("spread_operation", (name,))
-        anchor, copies = reach.anchor if reach.several else None, {}
+        anchor = reach.anchor if reach.several else None
+        copies = {}
         for table in dict.fromkeys(one.table for one in reach.rows if one.key != anchor):
             columns = unkeyed(service.collections[table].columns)
             copies[table] = out.scratch(serving(f"commit.{name}.copy.{table}"), columns).name
@@ -219,7 +229,8 @@ class _Compiler:
 
     def scan(self, name: str) -> None:
         """Add the rule that finds the due rows of a timer or task whose keys are in this group."""
-        due, path = part(name, DUE), self.keys.due[name]
+        due = part(name, DUE)
+        path = self.keys.due[name]
         row, body = all_rows(self.reader(f"scan.{name}", LOCAL), due, due)
         key: ir.Expr = row.items[path[0]] if path else ir.Const(())
         for place in path[1:]:

@@ -162,7 +162,8 @@ def _for_range(service: Written, views: Views, rule: ir.Rule, given: Set[str]) -
 
     If two tables bound each other, only the table that is read second uses its index.
     """
-    single, awaited = _single(service, rule, given), set[str]()
+    single = _single(service, rule, given)
+    awaited = set[str]()
     for value in _bounded(rule):
         if value.name in single or value.name in awaited:
             continue

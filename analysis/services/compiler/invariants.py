@@ -47,13 +47,18 @@ class _Violations:
     """
 
     def __init__(self, before: Reader, after: Reader, *guard: ir.Literal) -> None:
-        self._before, self._after, self._guard = before, after, guard
-        self._out, self._service, self._views = after.out, after.service, after.views
+        self._before = before
+        self._after = after
+        self._guard = guard
+        self._out = after.out
+        self._service = after.service
+        self._views = after.views
         self._changed: dict[tuple[str, tuple[bool, ...]], Scratch] = {}
 
     def of(self, invariant: str) -> list[ir.Literal] | None:
         """Return a body that binds `v0`, `v1`, ... to each new row; None if there can be none."""
-        columns, rules = self._service.collections[invariant].columns, self._views.rules(invariant)
+        columns = self._service.collections[invariant].columns
+        rules = self._views.rules(invariant)
         row = fresh("v", len(columns))
         reads = ir.Rule("", "", (), "<=", (ir.Atom(invariant, row),))
         if self._views.cycle(invariant) or any(map(aggregates_of, rules)):
@@ -113,8 +118,10 @@ class _Violations:
             if (rows := self._changed_rows(name, places, gains)) is not None:
                 yield rows(CALL, *(literal.args[place] for place in places))
             return
-        changes, size = self._after.changes[name], self._service.key_size(name)
-        key, merges = literal.args[:size], self._service.merges(name)
+        changes = self._after.changes[name]
+        size = self._service.key_size(name)
+        key = literal.args[:size]
+        merges = self._service.merges(name)
         if WILD in key and not merges:  # a written key would not say which matches change
             if (rows := changes.rows if gains else self._lost_rows(name)) is not None:
                 yield rows(CALL, *literal.args)
@@ -131,7 +138,8 @@ class _Violations:
         columns = self._service.collections[table].columns
         lost = self._out.per_call(f"{self._after.path}.{table}.lost", unkeyed(columns))
         row = fresh("v", len(columns))
-        key, stored = row[: self._service.key_size(table)], self._before.state.name(table)
+        key = row[: self._service.key_size(table)]
+        stored = self._before.state.name(table)
         self._out.rule(lost(CALL, *row), masked(CALL, *key), ir.Atom(stored, row))
         return lost
 

@@ -32,7 +32,8 @@ from bloomish.programs.serving.functions import (
     page_start_among,
 )
 
-START, LAST = ir.Var("start__"), ir.Var("last__")
+START = ir.Var("start__")
+LAST = ir.Var("last__")
 PAGE = (ir.Column(START.name, ANY), ir.Column(LAST.name, ANY))
 """The two parameters that are added to a paged query: see the top of this file."""
 PAGING = (page_row_is_beyond, page_prefix_between, page_row_follows)
@@ -51,7 +52,8 @@ def with_indexes(service: Written) -> Written:
     """Return a service whose rules use ordered indexes, and whose queries have pages."""
     views = Views(service)
     rules = [unwrapped(service, views, rule) for some in service.views.values() for rule in some]
-    collections, operations = dict(service.collections), []
+    collections = dict(service.collections)
+    operations = []
     for operation in service.operations.values():
         own = indexed_rules(service, views, operation)
         for rule in own:
@@ -77,9 +79,10 @@ def indexed_rules(service: Written, views: Views, operation: ir.Operation) -> li
     if not operation.first:
         rules = {name: unwrapped(service, views, r, operation.name) for name, r in rules.items()}
     answers = [rule for rule in rules.values() if rule.head == part(operation.name, ANSWER)]
-    for rule in answers if operation.first else ():
-        if rules[rule.name] is rule:
-            rules |= {one.name: one for one in _limited(service, views, operation, rule)}
+    if operation.first:
+        for rule in answers:
+            if rules[rule.name] is rule:
+                rules |= {one.name: one for one in _limited(service, views, operation, rule)}
     return [
         for_call(service, views, rule, given_by(operation.name, rule)) for rule in rules.values()
     ]
@@ -154,7 +157,8 @@ def _stopping(
         return ir.Call(page_start_among._decl.name, among) if values else START
 
     directed = [(key, descending) for key, (_, descending) in zip(keys, order, strict=False)]
-    given, is_paged = given_by(operation.name, rule), has_pages(operation)
+    given = given_by(operation.name, rule)
+    is_paged = has_pages(operation)
     found = by_several(
         service, rule, directed, given, rows_needed(operation), start if is_paged else None
     )
@@ -195,7 +199,8 @@ def _with_pages(
 
     The new and the changed declarations go into `collections`.
     """
-    call, answer = collections[query.name], collections[part(query.name, ANSWER)]
+    call = collections[query.name]
+    answer = collections[part(query.name, ANSWER)]
     found = replace(answer, name=part(query.name, "found"), columns=unkeyed(answer.columns))
     collections |= {found.name: found, call.name: replace(call, columns=(*call.columns, *PAGE))}
 
@@ -213,7 +218,8 @@ def _with_pages(
         head = found.name if rule.head == answer.name else rule.head
         return replace(with_head(rule, head), body=tuple(body))
 
-    row, place = fresh("v", len(answer.columns)), [c.name for c in answer.columns].index(query.by)
+    row = fresh("v", len(answer.columns))
+    place = [c.name for c in answer.columns].index(query.by)
     given = (ir.TupleExpr(row), LAST, ir.Const(place), ir.Const(query.descending))
     follows = ir.Call(page_row_is_beyond._decl.name, given)
     if query.then:

@@ -84,7 +84,8 @@ def _within_a_call(arg: ir.HeadArg) -> ir.HeadArg:
 
 def _with_named_groups(rule: ir.Rule, places: Sequence[int]) -> ir.Rule:
     """Move the computation of some head columns into the body, so that calls can bind them."""
-    args, tests = [*rule.args], []
+    args = [*rule.args]
+    tests = []
     for place in places:
         if not isinstance(arg := args[place], ir.Aggregate) and computes(arg):
             args[place] = name = ir.Var(f"group__{place}")
@@ -141,7 +142,8 @@ class Reader:
         recursive: list[ir.Literal] = []
         waiting: list[ir.Atom] = []
         written_before: dict[ir.Atom, list[ir.Literal]] = {}
-        for literal in (transform.literal(one, _timed) for one in rule.body):
+        for one_1_ in rule.body:
+            literal = transform.literal(one_1_, _timed)
             if not isinstance(literal, ir.Atom):
                 done.append(literal)
             elif (replaced := own(literal)) is not None:
@@ -185,7 +187,9 @@ class Reader:
         Scans of whole tables are left out.  A test is left out too if it might fail on a row that
         the rest of the body excludes, unless the test is among the `guards`.
         """
-        known, found, rest = {CALL.name}, [], list(body)
+        known = {CALL.name}
+        found = []
+        rest = list(body)
         while True:
             for place, literal in enumerate(_with_known(one, known) for one in rest):
                 ways = [way for way in bindings(literal) if way.needs <= known]
@@ -234,7 +238,8 @@ class Reader:
         rule: ir.Rule,
         is_test: bool,
     ) -> ir.Atom:
-        name, views = literal.collection, self.views
+        name = literal.collection
+        views = self.views
         if self.keeps and not self.is_changed(name) and views.is_safe(name):
             # Computing on demand only the rows that this rule reads would scan the whole ordered
             # table.
@@ -272,7 +277,8 @@ class Reader:
 
         If one of the wanted sums has failed, the call computes them all, and so it fails.
         """
-        name, views = literal.collection, self.views
+        name = literal.collection
+        views = self.views
         if not self.keeps or not (literal.order or "index" in aggregates_of(rule)):
             return None
         if self.is_changed(name) or not views.can_be_ranked(name):
@@ -299,7 +305,8 @@ class Reader:
 
         Return None if no test narrows these rows: see `narrowing.py`.
         """
-        name, service = literal.collection, self.service
+        name = literal.collection
+        service = self.service
         if literal.negated or name not in self.changes or service.merges(name):
             return None
         if {*places} >= {*range(service.key_size(name))}:
@@ -360,7 +367,9 @@ class Reader:
 
     def over_tables(self, rule: ir.Rule) -> ir.Rule:
         """Inline the views of an aggregate that this read cannot keep, so that it gets totals."""
-        for number in count() if is_total(self.views, rule) else ():
+        if not is_total(self.views, rule):
+            return rule
+        for number in count():
             places = (
                 place
                 for place, one in enumerate(rule.body)
@@ -377,7 +386,8 @@ class Reader:
 
         Return None if the rule reads no changed group, or if its matches cannot be split.
         """
-        service, given = self.service, variables_of(demand)
+        service = self.service
+        given = variables_of(demand)
         if any(one.order and one.collection not in self.changes for one in atoms_of(rule)):
             return None  # an ordered index serves this rule
         body = (replace(one, order=None) if isinstance(one, ir.Atom) else one for one in rule.body)
@@ -440,12 +450,14 @@ class Reader:
 
     def _present(self, table: str, wanted: Scratch, places: list[int], rule: ir.Rule) -> Scratch:
         """Return the wanted values that some row of a table has after the call, and a number."""
-        columns, changes = self.service.collections[table].columns, self.changes[table]
+        columns = self.service.collections[table].columns
+        changes = self.changes[table]
         shown = (*unkeyed(columns[place] for place in places), ir.Column("rows", INT))
         present = self.out.per_call(f"{self.path}.{table}.present", shown)
         row = fresh("v", len(columns))
         values = tuple(row[place] for place in places)
-        demand, some = wanted(CALL, *values), [one if one in values else WILD for one in row]
+        demand = wanted(CALL, *values)
+        some = [one if one in values else WILD for one in row]
         if changes.masked is not None:  # only a count tells quickly whether a row is left
             counting = ir.Rule("", table, values, "<=", (atom(table, *some),), span=rule.span)
             matches = self._matches(counting, demand)
@@ -465,7 +477,8 @@ class Reader:
         """
         if not any(isinstance(arg, ir.TupleExpr) for arg in args):
             return wanted(CALL, *args)
-        row, columns = fresh("v", len(args)), self.out.collections[wanted.name].columns[1:]
+        row = fresh("v", len(args))
+        columns = self.out.collections[wanted.name].columns[1:]
         parts: list[tuple[ir.HeadArg, ir.Expr, ir.Column]] = []
         for arg, value, column in zip(args, row, columns, strict=True):
             if isinstance(arg, ir.TupleExpr) and isinstance(column.type, ir.TupleOf):
@@ -486,7 +499,8 @@ class Reader:
         rule: ir.Rule,
     ) -> Scratch:
         """Return the rows that a table has after the call, if they match `demand` and `tests`."""
-        columns, changes = self.service.collections[table].columns, self.changes[table]
+        columns = self.service.collections[table].columns
+        changes = self.changes[table]
         after = self.out.per_call(f"{self.path}.{table}", unkeyed(columns))
         key = row[: self.service.key_size(table)]
         stays = () if changes.masked is None else (absent(changes.masked(CALL, *key)),)

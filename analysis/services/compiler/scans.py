@@ -17,7 +17,9 @@ from bloomish.ir.text import expr_text
 def lost_ties(service: Written, operation: ir.Operation) -> Iterator[Diagnostic]:
     """Yield a warning for each rule whose pages skip the rows that tie."""
     answer = part(operation.name, ANSWER)
-    for rule in service.rules_of(operation.name) if operation.first else ():
+    if not operation.first:
+        return
+    for rule in service.rules_of(operation.name):
         if rule.head == answer and (test := _skipping_ties(service, operation, rule)):
             yield Diagnostic(
                 "skipped-ties",

@@ -46,7 +46,8 @@ from bloomish.lattices.values import Values
 from bloomish.notation.elaborate import Compiled
 from bloomish.programs.serving.records import AUDIT, EDIT
 
-LOGGED, LOCAL = serving("logged"), serving("local")
+LOGGED = serving("logged")
+LOCAL = serving("local")
 
 
 def compile_service(
@@ -87,7 +88,8 @@ def compile_calls(source: Compiled) -> Compiled:
     These rules are for planning only.  They lack the protocol, which takes a second to load.  The
     calls come from inputs, and all operations are ordered.
     """
-    service, call = Written(source.program), ir.Column("id", STR)
+    service = Written(source.program)
+    call = ir.Column("id", STR)
     given = {
         "call": (call, ir.Column("operation", STR), ir.Column("arguments", ANY)),
         "now": (ir.Column("time", ir.Plain("float")),),
@@ -144,8 +146,12 @@ class _Compiler:
     def __init__(
         self, out: Builder, service: Written, free: AbstractSet[str], escrowed: AbstractSet[str]
     ) -> None:
-        self.out, self.service, self.free, self.escrowed = out, service, free, escrowed
-        self.views, self.indexed = Views(service), with_indexes(service)
+        self.out = out
+        self.service = service
+        self.free = free
+        self.escrowed = escrowed
+        self.views = Views(service)
+        self.indexed = with_indexes(service)
         self.indexed_views = Views(self.indexed)
         self.pending: dict[str, set[Write]] = {}
         for name in sorted(free):
@@ -160,7 +166,8 @@ class _Compiler:
         )
 
     def run(self) -> None:
-        out, service = self.out, self.service
+        out = self.out
+        service = self.service
         for name, operation in service.operations.items():
             if operation.kind != "query":
                 calls = Calls(
@@ -187,8 +194,9 @@ class _Compiler:
             path = serving(f"admitting.{table}")
             changes = folded(out, service, table, kinds, serving("admitted_write"), path)
             apply(out, service, table, changes, ALL)
-        for name in service.invariants if self.free else ():
-            self.audit(name)
+        if self.free:
+            for name in service.invariants:
+                self.audit(name)
 
     def final_refusals(self, name: str, calls: Calls) -> None:
         """Tell the protocol which calls of a free operation no attempt can make succeed."""

@@ -111,7 +111,8 @@ def _nested(
 ) -> list[ir.Rule]:
     table = rule.body[place]
     assert isinstance(table, ir.Atom)
-    columns, row = service.collections[table.collection].columns, fresh("v", len(table.args))
+    columns = service.collections[table.collection].columns
+    row = fresh("v", len(table.args))
     places = [
         n
         for n, arg in enumerate(table.args)
@@ -119,7 +120,8 @@ def _nested(
         if not isinstance(columns[n].type, ir.Lattice)
     ]
     steps: list[ir.Literal] = []
-    views, stop_after = list[ir.Rule](), None
+    views = list[ir.Rule]()
+    stop_after = None
     for level, (value, descending) in enumerate(keys):
         bound = {name for n in places for name in variables_of(table.args[n])}
         places = sorted([*places, table.args.index(value)])

@@ -72,8 +72,10 @@ def apply(
 ) -> None:
     """Add the rules that change a table of the base."""
     row = fresh("v", len(service.collections[table].columns))
-    stored, key = atom(table, *row), row[: service.key_size(table)]
-    has_feed, noted_key = table in service.service.feed, atom(fed(table, "going"), ALL, *key)
+    stored = atom(table, *row)
+    key = row[: service.key_size(table)]
+    has_feed = table in service.service.feed
+    noted_key = atom(fed(table, "going"), ALL, *key)
     if (going := changes.dropped if changes.replaces else changes.masked) is not None:
         out.rule(stored, going(tag, *key), *guard, stored, op="<-")
         if has_feed:
@@ -127,11 +129,15 @@ def folded(
 
     With `marks`, the sets in the writes are marked: see `untyped.py`.
     """
-    columns, size = service.collections[table].columns, service.key_size(table)
+    columns = service.collections[table].columns
+    size = service.key_size(table)
     row = fresh("v", len(columns))
-    key, values = row[:size], row[size:]
-    tag, number = ir.Column("all", INT), ir.Column("number", INT)
-    of_key, of_row = (tag, *unkeyed(columns[:size])), (tag, *unkeyed(columns))
+    key = row[:size]
+    values = row[size:]
+    tag = ir.Column("all", INT)
+    number = ir.Column("number", INT)
+    of_key = (tag, *unkeyed(columns[:size]))
+    of_row = (tag, *unkeyed(columns))
 
     def decoded(kind: Write) -> Scratch:
         own = unkeyed(columns[:size] if kind in ("drop", "set") else columns)
@@ -192,7 +198,8 @@ def folded(
         out.rule(rows(ALL, *row), each["merge"](_NUMBER, *row), *after_reset)
     if "add" in each:
         terms = out.scratch(f"{path}.terms", (*of_row, number))
-        added, any_added = each["add"](_NUMBER, *row), each["add"](WILD, *key, WILD)
+        added = each["add"](_NUMBER, *row)
+        any_added = each["add"](WILD, *key, WILD)
         out.rule(masked(ALL, *key), any_added)
         out.rule(terms(ALL, *row, _NUMBER), added, never_reset)
         out.rule(terms(ALL, *row, _NUMBER), added, *after_reset)
@@ -223,8 +230,11 @@ class State:
         pending: Mapping[str, set[Write]],
         base: State | None = None,
     ) -> None:
-        self._out, self._service, self._views = out, service, views
-        self._pending, self._base = pending, base
+        self._out = out
+        self._service = service
+        self._views = views
+        self._pending = pending
+        self._base = base
         self._names: dict[str, str] = {}
 
     def name(self, collection: str) -> str:
@@ -249,11 +259,13 @@ class State:
 
         In the first, a sum that fails is None.  The second has the other rows.
         """
-        out, service = self._out, self._service
+        out = self._out
+        service = self._service
         if self._base is not None and service.tables_below(view).isdisjoint(self._pending):
             return self._base.sums(view, place)
         path = view if self._base is None else f"view.{view}"
-        every, known = f"{SUMS}{path}", serving(f"known_sums.{path}")
+        every = f"{SUMS}{path}"
+        known = serving(f"known_sums.{path}")
         if every not in out.collections:
             columns = unkeyed(service.collections[view].columns)
             optional = replace(columns[place], type=ir.Plain("Optional", columns[place].type))
@@ -276,7 +288,8 @@ class State:
             self._out.rule(ir.Atom(name, rule.args), *body, source=rule)  # type: ignore[arg-type]
 
     def _overlay(self, table: str) -> None:
-        out, service = self._out, self._service
+        out = self._out
+        service = self._service
         path = serving(f"view.{table}")
         changes = folded(out, service, table, self._pending[table], serving("unlogged"), path)
         view = out.scratch(path, unkeyed(service.collections[table].columns))

@@ -39,7 +39,8 @@ def with_named_keys(service: Written, rule: ir.Rule) -> tuple[ir.Rule, frozenset
 
     Two matches of the rule differ in one of these variables.
     """
-    body, names = [*rule.body], frozenset[str]()
+    body = [*rule.body]
+    names = frozenset[str]()
     for place, literal in enumerate(body):
         if is_positive(literal):
             unnamed = fresh(f"row__{place}_", service.key_size(literal.collection))
@@ -82,7 +83,8 @@ def new_matches(
     """
     untouched: list[ir.Atom] = []
     for number, literal in enumerate(changed):
-        writes, stored = changes[literal.collection], changed[:number]
+        writes = changes[literal.collection]
+        stored = changed[:number]
         rest = replace(rule, body=tuple(one for one in rule.body if one != literal))
         keys = written_keys(service, writes, literal)
         coming = [writes.rows(CALL, *literal.args)] if writes.rows else []

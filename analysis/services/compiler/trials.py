@@ -15,7 +15,8 @@ from bloomish.ir.walk import atoms_of, mentions
 
 def may_take_long(service: Written, views: Views, name: str) -> bool:
     """Return whether a call has a function, a recursion, or a join that no key bounds."""
-    operation, rules = service.operations[name], service.rules_of(name)
+    operation = service.operations[name]
+    rules = service.rules_of(name)
     if operation.kind == "timer" and not service.service.seconds:
         return False  # the service has no time limit
     read = [one.collection for rule in rules for one in atoms_of(rule)]

@@ -16,8 +16,10 @@ from bloomish.ir.walk import mentions
 from bloomish.lattices.structure import leaves
 from bloomish.programs.serving.functions import has_an_untyped_set
 
-_MARK, _UNMARK, AS_SENT = "with_set_marks", "without_set_marks", "as_log_receives"
-"""Functions of the log, which every replica has."""
+# Functions of the log, which every replica has.
+_MARK = "with_set_marks"
+_UNMARK = "without_set_marks"
+AS_SENT = "as_log_receives"
 
 
 @once_per_program

@@ -53,10 +53,12 @@ def unwrapped(service: Written, views: Views, rule: ir.Rule, operation: str = ""
     given = frozenset[str]().union(*map(variables_of, calls))
     grouped = given.union(*(variables_of(a) for a in rule.args if not isinstance(a, ir.Aggregate)))
     shown = frozenset[str]().union(*map(variables_of, rule.args))
-    body, values = [*calls, *(transform.literal(one, renamed) for one in view.body)], {}
+    body = [*calls, *(transform.literal(one, renamed) for one in view.body)]
+    values = {}
     for place, (old, new) in enumerate(zip(view.args, literal.args, strict=True)):
         assert not isinstance(old, ir.Aggregate)
-        value, names = transform.expr(old, renamed), variables_of(new)
+        value = transform.expr(old, renamed)
+        names = variables_of(new)
         if names & grouped and not views.passes(view, place):
             return rule  # a call could no longer ask for one group
         if isinstance(old, ir.Var):

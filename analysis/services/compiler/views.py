@@ -48,9 +48,10 @@ def comparisons(
 ) -> Iterator[tuple[ir.Expr, ir.Expr, ir.Expr]]:
     """Yield `(lesser side, greater side, comparison)` for each comparison that a rule requires."""
     tests = (one.test for one in rule.body if isinstance(one, ir.Condition))
-    for one in (one for whole in tests for one in conjuncts(whole)):
-        if isinstance(one, ir.Binary) and one.op in ops:
-            yield (one.left, one.right, one) if "<" in one.op else (one.right, one.left, one)
+    for whole in tests:
+        for one in conjuncts(whole):
+            if isinstance(one, ir.Binary) and one.op in ops:
+                yield (one.left, one.right, one) if "<" in one.op else (one.right, one.left, one)
 
 
 def _joins_by_range(rule: ir.Rule) -> bool:
@@ -85,7 +86,8 @@ class Views:
     def with_only(self, rule: ir.Rule) -> Views:
         """Return a copy of these views in which `rule` is the only rule for its head."""
         other = copy(self)
-        other._rules, other._safe = self._rules | {rule.head: [rule]}, {}
+        other._rules = self._rules | {rule.head: [rule]}
+        other._safe = {}
         return other
 
     def is_view(self, name: str) -> bool:
@@ -196,7 +198,8 @@ class Views:
 
     def passes(self, rule: ir.Rule, place: int) -> bool:
         """Return whether a value of a column restricts a rule's body, and recursion keeps it."""
-        arg, type_ = rule.args[place], self._columns(rule.head)[place].type
+        arg = rule.args[place]
+        type_ = self._columns(rule.head)[place].type
         if any(one.collection == rule.head and one.args[place] != arg for one in atoms_of(rule)):
             return False
         if isinstance(arg, ir.TupleExpr) and isinstance(type_, ir.TupleOf):
@@ -228,7 +231,8 @@ class Views:
         )
 
     def _keeps_its_key(self, name: str) -> bool:
-        columns, rules = self._columns(name), self.rules(name)
+        columns = self._columns(name)
+        rules = self.rules(name)
         values = [
             place
             for place, one in enumerate(columns)

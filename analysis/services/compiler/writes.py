@@ -54,7 +54,8 @@ _EXCLUSIVE = (
 
 def beyond(value: ir.Expr, limit: int) -> ir.Condition:
     """Return the test that a number is further from 0 than a limit."""
-    above, below = ir.Binary(">", value, ir.Const(limit)), ir.Binary("<", value, ir.Const(-limit))
+    above = ir.Binary(">", value, ir.Const(limit))
+    below = ir.Binary("<", value, ir.Const(-limit))
     return ir.Condition(ir.Binary("or", above, below))
 
 
@@ -62,7 +63,8 @@ def _has_one_value(service: Written, rule: ir.Rule) -> bool:
     """Return whether the call and the key determine a rule's row, so its writes never conflict."""
     if rule.head not in service.tables or aggregates_of(rule):
         return False
-    size, before = service.key_size(rule.head), -1
+    size = service.key_size(rule.head)
+    before = -1
     columns = service.collections[rule.head].columns[:size]
     # A key column may convert its value, such as an int to a float.  Then two values may give the
     # same key.
@@ -93,7 +95,9 @@ class Writes:
         rules: Sequence[ir.Rule],
         body_of: Callable[[ir.Rule], Body],
     ) -> None:
-        self._reader, self._out, self._service = reader, reader.out, reader.service
+        self._reader = reader
+        self._out = reader.out
+        self._service = reader.service
         self._body_of = body_of
         self.table = table
         self._columns = unkeyed(self._service.collections[table].columns)
@@ -145,7 +149,8 @@ class Writes:
             variant = ir.TupleExpr(row[self._size :] if self._service.merges(self.table) else ())
             named = self._scratch("named", ir.Column("variant", ANY))
             self._out.rule(named(CALL, *row, variant), *body, source=rule)
-            row, body = self._row, [named(CALL, *self._row, WILD), self._stored(*self._row)]
+            row = self._row
+            body = [named(CALL, *self._row, WILD), self._stored(*self._row)]
         head = self._scratch("drop", keys=True)(CALL, *row[: self._size])
         self._out.rule(head, *body, source=rule)
 
@@ -158,7 +163,8 @@ class Writes:
         self._out.rewritten(rule, head, self._body_of(rule))
 
     def _set(self, rule: ir.Rule) -> None:
-        out, path = self._out, f"{self._reader.path}.{self.table}"
+        out = self._out
+        path = f"{self._reader.path}.{self.table}"
         row, body = self._matches(rule)
         wanted = out.per_call(f"{path}.wanted", self._columns)
         out.rule(wanted(CALL, *row), *body, source=rule)
@@ -196,7 +202,10 @@ class Writes:
 
     def _changes(self, has_replacements: bool) -> Changes:
         """Derive the keys whose rows are removed, and the rows that are added."""
-        out, made, row, key = self._out, self._made, self._row, self.key
+        out = self._out
+        made = self._made
+        row = self._row
+        key = self.key
         if "variants" in made:
             out.rule(self._scratch("put")(CALL, *row), made["variants"](CALL, *row, WILD))
         if self._cells:
@@ -205,7 +214,8 @@ class Writes:
             total = ir.Aggregate("sum", row[-1])
             out.rule(self._scratch("add")(CALL, *key, total), made["terms"](CALL, *row, WILD))
             before = ir.Var("before")
-            added, sums = made["add"](CALL, *row), self._scratch("sum")
+            added = made["add"](CALL, *row)
+            sums = self._scratch("sum")
             out.rule(sums(CALL, *row), added, absent(self._stored(*key, WILD)))
             after = ir.Binary("+", before, row[-1])
             out.rule(sums(CALL, *key, after), added, self._stored(*key, before))
@@ -230,7 +240,9 @@ class Writes:
 
     def conflicts(self) -> Iterator[Body]:
         """Yield bodies that bind `key` to each key with a conflict."""
-        made, row, key = self._made, self._row, self.key
+        made = self._made
+        row = self._row
+        key = self.key
         other = (*key, *fresh("w", len(row) - self._size))
         differ = test("!=", ir.TupleExpr(row[self._size :]), ir.TupleExpr(other[self._size :]))
         if "variants" in made:
@@ -250,8 +262,10 @@ class Writes:
         """Yield bodies that hold if an add is too large."""
         if "add" not in self._made:
             return
-        added, total = self._made["add"](CALL, *self._row), ir.Var("total")
-        sums, amount = self._made["sum"](CALL, *self.key, total), self._row[-1]
+        added = self._made["add"](CALL, *self._row)
+        total = ir.Var("total")
+        sums = self._made["sum"](CALL, *self.key, total)
+        amount = self._row[-1]
         if early:
             yield [added, beyond(amount, LARGEST_EARLY_ADD)]
             yield [sums, beyond(total, LARGEST)]
@@ -262,7 +276,9 @@ class Writes:
 
     def untyped_sets(self) -> Iterator[Body]:
         """Yield bodies that hold if a write has a set in a column of type `Any`."""
-        made, row, key = self._made, self._row, self.key
+        made = self._made
+        row = self._row
+        key = self.key
         written = [(made[name], row) for name in ("put", "insert", "add", "merge") if name in made]
         written += ((cells, (*key, row[place])) for place, cells in self._cells.items())
         written += [(made["drop"], key)] if "drop" in made else []
@@ -276,8 +292,10 @@ class Writes:
 
     def lowered(self) -> tuple[ir.Expr, ir.Expr, Body]:
         """Return the amount by which a call lowers a counter, the value left, and the body."""
-        amount, left = self._row[-1], ir.Var("total")
-        added, sums = self._made["add"](CALL, *self._row), self._made["sum"](CALL, *self.key, left)
+        amount = self._row[-1]
+        left = ir.Var("total")
+        added = self._made["add"](CALL, *self._row)
+        sums = self._made["sum"](CALL, *self.key, left)
         return ir.Unary("-", amount), left, [added, test("<", amount, ir.Const(0)), sums]
 
     def packed(self, marks: bool) -> Iterator[tuple[ir.Expr, Body]]:
@@ -285,7 +303,9 @@ class Writes:
 
         With `marks`, the sets in columns of `Any` survive a message.
         """
-        made, row, key = self._made, self._row, self.key
+        made = self._made
+        row = self._row
+        key = self.key
         sent = marked(row, self._columns) if marks else row
         for name, kind in (("put", "put"), ("insert", "put"), ("add", "add"), ("merge", "merge")):
             if name in made:
@@ -295,7 +315,8 @@ class Writes:
             write = packed_write(self.table, "set", (*sent[: self._size], ir.Const(place), value))
             yield write, [cells(CALL, *key, row[place])]
         if "drop" in made:
-            rows, rest = self.changes.rows, (WILD for _ in row[self._size :])
+            rows = self.changes.rows
+            rest = (WILD for _ in row[self._size :])
             beaten = [] if rows is None else [absent(rows(CALL, *key, *rest))]
             write = packed_write(self.table, "drop", sent[: self._size])
             yield write, [made["drop"](CALL, *key), *beaten]
