@@ -172,7 +172,8 @@ def t13_clock(case: Case) -> None:
 
 def _shown_by(case: Case, node: str) -> str:
     """Return the timer if `node` is a view that lists table rows at each firing; else ""."""
-    lineage, units = case.known.lineage, case.system.producers[node]
+    lineage = case.known.lineage
+    units = case.system.producers[node]
     declared = case.system.nodes[node]
     if declared.kind != "scratch" or declared.persisted or declared.lattices or len(units) != 1:
         return ""
@@ -377,7 +378,8 @@ def _forgetful(case: Case, use: Use) -> str:
 
     Return "" if there is none. The sender stops because it has a durable acknowledgement.
     """
-    system, channel = case.system, case.unit.head
+    system = case.system
+    channel = case.unit.head
     if not case.is_send or not system.nodes[use.node].collection.durable:
         return ""
     names_the_receiver = variables_of(case.unit.rule.args[0]) <= variables_of(use.atom)

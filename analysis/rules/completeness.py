@@ -107,7 +107,8 @@ def r14_contract(case: Case) -> None:
     Source: Alvaro et al., "Blazes: Coordination Analysis for Distributed Programs" (ICDE 2014),
     on sealed streams.
     """
-    contracts, unit = case.known.contracts, case.unit
+    contracts = case.known.contracts
+    unit = case.unit
     guards = [use for use in unit.positives if use.node in contracts.by_complete]
     if not guards:
         return
@@ -140,7 +141,8 @@ def _mode_once_complete(case: Case, guards: list[Use], use: Use) -> Mode | None:
     `CONST` if everything that it depends on is complete, `GROW` if later rows can only add to it,
     None if later rows may take something back.
     """
-    contracts, modes = case.known.contracts, case.modes
+    contracts = case.known.contracts
+    modes = case.modes
 
     def is_leaf(node: str) -> bool:
         kind = case.system.nodes[node].kind

@@ -42,7 +42,8 @@ def t5_irreversible(case: Case) -> None:
     Source: Hellerstein and Alvaro, "Keeping CALM" (CACM 2020). Apache Flink refuses the same thing
     when a query that retracts rows writes to an append-only sink.
     """
-    unit, mode = case.unit, case.mode
+    unit = case.unit
+    mode = case.mode
     if unit.op not in INSERTS or case.is_monitor:
         return
     if mode is FLUX and unit.rule.name in case.proved.rising:
@@ -118,7 +119,8 @@ def t6_accumulate(case: Case) -> None:
 
     Source: Hellerstein and Alvaro, "Keeping CALM" (CACM 2020).
     """
-    unit, head = case.unit, case.head
+    unit = case.unit
+    head = case.head
     if unit.op not in INSERTS:
         return
     mode = case.mode
@@ -152,7 +154,8 @@ def t7_deletion(case: Case) -> None:
 
     Source: Alvaro et al., "Consistency Analysis in Bloom" (CIDR 2011), on the shopping cart.
     """
-    unit, head = case.unit, case.head
+    unit = case.unit
+    head = case.head
     if unit.op != "<-":
         return
     if head.id not in case.system.asynchronous:
@@ -269,7 +272,8 @@ def t8_overwrite(case: Case) -> None:
 
 def _reads_its_head(case: Case) -> bool:
     """Return whether a rule reads the table that it fills, directly or through scratches."""
-    system, read = case.system, (use.node for use in case.unit.uses)
+    system = case.system
+    read = (use.node for use in case.unit.uses)
     return case.head.id in system.upstream(read, lambda id: system.nodes[id].kind == "scratch")
 
 
@@ -298,7 +302,8 @@ def t11_key_race(case: Case) -> None:
         return
     values = ", ".join(head.columns[i].name for i in head.plain_values)
     why = f"if two rows with the same key differ in {values}, the first one to arrive wins"
-    rejects, through = not case.proved.has_its_key, _through(case) or _through_part(case)
+    rejects = not case.proved.has_its_key
+    through = _through(case) or _through_part(case)
     why += REJECTING if rejects else ""
     case.flag(PointKind.KEY_RACE, "T11", why, case.keys(), through, rejects=rejects)
 

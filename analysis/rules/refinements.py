@@ -84,7 +84,8 @@ def r4_once_per_key(case: Case) -> None:
 
     Source: Armstrong, "Dependency Structures of Data Base Relationships" (IFIP 1974).
     """
-    head, unit = case.head, case.unit
+    head = case.head
+    unit = case.unit
     if unit.op == "<-":
         return
     reason = "all rows of a key are equal"
@@ -138,7 +139,8 @@ def _names_the_row(case: Case, guard: Use) -> bool:
 
 def _keeps_out_equals(case: Case, guard: Use) -> bool:
     """Return whether the `notin` atom `guard` blocks only rows that the table already has."""
-    traced, args = case.known.lineage.trace(guard.node, case.unit.head) or {}, case.unit.rule.args
+    traced = case.known.lineage.trace(guard.node, case.unit.head) or {}
+    args = case.unit.rule.args
     columns = frozenset(c for i in traced for c in traced[i] if args[c] == guard.atom.args[i])
     whole = frozenset(range(len(case.head.columns)))
     return _determined(case, columns, True) >= whole and _is_alone(case, columns)
@@ -167,7 +169,8 @@ def _is_own_key(case: Case, use: Use) -> bool:
 
     The head must keep its rows. Otherwise a row that the guard keeps out may be gone.
     """
-    system, head = case.system, case.unit.head
+    system = case.system
+    head = case.unit.head
     inserts_only = all(unit.op in ("<=", "<+") for unit in system.producers[head])
     if not case.head.persisted or not inserts_only:
         return False
