@@ -24,7 +24,9 @@ def note_lines(note: CostNote) -> list[str]:
 def short_lines(notes: Sequence[CostNote], room: int) -> list[str]:
     """Return the likely notes that fit into `room` lines, and count the others."""
     likely = [one for one in notes if one.is_likely][:MOST]
-    for count in range(len(likely), -1, -1) if likely else ():
+    if not likely:
+        return []
+    for count in range(len(likely), -1, -1):
         lines = [line for one in likely[:count] for line in note_lines(one)]
         if left := len(notes) - count:
             more = f"and {counted(left, 'more note')}" if count else counted(left, "note")

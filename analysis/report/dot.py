@@ -55,10 +55,12 @@ def _node(box: Box) -> str:
     fill = MODE_COLOURS[box.mode]
     border = f', color="{RED}", penwidth=3' if box.flagged else ""
     if box.is_rule:
-        shape, label = "box", f"{box.title} {box.shape}"
+        shape = "box"
+        label = f"{box.title} {box.shape}"
         extra = ", fontsize=9, margin=0.04"
     else:
-        shape, label = SHAPES.get(box.shape, "ellipse"), box.title
+        shape = SHAPES.get(box.shape, "ellipse")
+        label = box.title
         extra = ""
         if box.verdict:
             label += f"\n{box.verdict}"

@@ -27,7 +27,8 @@ def height(lines: Iterable[str]) -> int:
 
 def is_line_of(span: ir.Span, name: str) -> bool:
     """Return whether a name such as `24` or `names.py:24` is a line of a statement."""
-    line, last = name.rpartition(":")[2], span.line + span.text.count("\n")
+    line = name.rpartition(":")[2]
+    last = span.line + span.text.count("\n")
     return line.isascii() and line.isdecimal() and 0 < span.line <= int(line[:9]) <= last
 
 
@@ -158,5 +159,6 @@ def invariance_line(invariance: Invariance) -> str:
 
 def note_line(note: Point) -> str:
     """Return a rule that may lose a row, although no verdict depends on that."""
-    channel, place = note.entry[-1].collection, where(note.span) or note.rule
+    channel = note.entry[-1].collection
+    place = where(note.span) or note.rule
     return f"note  {place}: a crash can lose a row of {channel}; `durable=True` keeps it"

@@ -105,8 +105,9 @@ def why_lines(report: Report, name: str) -> Iterator[str]:
     for verdict in verdicts:
         yield from table.evidence(verdict) if verdict.word != FLAGGED else ()
     yield from [*_causes(report, found, explained=False), ""][not verdicts :] if found else ()
-    for note in (one for one in report.notes if is_line_of(Cause(one).span, name)):
-        yield from _note(note)
+    for note in report.notes:
+        if is_line_of(Cause(note).span, name):
+            yield from _note(note)
 
 
 def _named(report: Report, name: str) -> list[Verdict]:

@@ -70,7 +70,8 @@ def _legend(picture: Picture) -> Iterator[str]:
     used = {box.mode for box in picture.boxes}
     for mode, colour in MODE_COLOURS.items():
         if mode in used:
-            meaning, name = escape(MODE_MEANING[mode]), MODE_NAMES.get(mode, mode.lower())
+            meaning = escape(MODE_MEANING[mode])
+            name = MODE_NAMES.get(mode, mode.lower())
             yield f'<span title="{meaning}"><i style="background:{colour}"></i>{name}</span>'
     if not any(box.is_rule for box in picture.boxes) and picture.summary:
         yield "<span>solid: reads</span><span>dashed: writes</span></div>"

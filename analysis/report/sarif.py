@@ -110,8 +110,9 @@ def _rule(kind: PointKind) -> dict[str, Any]:
 def _result(report: Report, point: Point, index: int) -> dict[str, Any]:
     reached = [verdict.collection for verdict in report.verdicts if point in verdict.points]
     lines = [f"{point.kind}: {point.reason}."]
-    for harm in (one for one in report.harms if point.id in one.points):
-        lines += (f"Harm: {harm_title(harm)}.", *runs(harm.counterexample))
+    for harm in report.harms:
+        if point.id in harm.points:
+            lines += (f"Harm: {harm_title(harm)}.", *runs(harm.counterexample))
     lines += runs(point.counterexample)
     if point.kind != PointKind.SENT_ONCE.value and point.reason == point.why:
         lines.append(f"Order matters {gate(point)}.")

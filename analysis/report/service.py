@@ -93,11 +93,12 @@ def short_lines(service: Explained, room: int) -> list[str]:
     blocks: dict[str, list[str]] = {}
     shown_first = sorted(operations, key=lambda one: one.witness is None)
     for labels in (("why",), ("why", "keeps", "rule")):
-        for one in (one for one in shown_first if one.other or labels[1:] and _is_stamped(one)):
-            details = [detail for detail in _details(one) if detail[0] in labels][:3]
-            larger = blocks | {one.operation.name: _block(one, _cause(one), details)}
-            if height([*top, *bottom, *chain(*larger.values())]) < room:
-                blocks = larger
+        for one in shown_first:
+            if one.other or labels[1:] and _is_stamped(one):
+                details = [detail for detail in _details(one) if detail[0] in labels][:3]
+                larger = blocks | {one.operation.name: _block(one, _cause(one), details)}
+                if height([*top, *bottom, *chain(*larger.values())]) < room:
+                    blocks = larger
     body = [line for one in operations for line in blocks.get(one.operation.name, ())]
     return [*top, *body, *[""] * bool(body), *bottom]
 
@@ -154,7 +155,8 @@ def _details(one: Explanation) -> Iterator[tuple[str, str]]:
         yield "why", f"the solver found no proof, and no replay showed a counterexample{lacks}"
     if one.invariants:
         yield "keeps", f"the invariant {', '.join(one.invariants)}"
-    for rule in (one.rule,) if one.rule else one.rules:
+    rules = (one.rule,) if one.rule else one.rules
+    for rule in rules:
         stated = on_one_line(rule.span.text or rule_text(rule))
         yield "rule", f"line {rule.span.line}: {stated}" if rule.span.line else stated
     yield from (("fix", fix) for fix in one.fixes)
@@ -235,7 +237,8 @@ def with_verdicts(report: Report, services: Sequence[Explained]) -> Report:
     verdicts = []
     for service in services:
         for one in service.operations:
-            id, role = _id(services, service, one.operation.name), service.program.name
+            id = _id(services, service, one.operation.name)
+            role = service.program.name
             why = "; ".join([detail for label, detail in _details(one) if label != "fix"])
             fixes = tuple(Fix("rewrite", fix) for fix in one.fixes)
             point = Point(id, IS_ORDERED, role, "", "", one.span, why, "", (), "", (), fixes)
@@ -274,17 +277,17 @@ def _evidence(one: Explanation) -> Evidence:
 
 def add_to_picture(picture: Picture, services: Sequence[Explained]) -> Picture:
     """Return a picture that also has the operations, and the tables that they read and write."""
-    boxes, lines = list(picture.boxes), list(picture.lines)
+    boxes = list(picture.boxes)
+    lines = list(picture.lines)
     for service in services:
-        written, lane = Written(service.program), service.program.name
+        written = Written(service.program)
+        lane = service.program.name
         footprints = Footprints(written)
         classes = {one.operation.name: one for one in service.operations}
         for name in (*classes, *written.tables, *written.invariants):
-            id, declared, one = (
-                _id(services, service, name),
-                written.collections[name],
-                classes.get(name),
-            )
+            id = _id(services, service, name)
+            declared = written.collections[name]
+            one = classes.get(name)
             rules = written.rules_of(name) if one else footprints.rules[name]
             source = [rule.span.text or rule_text(rule) for rule in rules]
             shown = "\n".join([declared.span.text or collection_text(declared), *source])

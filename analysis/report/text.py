@@ -19,7 +19,8 @@ def render(report: Report, commands: Commands | None = None) -> str:
     """Return the short report, or the whole one if it was made with `explain`."""
     if report.derivations:
         return render_why(report, EVERYTHING, commands)
-    commands, others = commands or Commands(), service.without_services(report)
+    commands = commands or Commands()
+    others = service.without_services(report)
     lines: list[str] = []
     # The notes on cost get the room that is left, and at least one line.
     room = short.SCREEN - 2 - any(one.is_likely for one in report.costs)
@@ -37,7 +38,8 @@ def render_why(report: Report, name: str, commands: Commands | None = None) -> s
     The name is that of a point of order, a collection or an operation; a line number; "cost"; or
     "all".  Raise BloomishError if nothing has that name.
     """
-    commands, others = commands or Commands(), service.without_services(report)
+    commands = commands or Commands()
+    others = service.without_services(report)
     lines: list[str] = []
     for one in report.services:
         if name == EVERYTHING:
