@@ -64,9 +64,11 @@ class Typing:
                     growing[n, i] = lattice
                 elif not isinstance(use.atom.args[i], ir.Wild):
                     self.opaque.add(n)
-        rule, head = replace(unit.rule, body=unit.body), system.nodes[unit.head].columns
+        rule = replace(unit.rule, body=unit.body)
+        head = system.nodes[unit.head].columns
         if any(System.is_own_row(unit, use) for use in unit.positives):
-            rule, head = replace(rule, args=()), ()
+            rule = replace(rule, args=())
+            head = ()
         elif unit.op == "<-":  # a deletion merges nothing
             head = tuple(replace(column, type=BOOL) for column in head)
         self._found = found = Monotonicity(system.checkers[unit.role], rule, growing, head)

@@ -90,7 +90,8 @@ class Contracts:
 
     def _entries(self, node: str, inside: set[int]) -> tuple[str, ...]:
         """Return the module's inputs that feed `node`: the collections that outside rules fill."""
-        seen, queue = {node}, [node]
+        seen = {node}
+        queue = [node]
         entries: dict[str, None] = {}
         while queue:
             at = queue.pop()

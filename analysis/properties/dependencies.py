@@ -189,7 +189,8 @@ class Dependencies:
 
         A rank determines the ranked value, and the value determines its rank.
         """
-        found, level = set(), Level.TICK
+        found = set()
+        level = Level.TICK
         for i, rank in unit.aggregates:
             if rank.name != "index" or rank.value is None:
                 continue

@@ -29,12 +29,12 @@ CLOCKS: dict[type, str] = {
 }
 
 
-TICKS, CLOCK = "ticks", "clock"
-"""The two causes, besides timers, for which a collection that no message reaches may change.
-
-`TICKS`: one change leads to the next, tick by tick. `CLOCK`: a clock reading or a random number
-flows in.
+TICKS = "ticks"
+"""A cause for which a collection changes without any message or timer: one change leads to the
+next, tick by tick.
 """
+CLOCK = "clock"
+"""The other such cause: a clock reading or a random number flows in."""
 
 
 class Lineage:
@@ -163,7 +163,8 @@ class Lineage:
     @cached_property
     def _passing(self) -> frozenset[str]:
         """Return the collections whose rows last one tick: arrivals, and views that need them."""
-        nodes, facts = self.system.nodes, self.system.facts
+        nodes = self.system.nodes
+        facts = self.system.facts
         given = {id for id, node in nodes.items() if node.kind in SOURCES}
         given |= {id for id in self.logs if not nodes[id].persisted}
         return self._only_with(given, lambda unit: unit.head not in facts, self.one_slot)
@@ -322,7 +323,8 @@ class Lineage:
         found = {id: frozenset[object]() for id in system.nodes}
         for name, role in system.roles.items():
             for guard in role.program.guards:
-                for log in (system.id(name, log) for log in guard.ordered):
+                for log_1_ in guard.ordered:
+                    log = system.id(name, log_1_)
                     if not system.nodes[log].persisted:
                         found[log] = frozenset(((name, re.sub(r"_\d+$", "", guard.scope)),))
         for id in self.cursors:

@@ -55,8 +55,11 @@ class Walk:
         reveals: Callable[[Unit, Use], bool],
         clocks: Callable[[Unit], tuple[str, ...]],
     ) -> None:
-        self.system, self.modes, self.is_leaf = system, modes, is_leaf
-        self.reveals, self.clocks = reveals, clocks
+        self.system = system
+        self.modes = modes
+        self.is_leaf = is_leaf
+        self.reveals = reveals
+        self.clocks = clocks
 
     def question(self, unit: Unit, uses: tuple[Use, ...], strict: bool = False) -> Ground:
         """Return the collections that the atoms `uses` of a rule depend on.

@@ -74,7 +74,8 @@ class Unfolding:
         return self._views[node]
 
     def _is_view(self, node: str) -> bool:
-        system, declared = self.system, self.system.nodes[node]
+        system = self.system
+        declared = self.system.nodes[node]
         units = system.producers[node]
         if declared.kind != "scratch" or declared.persisted or not units:
             return False
