@@ -15,7 +15,8 @@ from bloomish.lattices.structure import item_of
 
 def is_unchanged(value: ir.Type, column: ir.Type) -> bool:
     """Return whether a column holds each value of a type as it is."""
-    value, column = plain(value), plain(column)
+    value = plain(value)
+    column = plain(column)
     if column == ANY or carrier(value) == carrier(column):
         return True
     if (item := item_of(column)) is not None:
@@ -26,7 +27,8 @@ def is_unchanged(value: ir.Type, column: ir.Type) -> bool:
 
 def keeps_apart(value: ir.Type, column: ir.Type) -> bool:
     """Return whether different values stay different in a column, and keep their order."""
-    value, column = plain(value), plain(column)
+    value = plain(value)
+    column = plain(column)
     if is_unchanged(value, column) or (value, column) == (INT, DECIMAL):
         return True
     return _is_itemwise(value, column, exact=False)

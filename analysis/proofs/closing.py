@@ -67,7 +67,9 @@ class _Group:
         """Return whether a rule's matches for the group `key` never change once it is closed."""
         if is_volatile(rule) or not all(isinstance(arg, ir.Var) for arg in key):
             return False
-        for arg in (arg for arg in rule.args if isinstance(arg, ir.Aggregate)):
+        for arg in rule.args:
+            if not isinstance(arg, ir.Aggregate):
+                continue
             if arg.name == "index" or not {*key} <= {*rule.args}:
                 return False  # the aggregate would combine several groups
         for atom, read in zip(atoms_of(rule), head.role.read(rule), strict=True):

@@ -84,10 +84,12 @@ def _rises(role: Role, rule: ir.Rule, changing: list[ir.Atom], promises: set[Pro
     This covers their lattice values, and the aggregates over them.  Return whether two one-tick
     rows give the same result in separate ticks as in the same tick.
     """
-    checker, head = role.checker, role.places[rule.head].collection
+    checker = role.checker
+    head = role.places[rule.head].collection
     read = lattice_positions(checker.schema, rule, {atom.collection for atom in changing})
     positions = {at: lattice for at, lattice in read.items() if rule.body[at[0]] in changing}
-    found, counts = Monotonicity(checker, rule, positions, head.columns), False
+    found = Monotonicity(checker, rule, positions, head.columns)
+    counts = False
     if found.objections:
         raise Falls
     for arg, column in zip(rule.args, head.columns, strict=True):
@@ -162,11 +164,12 @@ def _sealed(
                     return False
         return True
 
-    for one in role.written.assumptions if atom.negated or group is not None else ():
-        if (one.kind, one.collection) == ("sealed", place.name) and not place.passing:
-            columns = zip(place.collection.columns, atom.args, strict=True)
-            if all(is_fixed(arg) for column, arg in columns if column.name in one.key):
-                return Shape((place,), frozenset([one]), False)
+    if atom.negated or group is not None:
+        for one in role.written.assumptions:
+            if (one.kind, one.collection) == ("sealed", place.name) and not place.passing:
+                columns = zip(place.collection.columns, atom.args, strict=True)
+                if all(is_fixed(arg) for column, arg in columns if column.name in one.key):
+                    return Shape((place,), frozenset([one]), False)
     waits = [
         (guard, seal)
         for seal in role.seals

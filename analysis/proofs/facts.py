@@ -83,7 +83,8 @@ def ends_empty(place: Place, depth: int = 3) -> bool:
 
     An example is a table of requests that are deleted as soon as they are answered.
     """
-    role, rules = place.role, place.rules
+    role = place.role
+    rules = place.rules
     if place.arrives or place.opaque or not rules or not depth:
         return False
     if place.is_view and not place.facts:
@@ -204,8 +205,9 @@ def above(place: Place, sources: Sources) -> Premises:
     """
     require(not any(one.passing or one.role is not place.role for one in sources))
     yield Fact.FUNCTION(place.role.normal.cut(sources).own(place))
-    for one in (one for one in place.role.places.values() if one in sources):
-        yield from (Fact.FUNCTION(one), Fact.KEEPS(one))
+    for one in place.role.places.values():
+        if one in sources:
+            yield from (Fact.FUNCTION(one), Fact.KEEPS(one))
 
 
 @proves(Fact.FUNCTION)
@@ -219,7 +221,10 @@ def recomputed(place: Place, tables: Sources) -> Premises:
     require(all(one.kind == "table" and one.role is place.role for one in tables))
     require(not any("@" in one.name or one.guard or one.promise for one in (place, *tables)))
     normal = place.role.normal.with_views(tables)
-    for view in (normal.own(one) for one in place.role.places.values() if one in tables):
+    for one_1_ in place.role.places.values():
+        if one_1_ not in tables:
+            continue
+        view = normal.own(one_1_)
         require(view.is_view)
         yield Fact.KEEPS(view)
     yield Fact.FUNCTION(normal.own(place))

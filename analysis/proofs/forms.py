@@ -74,7 +74,8 @@ def _substituted(rule: ir.Rule, values: Mapping[ir.HeadArg, ir.Expr]) -> ir.Rule
 
 def _scratch(reader: Place, columns: Sequence[ir.Column]) -> Place:
     """Add a helper view without a key, which the rules of `reader` can read."""
-    name, plain = f"{reader}@{len(reader.role.places)}", (replace(c, key=False) for c in columns)
+    name = f"{reader}@{len(reader.role.places)}"
+    plain = (replace(c, key=False) for c in columns)
     return reader.role.add(reader.id, ir.Collection(name, "scratch", tuple(plain)))
 
 
@@ -92,7 +93,9 @@ def _inlined(role: Role, rule: ir.Rule) -> list[ir.Rule]:
         return plain and columns <= {pair for atom in atoms for pair in atom}
 
     totals = (arg for arg in rule.args if isinstance(arg, ir.Aggregate) and arg.name not in PICKING)
-    for atom in _now(rule) if not any(totals) and not mentions(rule, ir.Random) else ():
+    if any(totals) or mentions(rule, ir.Random):
+        return [rule]
+    for atom in _now(rule):
         view = role.places[atom.collection]
         if view.kind != "scratch" or view.table or view.cells or view.facts or view.timed:
             continue
@@ -168,7 +171,9 @@ def _frame(place: Place) -> None:
     In Dedalus, a `notin` in that rule becomes a deletion.
     """
     deletes = place.role.written.notation == "dedalus" and not place.cells and not place.facts
-    for rule in [*place.makers] if place.kind in ("scratch", "channel") else ():
+    if place.kind not in ("scratch", "channel"):
+        return
+    for rule in [*place.makers]:
         lost = frame_of(rule)
         if lost is not None and (deletes or not lost) and not place.table:
             place.table = True
@@ -222,7 +227,9 @@ def _maxima(table: Place) -> None:
         sides: dict[ir.Expr, ir.AggregateName] = {}
         for low, high in _less(rule):
             sides |= {high: "max", low: "min"}
-        for atom in _now(rule) if sides and not mentions(rule, ir.Aggregate, ir.Random) else ():
+        if not sides or mentions(rule, ir.Aggregate, ir.Random):
+            return rule
+        for atom in _now(rule):
             used = [i for i, arg in enumerate(atom.args) if arg != ir.Wild()]
             args = tuple(atom.args[i] for i in used)
             best = [x for x in args if x in sides and [*walk(rule)].count(x) == 2]
@@ -249,12 +256,17 @@ def _source(picker: Place, rows: Place, joins: Callable[[ir.Atom, ir.Atom], bool
     """
     passed = replace(rows.collection, name=f"{rows}@{picker}", kind="scratch")
     source = rows.role.add(rows.id, passed)
-    source.given, source.needs = True, [rows]
+    source.given = True
+    source.needs = [rows]
 
     def rewritten(rule: ir.Rule) -> ir.Rule:
         """Return a rule that reads the source in place of the two atoms."""
-        for one in (atom for atom in _now(rule) if atom.collection == picker.name):
-            for row in (atom for atom in _now(rule) if atom.collection == rows.name):
+        for one in _now(rule):
+            if one.collection != picker.name:
+                continue
+            for row in _now(rule):
+                if row.collection != rows.name:
+                    continue
                 if joins(one, row):
                     new = replace(row, collection=source.name)
                     body = (new if x is row else x for x in rule.body if x is not one)
@@ -271,12 +283,14 @@ def _needs_copy(source: Place, key: Sequence[int], rules: Sequence[ir.Rule]) -> 
 
     The copy has the key columns `key`, and only `rules` fill it.
     """
-    (table,), name = source.needs, f"{source}@ever"
+    (table,) = source.needs
+    name = f"{source}@ever"
     columns = tuple(replace(c, key=i in key) for i, c in enumerate(table.collection.columns))
     collection = replace(table.collection, name=name, columns=columns)
     copy = replace(table, collection=collection, is_copy=True)
     copy.makers = [replace(rule, head=name) for rule in rules]
-    table.role.places[name], source.needs = copy, [copy]
+    table.role.places[name] = copy
+    source.needs = [copy]
 
 
 def _cursor(at: Place) -> None:
@@ -286,7 +300,8 @@ def _cursor(at: Place) -> None:
     `k` and `n`.  So it passes each row from its start up to the first gap, in one tick.  A buffer
     may lose the rows that its cursor has reached, and need not declare the number as its key.
     """
-    role, overwriting = at.role, [rule for rule in at.makers if rule.op == "<+-"]
+    role = at.role
+    overwriting = [rule for rule in at.makers if rule.op == "<+-"]
     keyed = at.key == [*range(len(at.types) - 1)]
     if len(overwriting) != 1 or not keyed or at.types[-1:] != [INT] or at.timed:
         return
@@ -301,11 +316,14 @@ def _cursor(at: Place) -> None:
     body = sorted(dict.fromkeys(_now(rule)), key=lambda atom: atom.collection != at.name)
     if more or len(body) != 2 or len(_now(rule)) != len(rule.body) or body[0].collection != at.name:
         return
-    (own, row), rows = body, role.places[body[1].collection]
-    n, names = own.args[-1], [arg for arg in own.args if not isinstance(arg, ir.Const)]
+    own, row = body
+    rows = role.places[body[1].collection]
+    n = own.args[-1]
+    names = [arg for arg in own.args if not isinstance(arg, ir.Const)]
     places = [i for i, arg in enumerate(row.args) if arg in names]
     is_log = any(rows.name in guard.ordered for guard in role.written.guards)
-    unique, overwritten = {*rows.key} <= {*places}, any(r.op == "<+-" for r in rows.makers)
+    unique = {*rows.key} <= {*places}
+    overwritten = any(r.op == "<+-" for r in rows.makers)
     starts = (zip(start, own.args[:-1], strict=False) for start in at.facts)
     if not (
         rule.args == (*own.args[:-1], ir.Binary("+", n, ir.Const(1)))
@@ -340,9 +358,11 @@ def _cursor(at: Place) -> None:
             for atom in _now(rule)
         )
 
-    at.makers, at.is_cursor = [replace(rule, body=(own, row)), *others], True
+    at.makers = [replace(rule, body=(own, row)), *others]
+    at.is_cursor = True
     source = _source(at, rows, joins)
-    source.sequence, source.lanes = at.name, tuple(i for i in places if row.args[i] != n)
+    source.sequence = at.name
+    source.lanes = tuple(i for i in places if row.args[i] != n)
     deleting = (one for one in rows.makers if one.op == "<-")
     passed = [r for r in deleting if is_passed(r) or all(map(is_passed, _inlined(role, r)))]
     if not is_log and (not unique or (passed and not overwritten)):
@@ -378,7 +398,8 @@ def _queue(queue: Place) -> None:
     Only arrivals fill the queue, so the queue is empty at rest.  Then each row that it ever had was
     taken in some tick.  Unlike the steps of a cursor, these rows come in any order.
     """
-    role, adding = queue.role, [rule for rule in queue.makers if rule.op in ("<=", "<+")]
+    role = queue.role
+    adding = [rule for rule in queue.makers if rule.op in ("<=", "<+")]
     match [rule for rule in queue.makers if rule not in adding]:
         case [ir.Rule(op="<-") as taking] if queue.kind == "table" and are_names(taking.args):
             body = _with(taking, head_of(taking)).body

@@ -105,7 +105,9 @@ def derive(
     find: Callable[[Claim | Goal], Theorem],
 ) -> Theorem:
     """Return the theorem that a step concludes; raise Unsupported, or whatever `find` raises."""
-    (facts, method), fact, place = STEPS[step], claim.fact, claim.place
+    facts, method = STEPS[step]
+    fact = claim.fact
+    place = claim.place
     require(fact in facts)
     require(not place.opaque or fact not in (Fact.FUNCTION, Fact.RISES, Fact.SHARED), place.opaque)
     methods: set[str] = set()

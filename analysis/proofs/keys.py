@@ -52,8 +52,9 @@ def conflicts(role: Role) -> tuple[list[Place], dict[Place, list[Place]]]:
         for place in keyed:
             atoms = ((rule, atom) for rule in place.rules for atom in atoms_of(rule))
             read = (role.places[a.collection] for r, a in atoms if not _only_deletes(role, r, a))
-            for cause in (p for p in in_one_tick([place, *read]) if p.arrives or p is place):
-                rejecting.setdefault(cause, []).append(place)
+            for cause in in_one_tick([place, *read]):
+                if cause.arrives or cause is place:
+                    rejecting.setdefault(cause, []).append(place)
         role.known[conflicts] = keyed, rejecting
     return cast("tuple[list[Place], dict[Place, list[Place]]]", role.known[conflicts])
 
@@ -82,7 +83,8 @@ def grouped(place: Place, reads: Reads) -> Premises:
     if len(adding) == 2 and _fills_the_gaps(place, *adding):
         adding.pop()
     require(len(adding) == 1 and not place.arrives and not place.cells)
-    (rule,), checker = adding, place.role.checker
+    (rule,) = adding
+    checker = place.role.checker
     require(rule.op == "<+-" or not place.facts)
     for i, (arg, type_) in enumerate(zip(rule.args, place.types, strict=True)):
         require(isinstance(arg, ir.Aggregate) != (i in place.key))
@@ -97,10 +99,12 @@ def grouped(place: Place, reads: Reads) -> Premises:
 
 def _fills_the_gaps(place: Place, total: ir.Rule, zero: ir.Rule) -> bool:
     """Return whether the rule `zero` derives one row for each key that `total` has no row for."""
-    role, checker = place.role, place.role.checker
+    role = place.role
+    checker = place.role.checker
     if total.op != zero.op or (place.table and total.op != "<+-") or is_volatile(total):
         return False
-    key, types = [zero.args[i] for i in place.key], [place.types[i] for i in place.key]
+    key = [zero.args[i] for i in place.key]
+    types = [place.types[i] for i in place.key]
     others = (arg for i, arg in enumerate(zero.args) if i not in place.key)
     if not all(isinstance(arg, ir.Const) for arg in others) or is_volatile(zero):
         return False
@@ -129,7 +133,8 @@ def ranked(place: Place) -> Premises:
     """
     adding = [rule for rule in place.rules if rule.op != "<-"]
     require(len(adding) == 1 and not (place.arrives or place.cells or is_volatile(adding[0])))
-    (rule,), checker = adding, place.role.checker
+    (rule,) = adding
+    checker = place.role.checker
     require(rule.op == "<+-" or not (place.table or place.facts))
     ranks = [(i, arg) for i, arg in enumerate(rule.args) if isinstance(arg, ir.Aggregate)]
     require(len(ranks) == 1)
@@ -212,7 +217,8 @@ def unchanged(place: Place) -> Premises:
     tables are empty, so is the view.
     Reason: a tick without arrivals gives the view the rows of the last tick, which had no conflict.
     """
-    role, near = place.role, reach([place], lambda one: () if one.table else one.reads())
+    role = place.role
+    near = reach([place], lambda one: () if one.table else one.reads())
     tables = {one for one in near if one.table and not one.constant}
     for one in near:
         require(not (one.given or one.arrives or one.opaque or one.timed))

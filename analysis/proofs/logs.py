@@ -76,7 +76,8 @@ def idle(place: Place, within: bool) -> Premises:
     an empty tick that it would not get in the tick of the next command.
     Reason: an empty tick then only repeats what the next tick derives anyway.
     """
-    role, pairs = place.role, ordered_rules(place)
+    role = place.role
+    pairs = ordered_rules(place)
     for head, rule in pairs:
         kept = head.table or (head is place and place.passing)
         if role.is_prompted(rule):
@@ -88,7 +89,9 @@ def idle(place: Place, within: bool) -> Premises:
             # no predecessor, so the rule must have no match there.
             below = {*slice_of(head)}
             require(any(map(_starts_empty, role.positives(rule))))
-            for other in (other for one, other in pairs if one in below):
+            for one_1_, other in pairs:
+                if one_1_ not in below:
+                    continue
                 passes = any(one.passing for one in role.read(other))
                 require(other.op == "<=" and (role.is_prompted(other) or not passes))
     yield None
@@ -154,7 +157,8 @@ class _Calm:
 
     def __init__(self, busy: Place, logs: Sequence[Place]) -> None:
         self.role: Role = busy.role
-        self.busy, self.logs = busy, logs
+        self.busy = busy
+        self.logs = logs
         self.makers: dict[str, list[ir.Rule]] = defaultdict(list)
         for rule in self.role.written.rules:
             self.makers[head_name(rule)].append(rule)
@@ -177,10 +181,11 @@ class _Calm:
         for body in self._bodies(self.busy.name, "<="):
             if len(body) == 1 and is_positive(atom := body[0]) and atom.at is None:
                 table = self.role.places[atom.collection]
-                for row in () if table.cells else table.facts:
-                    pairs = zip(atom.args, row, strict=True)
-                    if all(arg in (ir.Wild(), ir.Const(value)) for arg, value in pairs):
-                        return True
+                if not table.cells:
+                    for row in table.facts:
+                        pairs = zip(atom.args, row, strict=True)
+                        if all(arg in (ir.Wild(), ir.Const(value)) for arg, value in pairs):
+                            return True
         return False
 
     def has_no_command(self) -> bool:
@@ -190,9 +195,12 @@ class _Calm:
     def staged_rules(self, place: Place) -> Iterator[ir.Rule]:
         """Yield the rules that feed a place and take effect in the next tick."""
         require(place.name in self.makers or place in self.logs)
-        names, logs = [place.name], {log.name for log in self.logs}
+        names = [place.name]
+        logs = {log.name for log in self.logs}
         for name in names:
-            for rule in () if name in logs else self.makers[name]:
+            if name in logs:
+                continue
+            for rule in self.makers[name]:
                 read = dict.fromkeys(atom.collection for atom in atoms_of(rule))
                 names += (one for one in read if one not in names)
                 if rule.op not in ("<=", "<~"):

@@ -89,9 +89,11 @@ class Place:
 
     def __post_init__(self) -> None:
         collection = self.collection
-        self.name, self.kind = collection.name, collection.kind
+        self.name = collection.name
+        self.kind = collection.kind
         self.types = [column.type for column in collection.columns]
-        self.plain, self.cells = plain_places(collection), cell_places(collection)
+        self.plain = plain_places(collection)
+        self.cells = cell_places(collection)
         self.is_sent = self.name.endswith("~")
         self._reads: dict[tuple[str, ...], list[Place]] = {}
 
@@ -184,7 +186,9 @@ class Role:
     """The normal form of one role.  `name` is also the role that its own roster names."""
 
     def __init__(self, normal: Normal, name: str, program: ir.Program) -> None:
-        self.normal, self.name, self.written = normal, name, program
+        self.normal = normal
+        self.name = name
+        self.written = program
         self.events = ephemeral_collections(program)
         self.places: dict[str, Place] = {}
         self.seals: list[tuple[Place, Place, ir.Guard]] = []
@@ -203,9 +207,12 @@ class Role:
         normal.rewrite(self)
         collections = tuple(place.collection for place in self.places.values())
         self.checker = RuleChecker(replace(program, collections=collections))
-        for one in (one for one in program.assumptions if one.kind == "final"):
+        for one in program.assumptions:
+            if one.kind != "final":
+                continue
             result = self.places[one.collection]
-            result.is_result, result.needs = True, [self.places[name] for name in one.value]
+            result.is_result = True
+            result.needs = [self.places[name] for name in one.value]
         for guard in program.guards:
             self._declare(guard)
         for guard in program.guards:
@@ -255,7 +262,8 @@ class Role:
 
         It has a key only if the channel has lattice columns.
         """
-        name, old = f"{channel.name}~", channel.collection
+        name = f"{channel.name}~"
+        old = channel.collection
         columns = tuple(replace(c, key=c.key and bool(channel.cells)) for c in old.columns)
         sent = replace(old, name=name, kind="scratch", columns=columns, wire=old.wire or old.name)
         self.add(channel.id, sent)
@@ -281,7 +289,8 @@ class Role:
         sealed = [self.places[name] for pair in pairs for name in pair]
         logs = [self.places[name] for name in guard.ordered]
         for place in (*logs, *sealed):
-            place.given, place.promise = True, guard
+            place.given = True
+            place.promise = guard
             place.table |= place in sealed
         for log in logs:
             if guard.scope and promises.ONE_SLOT in guard.by and not log.table:
@@ -307,8 +316,9 @@ class Role:
         places = [*self.places.values()]
         readers: dict[Place, list[tuple[Place, bool]]] = {place: [] for place in places}
         for place in places:
-            for atom in (atom for rule in place.rules for atom in atoms_of(rule)):
-                readers[self.places[atom.collection]].append((place, atom.negated))
+            for rule in place.rules:
+                for atom in atoms_of(rule):
+                    readers[self.places[atom.collection]].append((place, atom.negated))
         # An output delivers events even if a rule `p(x) <+ p(x)` keeps the rows that the output
         # reads.
         shown = self.events if self.written.notation != "dedalus" else ()
@@ -349,8 +359,12 @@ class Normal(ABC):
         fifo_logs: bool = False,
         views: frozenset[str] = frozenset(),
     ) -> None:
-        self.views, self.graph = views, system.written
-        self.system, self.sizes, self.given, self.fifo_logs = system, sizes, given, fifo_logs
+        self.views = views
+        self.graph = system.written
+        self.system = system
+        self.sizes = sizes
+        self.given = given
+        self.fifo_logs = fifo_logs
         self.nodes: dict[str, list[str]] = {}
         programs = {name: role.program for name, role in system.roles.items()}
         for name, program in programs.items():
@@ -362,10 +376,15 @@ class Normal(ABC):
         self.programs = programs
         self.roles = {name: Role(self, name, one) for name, one in programs.items()}
         places = [place for role in self.roles.values() for place in role.places.values()]
-        for place in places if fifo_logs else ():
-            if sender := only_fifo_sender(place):
-                place.given, place.is_fifo_log, place.sequence = True, True, f"FIFO from {sender}"
-        for place in (place for place in places if place.promise is not None):
+        if fifo_logs:
+            for place in places:
+                if sender := only_fifo_sender(place):
+                    place.given = True
+                    place.is_fifo_log = True
+                    place.sequence = f"FIFO from {sender}"
+        for place in places:
+            if place.promise is None:
+                continue
             place.opaque = interference(place, promises.SUBMISSION) or place.opaque
             place.needs = place.needs if place.is_log else [*_entries(place)]
         self._cuts: dict[frozenset[Place], Normal] = {frozenset(): self}
@@ -467,7 +486,8 @@ def interference(promised: Place, entry: str = "") -> str:
     @cache
     def inner(place: Place) -> list[bool]:
         """Return for each rule of a place whether it belongs to the protocol."""
-        rules, role = place.makers + place.cut_off, place.role
+        rules = place.makers + place.cut_off
+        role = place.role
         is_far = role is not promised.role
         if not shipped:
             return [role.is_inner(rule, guard) for rule in rules]
@@ -489,7 +509,8 @@ def interference(promised: Place, entry: str = "") -> str:
         return filter(is_inside, others)
 
     for place in reach([promised], behind):
-        name, is_named = place.name.rstrip("~"), place is promised or (shipped and place.is_sent)
+        name = place.name.rstrip("~")
+        is_named = place is promised or (shipped and place.is_sent)
         removes = place is promised and any(r.op in REMOVING for r in place.makers + place.cut_off)
         if removes or (not all(inner(place)) and (is_named or any(inner(place)))):
             return f"a rule changes {name}, for which a protocol answers"

@@ -41,8 +41,10 @@ def merge(place: Place, pause: int) -> Premises:
     Reason: take a run at rest, and merge its last two ticks, again and again.  One tick with all
     arrivals is left.
     """
-    node, places = Node(place.role), _awake(place)
-    question, timers = node.question, [one for one in places if one.kind == "periodic"]
+    node = Node(place.role)
+    places = _awake(place)
+    question = node.question
+    timers = [one for one in places if one.kind == "periodic"]
     settle: list[Batch] = [nothing] * pause
     for timer in timers:
         settle += [node.one_row([timer], TRUE), *[nothing] * pause]
@@ -51,16 +53,18 @@ def merge(place: Place, pause: int) -> Premises:
     first, second = node.batch(timers=False), node.batch(timers=False)
     # If a reply implies a message, that message was really sent.  So counting it as sent does not
     # change the final rows.
+    possible_replies = places if place.is_sent and not place.cells else ()
     sent = [
         question.implied(place, reply, node.here, replies)
-        for reply in (places if place.is_sent and not place.cells else ())
+        for reply in possible_replies
         if reply.senders and place not in reply.senders and place in upstream(reply)
         for replies in (*first(reply), *second(reply))
     ]
 
     def end(*batches: Batch) -> SymbolicRelation:
         """Return the final rows of the place, after these batches arrive and the node settles."""
-        state, rows = node.state, [*sent]
+        state = node.state
+        rows = [*sent]
         for batch in (*batches, *settle):
             tick = Tick(node, state, batch)
             state = tick.after
@@ -83,7 +87,8 @@ def merge_states(place: Place, totals: bool) -> Premises:
     With `totals`, the solver is told that the totals of two disjoint sets add up.
     Reason: without clocks, equal states end alike.  The rest is as for `merge`.
     """
-    node, places = Node(place.role), _awake(place)
+    node = Node(place.role)
+    places = _awake(place)
     require(not place.passing and not any(p.kind == "periodic" or p.volatile for p in places))
     first, second = node.batch(), node.batch()
     apart = Tick(node, node.state, first).then(second)
@@ -113,7 +118,8 @@ def _awake(place: Place) -> list[Place]:
 
     Raise Unsupported if the node may sleep although an empty tick would still change the slice.
     """
-    role, places = place.role, slice_of(place)
+    role = place.role
+    places = slice_of(place)
     for one in places:
         waits = any(rule.name in role.sleepless for rule in one.rules)
         require(not waits, "a rule waits for a tick without a message")
@@ -146,10 +152,12 @@ def pace(place: Place, within: bool, waits: bool) -> Premises:
         yield logs[0].promise
     for is_first in (False, True):
         node = Node(place.role)
-        question, command = node.question, node.slot(logs)
+        question = node.question
+        command = node.slot(logs)
         before = [] if is_first else [Tick(node, node.state, node.slot(logs))]
         state = before[0].after if before else cache(node.start)
-        idle, direct = Tick(node, state, nothing), Tick(node, state, command)
+        idle = Tick(node, state, nothing)
+        direct = Tick(node, state, command)
         late = idle.then(command)
         if busy is not None:
             question.theory.assume(not_(question.rows(busy.collection, idle.content(busy)).some()))
@@ -191,11 +199,13 @@ def rises(place: Place, number: int, reads: tuple[Place, ...], joins: bool) -> P
     assume that a sealed group does not grow.
     Reason: this is the definition of RISES.
     """
-    role, rule = place.role, place.rules[number]
+    role = place.role
+    rule = place.rules[number]
     require(reads == bases(role, rule) and rule.op not in REMOVING and not is_volatile(rule))
     require(not any(p.opaque or p.kind == "periodic" or (p.passing and not joins) for p in reads))
     node = Node(role)
-    question, later = node.question, node.any_state()
+    question = node.question
+    later = node.any_state()
     for one in reads:
         _assume_below(question, one, node.state(one), later(one))
     for rows, complete, guard in role.seals:
@@ -229,7 +239,8 @@ def refresh(place: Place) -> Premises:
     require(not any(one.passing for one in reads))
     yield from map(Fact.FUNCTION, reads)
     node = Node(place.role)
-    question, later = node.question, node.any_state()
+    question = node.question
+    later = node.any_state()
     for one in reads:
         if one.table and one.loses_rows and all(rule.op != "<-" for rule in one.rules):
             old, new = (question.rows(one.collection, rows(one)) for rows in (node.state, later))
@@ -252,14 +263,17 @@ def _assume_below(
     question: ObligationEncoder, place: Place, low: SymbolicRelation, high: SymbolicRelation
 ) -> None:
     """Assume that `high` has all rows of `low`, with lattice values that are no less."""
-    theory, values, xs = question.theory, question.values, question.variables(place)
+    theory = question.theory
+    values = question.values
+    xs = question.variables(place)
     theory.assume(forall(xs, implies(low.has(*xs), high.has(*xs))))
     for i in place.cells:
         type_ = place.types[i]
         atom = free = theory.variables(values.atom_sorts(type_))
         # In a totally ordered lattice, it is enough to compare with the value in `low` itself.
         if is_chain(type_) and atom:
-            atom, free = [low.cells[i](*xs).term], []
+            atom = [low.cells[i](*xs).term]
+            free = []
         mine, theirs = (values.has_atom(r.cells[i](*xs), type_, atom) for r in (low, high))
         theory.assume(forall(xs + free, implies(and_(low.has(*xs), mine), theirs)))
 
@@ -329,7 +343,8 @@ def key_by_rules(place: Place, reads: Reads) -> Premises:
     if not replaces:
         yield from standing(place, range(len(place.rules)), reads)
     node = Node(place.role)
-    question, passing = node.question, node.batch()
+    question = node.question
+    passing = node.batch()
     read = node.views(lambda one: passing(one)[0] if one.passing else node.state(one))
     clauses = [node.clause(rule, read) for rule in place.rules if rule.op != "<-"]
     clauses += [] if place.table and replaces else question.facts(place)
@@ -345,11 +360,13 @@ def key_by_tick(place: Place) -> Premises:
     lanes.
     Reason: by induction over the ticks.
     """
-    node, places = Node(place.role), slice_of(place)
+    node = Node(place.role)
+    places = slice_of(place)
     steps = [one for one in places if one.sequence and not one.is_log]
     if any(one.lanes for one in steps) and not keeps_lanes_apart(places):
         steps = [one for one in steps if not one.lanes]
-    batch, step = node.batch(), node.one_row(steps)
+    batch = node.batch()
+    step = node.one_row(steps)
     tick = Tick(node, node.state, lambda one: step(one) or batch(one))
     yield from map(node.question.never, conflicts_in(place, tick))
     yield from (Fact.KEY(rows) for one in steps for rows in one.needs if rows.is_copy)
@@ -387,9 +404,11 @@ def goes_on(place: Place, depth: int) -> Premises:
     yield from (one.promise for one in logs if sequences)
     # For the rows of one shard, the logs of the other shards deliver nothing.
     for sequence in sequences or [""]:
-        node, own = Node(place.role), [one for one in logs if one.sequence == sequence]
+        node = Node(place.role)
+        own = [one for one in logs if one.sequence == sequence]
         for length in range(depth + 1):
-            state, fine = node.state if length == depth else cache(node.start), list[Term]()
+            state = node.state if length == depth else cache(node.start)
+            fine = list[Term]()
             for _ in range(length):
                 good = Tick(node, state, node.slot(own) if own else node.batch())
                 fine += (not_(x) for one in keyed for x in conflicts_in(one, good, bound=True))

@@ -42,7 +42,8 @@ class ObligationEncoder(Encoder):
 
     def __init__(self, normal: Normal) -> None:
         super().__init__(normal.nodes)
-        self.normal, self.ticks = normal, count()
+        self.normal = normal
+        self.ticks = count()
         self.promises: set[Promise] = set()
         self.origin = cache(self._defined_origin)
         self._total = cache(self._total_of_constants)
@@ -149,7 +150,8 @@ class ObligationEncoder(Encoder):
         A set has at most n elements if all of them are among n constants, or in a range of n ints.
         """
         ranges, goals, lists = search.bounds(self.normal, rule, place)
-        (w, type_, *_), zero = counted.row[0], f.number(0)
+        w, type_, *_ = counted.row[0]
+        zero = f.number(0)
 
         def bound(inside: Term, limit: Clause) -> None:
             """Assume that `size` is at most `limit` if `inside` holds of all counted values."""
@@ -162,11 +164,18 @@ class ObligationEncoder(Encoder):
             """Return the constant `n` in the form that `bound` takes as its limit."""
             return Clause((), TRUE, [Value(f.number(n), INT)])
 
-        for own, xs in ((own, xs) for own, xs in lists if carrier(own) == type_):
-            bound(or_(*(equal(w, self.values.constant(x, own).term) for x in xs)), exactly(len(xs)))
-        for limit in [*(limits if ranges else ()), *map(exactly, goals)] if type_ == INT else ():
-            for low, high in ((">=", "<"), (">", "<=")):
-                bound(and_(f.compare(low, w, zero), f.compare(high, w, limit.row[0].term)), limit)
+        for own, xs in lists:
+            if carrier(own) == type_:
+                bound(
+                    or_(*(equal(w, self.values.constant(x, own).term) for x in xs)),
+                    exactly(len(xs)),
+                )
+        if type_ == INT:
+            for limit in [*(limits if ranges else ()), *map(exactly, goals)]:
+                for low, high in ((">=", "<"), (">", "<=")):
+                    bound(
+                        and_(f.compare(low, w, zero), f.compare(high, w, limit.row[0].term)), limit
+                    )
 
     # ----------------------------------------------------------------- origins
 
@@ -176,7 +185,8 @@ class ObligationEncoder(Encoder):
         With `barred`, the predicate also takes the columns of a message on that channel.  It then
         says that the row could be produced even if this message was never sent.
         """
-        node, row = self.theory.variable(), self.variables(place)
+        node = self.theory.variable()
+        row = self.variables(place)
         wire, message = (barred.collection.wire, self.variables(barred)) if barred else ("", [])
         body = self._origin(place, node, row, (), (wire, message))
         return self.theory.define([node, *row, *message], body)
@@ -221,11 +231,13 @@ class ObligationEncoder(Encoder):
                 for rule in place.makers
                 if rule.op != "<-"
             )
-            for role, rule in ((sent.role, rule) for sent in place.senders for rule in sent.rules):
-                sender = self.theory.variable()
-                clause = self.received(place, possible(role, rule, sender))
-                clause = clause.where(self.is_node(role.name, sender))
-                yield clause._replace(variables=[*clause.variables, sender])
+            for sent in place.senders:
+                for rule in sent.rules:
+                    role = sent.role
+                    sender = self.theory.variable()
+                    clause = self.received(place, possible(role, rule, sender))
+                    clause = clause.where(self.is_node(role.name, sender))
+                    yield clause._replace(variables=[*clause.variables, sender])
 
         with suppress(Unsupported):
             ways = (c.where(focus(c.row)).some(c.terms(place.plain), row) for c in clauses())
@@ -278,10 +290,11 @@ class ObligationEncoder(Encoder):
             pairs.append((key, value, []))
             self.promises.add(one)
         for key, value, where in pairs:
-            for i in (i for i in value if i not in key and at.keys() >= {i, *key}):
-                name = (place.role.name, place.name, bool(where), i, *key)
-                args = [*where, *(at[k] for k in key)]
-                yield equal(at[i], self.theory.unknown(name, args, at[i].sort))
+            for i in value:
+                if i not in key and at.keys() >= {i, *key}:
+                    name = (place.role.name, place.name, bool(where), i, *key)
+                    args = [*where, *(at[k] for k in key)]
+                    yield equal(at[i], self.theory.unknown(name, args, at[i].sort))
 
     def _fixed(self, place: Place, i: int, at: dict[int, Term], depth: int) -> Value | None:
         """Return the lattice value that an `assume` determines from the columns `at`, or None.
@@ -307,10 +320,8 @@ class ObligationEncoder(Encoder):
 
     def implied(self, sent: Place, reply: Place, here: Term, replies: SymbolicRelation) -> Clause:
         """Return the messages that must have been sent, given that the node has `replies`."""
-        message, row = (
-            self.rows(sent.collection, SymbolicRelation(lambda *row: TRUE)),
-            self.variables(reply),
-        )
+        message = self.rows(sent.collection, SymbolicRelation(lambda *row: TRUE))
+        row = self.variables(reply)
         needed = not_(self.origin(reply, sent)(here, *row, *message.variables))
         if role := _receivers(self.normal.sent(sent.id)):
             message = message.where(self.is_node(role, message.variables[0]))
@@ -321,14 +332,17 @@ class ObligationEncoder(Encoder):
 
         If `keyed`, no two of them have the same key.
         """
-        theory, values, plain = self.theory, self.values, place.plain
+        theory = self.theory
+        values = self.values
+        plain = place.plain
         # Column 0 of an addressed collection is `here`. Not making it a variable saves the solver
         # many steps.
         own = {0: here} if is_addressed(place) else {}
         key = [i for i in plain if (i in place.key or not keyed) and i not in own]
         sorts = dict(zip(plain, self.sorts(place.collection), strict=True))
         ks = theory.variables(sorts[i] for i in key)
-        xs, name = self.variables(place), next(self.ticks)
+        xs = self.variables(place)
+        name = next(self.ticks)
 
         def key_of(row: Sequence[Term]) -> dict[int, Term]:
             """Return the terms of a row's key, by column."""
@@ -352,7 +366,9 @@ class ObligationEncoder(Encoder):
         row = [ks[key.index(i)] if i in key else at(i, ks) for i in plain]
         has = theory.function((k.sort for k in ks), "Bool")
         theory.assume(forall(ks, implies(has(*ks), self.origin(place)(here, *row))))
-        for i in (i for i in place.cells if parts(carrier(place.types[i]), "SetUnion")):
+        for i in place.cells:
+            if not parts(carrier(place.types[i]), "SetUnion"):
+                continue
             x = theory.variables(values.atom_sorts(type_ := place.types[i]))
             inside = and_(has(*ks), values.has_atom(cell(i, *row), type_, x))
             focus = lambda row: values.has_atom(row[i], type_, x)  # noqa: B023, E731
@@ -404,7 +420,9 @@ def _may_be_none(place: Place, column: int) -> bool:
         if unknown or any(row[i] is None for row in one.facts):
             return True
         found = [(sent, i) for sent in one.senders]
-        for rule in (rule for rule in one.makers if rule.op != "<-"):
+        for rule in one.makers:
+            if rule.op == "<-":
+                continue
             atoms = zip(filter(is_positive, rule.body), one.role.positives(rule), strict=True)
             sources = {arg: (p, j) for atom, p in atoms for j, arg in enumerate(atom.args)}
             for part in walk(rule.args[i]):

@@ -120,7 +120,9 @@ class Prover:
     def unless_vacuous(self, proof: Proof) -> Proof:
         """Return `proof`, unless the solver refutes one of its assumptions: then return a gap."""
         for role in self.normal.roles.values():
-            for one in (one for one in role.written.assumptions if one in proof.promises):
+            for one in role.written.assumptions:
+                if one not in proof.promises:
+                    continue
                 if self._is_refuted(place := role.places[one.collection], one):
                     return missing("ASSUMED", place, "the solver refutes it")
         return proof
@@ -182,7 +184,8 @@ class Prover:
                 if (proof := self.prove(premise)).theorem is None:
                     raise _Unproved(proof)
                 return proof.theorem
-            why, searches = "limit reached", self.effort.searches(premise, steps(claim.place))
+            why = "limit reached"
+            searches = self.effort.searches(premise, steps(claim.place))
             if not searches:
                 self._too_long.add((step, claim.place))
             for way, most in searches:
@@ -282,7 +285,8 @@ class Prover:
         Each place at which these rules end needs a proof of its own.
         """
         inner: dict[Place, None] = {}
-        places, seen = [claim.place], {claim.place}
+        places = [claim.place]
+        seen = {claim.place}
         for one in places:
             if one.constant or self._known.get(Fact.FUNCTION(one)):
                 continue
@@ -427,7 +431,8 @@ class Prover:
         Walk backwards from that collection through monotone rules, also to the senders of a
         channel.  Each collection at which the walk stops needs a proof of FOLLOWS or of ENDS.
         """
-        (shared,), places = claim.about, [claim.place]
+        (shared,) = claim.about
+        places = [claim.place]
         inner: dict[Place, None] = {}
         following = set()
         for one in places:

@@ -59,21 +59,25 @@ def _obeyed(node: Node, place: Place, assumption: ir.Assume, rows: list[Clause])
     """Yield formulas that say that `rows` obey an assumption: the key determines the values."""
     for one, key, value in assumed(place):
         columns = (i for i in value if one == assumption and {i, *key} <= {*place.plain})
-        for i, row in ((i, row) for i in columns for row in rows):
-            given = node.question.theory.unknown(
-                ("assumed", i), row.terms(key), row.row[i].term.sort
-            )
-            yield forall(row.variables, implies(row.condition, equal(row.row[i].term, given)))
+        for i in columns:
+            for row in rows:
+                given = node.question.theory.unknown(
+                    ("assumed", i), row.terms(key), row.row[i].term.sort
+                )
+                yield forall(row.variables, implies(row.condition, equal(row.row[i].term, given)))
 
 
 def stops_a_log(place: Place) -> bool:
     """Return whether the first two commands of a log can cause a conflict in an empty tick."""
     if search.is_large(place) or not follows_a_log(place):
         return False
-    places, node = slice_of(place), Node(place.role)
+    places = slice_of(place)
+    node = Node(place.role)
     logs = [one for one in places if one.sequence and not one.restores]
     keyed = [one for one in conflicts(place.role)[0] if one in places]
-    tick, accepted, late = Tick(node, cache(node.start), nothing), list[Term](), list[Term]()
+    tick = Tick(node, cache(node.start), nothing)
+    accepted = list[Term]()
+    late = list[Term]()
     try:
         for _ in range(2):
             tick = tick.then(node.slot(logs))

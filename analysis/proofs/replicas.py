@@ -59,8 +59,9 @@ def same(place: Place, shared: Sources) -> Premises:
             yield Fact.SHARED(normal.own(one))
         yield one.collection if one.mixes else None
     yield Fact.FUNCTION(own)
-    for needed in (other for one in places for other in one.needs):
-        yield from (Fact.FUNCTION(needed), Fact.KEEPS(needed))
+    for one_1_ in places:
+        for needed in one_1_.needs:
+            yield from (Fact.FUNCTION(needed), Fact.KEEPS(needed))
     for claim in accepts(map(normal.own, places)):
         differs = claim.fact is Fact.REJECTS and _address_columns(slice_of(claim.place)) is None
         yield Fact.KEY(claim.place) if differs else claim
@@ -94,7 +95,8 @@ def _follows_one_sender(queued: Place) -> bool:
     Each command is made of one message alone.  One node sends all these messages to all nodes, on
     FIFO channels.  So the rows of each of its ticks arrive together, in the order of these ticks.
     """
-    role, sent = queued.role, list[Place]()
+    role = queued.role
+    sent = list[Place]()
     for rule in queued.makers + queued.cut_off:
         match rule.body:
             case (ir.Atom(name, (ir.Wild(), *_), False),) if role.places[name].collection.fifo:
@@ -146,7 +148,8 @@ def _snapshots_fit(log: Place, places: Sequence[Place]) -> bool:
     A replica that is far behind gets a snapshot instead of the commands.  The other replicas get no
     snapshot.
     """
-    guard, named = log.promise, log.role.places
+    guard = log.promise
+    named = log.role.places
     if guard is None or not is_shipped(guard) or under(guard, INSTALLED) not in named:
         return True
     snapshots = named[under(guard, INSTALLED)]
@@ -184,11 +187,14 @@ def _address_columns(places: Sequence[Place]) -> set[tuple[Place, int]] | None:
             return None
         if columns and chooses(rule):
             return None
-        parts, read = [*walk(rule)], addresses(head, rule)
+        parts = [*walk(rule)]
+        read = addresses(head, rule)
         copied = [rule.args[i] for _, i in columns]
         if parts.count(ir.Here()) != (read + copied).count(ir.Here()):
             return None
-        for x in (x for x in read if x != ir.Here() and not is_ignored(rule, x)):
+        for x in read:
+            if x == ir.Here() or is_ignored(rule, x):
+                continue
             if not isinstance(x, ir.Var) or parts.count(x) != (read + copied).count(x):
                 return None
     # Give up if a cursor or queue reads a column with the address. The rows that it passes on are

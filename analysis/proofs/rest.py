@@ -37,7 +37,9 @@ class Flow:
     """
 
     def __init__(self, nodes: Sequence[Node], resent: bool) -> None:
-        self.question, self.nodes, self.resent = nodes[0].question, nodes, resent
+        self.question = nodes[0].question
+        self.nodes = nodes
+        self.resent = resent
         self.at_rest = {node: node.views(node.state) for node in nodes}
 
     def derived(
@@ -52,7 +54,9 @@ class Flow:
 
         With `again`, yield only the rows that they derive again and again.
         """
-        for rule in (rule for rule in place.rules if rule.op in ops and hops):
+        for rule in place.rules:
+            if rule.op not in ops or not hops:
+                continue
             with suppress(Unsupported):
                 yield from self._clause(node, place, rule, again, hops)
 
@@ -60,7 +64,8 @@ class Flow:
         self, node: Node, head: Place, written: ir.Rule, again: bool, hops: int
     ) -> Iterator[Clause]:
         """Yield the rows of one rule, if it needs at most one passing row."""
-        rule, places = _lucky(written), node.role.places
+        rule = _lucky(written)
+        places = node.role.places
         if head.table and rule.op != "<-" and not head.cells:
             rule = without_own(rule)
         passing = [atom for atom in atoms_of(rule) if places[atom.collection].passing]
@@ -83,13 +88,20 @@ class Flow:
         clauses = [*self.derived(node, place, ("<=", "<+"), again, hops)]
         if place.kind == "periodic":
             clauses.append(question.fact(place.collection, (1,)))
-        for sent in () if place.given else place.senders:
-            for sender in (one for one in self.nodes if one.role is sent.role):
-                messages = [*self.derived(sender, sent, ("<=",), again, hops)]
-                messages = [question.received(place, one) for one in messages]
-                messages += [] if again else _acknowledged(sent, sender, sender.state)
-                both = and_(*(question.is_node(one.role.name, one.here) for one in (node, sender)))
-                clauses += (m.where(and_(both, equal(m.row[0].term, node.here))) for m in messages)
+        if not place.given:
+            for sent in place.senders:
+                for sender in self.nodes:
+                    if sender.role is not sent.role:
+                        continue
+                    messages = [*self.derived(sender, sent, ("<=",), again, hops)]
+                    messages = [question.received(place, one) for one in messages]
+                    messages += [] if again else _acknowledged(sent, sender, sender.state)
+                    both = and_(
+                        *(question.is_node(one.role.name, one.here) for one in (node, sender))
+                    )
+                    clauses += (
+                        m.where(and_(both, equal(m.row[0].term, node.here))) for m in messages
+                    )
         return question.union(place.collection, clauses)
 
 
@@ -103,10 +115,13 @@ def _acknowledged(sent: Place, node: Node, state: State) -> list[Clause]:
 
 def _only_copies(role: Role, rule: ir.Rule, atom: ir.Atom) -> bool:
     """Return whether a rule's result for a one-tick row is independent of the tick's other rows."""
-    source, head = role.places[atom.collection], role.places[rule.head]
+    source = role.places[atom.collection]
+    head = role.places[rule.head]
     if atom.negated or any(isinstance(arg, ir.Aggregate) for arg in rule.args):
         return False
-    for i in (i for i in source.cells if not is_ignored(rule, atom.args[i])):
+    for i in source.cells:
+        if is_ignored(rule, atom.args[i]):
+            continue
         cell = atom.args[i]
         copies = [*zip(rule.args, head.types, strict=True)].count((cell, source.types[i]))
         if (
@@ -154,18 +169,22 @@ def spreads(table: Place) -> Premises:
     """
     require(table.table and not (table.loses_rows or table.given or table.senders))
     one = Node(table.role)
-    question, other = one.question, Node(table.role, one.question)
+    question = one.question
+    other = Node(table.role, one.question)
     question.theory.assume(not_(equal(one.here, other.here)))
     got = [*Flow([one, other], resent=False).derived(other, table, ("<=", "<+"))]
     got.append(question.rows(table.collection, other.state(table)))
-    own, row, has = one.state(table), question.row(table), question.values.has_atom
+    own = one.state(table)
+    row = question.row(table)
+    has = question.values.has_atom
 
     def lacks(clauses: Sequence[Clause]) -> Term:
         """Return the formula that the first node has `row`, and that none of `clauses` has it."""
         return and_(own.has(*row), not_(or_(*(c.some(c.terms(table.plain), row) for c in clauses))))
 
     yield question.never(lacks(got))
-    for i, type_ in ((i, table.types[i]) for i in table.cells):
+    for i in table.cells:
+        type_ = table.types[i]
         atom = [question.theory.constant(sort) for sort in question.values.atom_sorts(type_)]
         lower = lacks([clause.where(has(clause.row[i], type_, atom)) for clause in got])
         yield question.never(has(own.cells[i](*row), type_, atom), lower)
@@ -188,7 +207,8 @@ def reaches_all(channel: Place) -> Premises:
         if all(to_all(sent.role, rule) == channel.role.name for rule in sent.rules):
             continue
         node = Node(sent.role)
-        question, content = node.question, Tick(node, node.state, node.batch()).content
+        question = node.question
+        content = Tick(node, node.state, node.batch()).content
         one, other = question.node(channel.role), question.node(channel.role)
         known = [question.rows(sent.collection, content(sent)), *_acknowledged(sent, node, content)]
         sure = question.union(sent.collection, known)
@@ -213,21 +233,25 @@ def drains(table: Place) -> Premises:
     delete.
     Reason: at rest the messages still flow and change nothing, so no such row is left.
     """
-    role, adding = table.role, [rule for rule in table.rules if rule.op != "<-"]
+    role = table.role
+    adding = [rule for rule in table.rules if rule.op != "<-"]
     answers = {p for p in in_one_tick(p for p in table.reads("<-") if p.passing) if p.senders}
     require(table.table and answers and not table.arrives and not table.cells)
     require(answers.isdisjoint(in_one_tick(table.reads("<=", "<+"))))
     require(all(rule.op != "<+-" and role.is_prompted(rule) for rule in adding))
     node = Node(role)
-    question, nodes = node.question, [node]
-    row, sends = question.row(table), [one for one in upstream(table) if one.is_sent]
+    question = node.question
+    nodes = [node]
+    row = question.row(table)
+    sends = [one for one in upstream(table) if one.is_sent]
     named = [x for x, type_ in zip(row, table.types, strict=True) if type_ == ADDRESS]
     for other in dict.fromkeys(one.role for one in sends):
         nodes += [Node(other, question, here) for here in named] or [Node(other, question)]
         # The row contains no address.  So consider any node that the table's rows are sent to, if
         # such a node exists.
         if not named:
-            alone, x = Flow([node], resent=True), question.theory.variable()
+            alone = Flow([node], resent=True)
+            x = question.theory.variable()
             own = (one for one in sends if one.role is role and table in one.reads())
             sent = [clause for one in own for clause in alone.derived(node, one, ("<=",))]
             some, it = (

@@ -54,8 +54,9 @@ def handed(entry: Place) -> Premises:
     if name in GIVEN:
         ends = entry.role.places[under(guard, ENDS)]
         require(not entry.rules or not (ends.facts or ends.timed), OVERTAKEN)
-        for rule in ends.rules if entry.rules else ():
-            yield from _End(guard, ends, rule).follows(entry)
+        if entry.rules:
+            for rule in ends.rules:
+                yield from _End(guard, ends, rule).follows(entry)
     elif name in AWAITED:
         senders = entry.role.places[under(guard, ITEM)].senders
         listed = (_lists(entry, sent.role) for sent in senders)
@@ -67,9 +68,10 @@ def handed(entry: Place) -> Premises:
 def _seal_of(entry: Place) -> tuple[ir.Guard, str]:
     """Return the seal that the collection `entry` belongs to, and its name inside that seal."""
     for _, _, guard in entry.role.seals:
-        for name in (*GIVEN, ENDS, *AWAITED, TOLD) if is_shipped_seal(guard) else ():
-            if under(guard, name) == entry.name:
-                return guard, name
+        if is_shipped_seal(guard):
+            for name in (*GIVEN, ENDS, *AWAITED, TOLD):
+                if under(guard, name) == entry.name:
+                    return guard, name
     raise AssertionError(f"{entry} is no entry of a seal")
 
 
@@ -95,7 +97,10 @@ class _End:
     """
 
     def __init__(self, guard: ir.Guard, ends: Place, rule: ir.Rule) -> None:
-        self.role, self.guard, self.ends, self.rule = ends.role, guard, ends, rule
+        self.role = ends.role
+        self.guard = guard
+        self.ends = ends
+        self.rule = rule
         self.promises: set[Promise] = set()
         self.why = UNPROMISED
         self.names = {arg: repr(arg) for arg in rule.args if isinstance(arg, ir.Var)}
@@ -148,8 +153,10 @@ class _End:
         self, place: Place, rule: ir.Rule, names: Mapping[ir.Var, str], atom: ir.Atom
     ) -> Fixed:
         """Return the pattern of `atom`: its plain columns with a constant or one of `names`."""
-        types, fixed = self.role.checker.rule(rule), {}
-        for i, arg in ((i, atom.args[i]) for i in place.plain):
+        types = self.role.checker.rule(rule)
+        fixed = {}
+        for i in place.plain:
+            arg = atom.args[i]
             if isinstance(arg, ir.Const):
                 fixed[i] = repr(arg)
             elif isinstance(arg, ir.Var) and arg in names:
@@ -176,7 +183,8 @@ class _End:
         If `last` is set, the rule may stop deriving a row.  An example is a rule that sends a row
         until it gets an answer.
         """
-        role, names = self.role, self._named(head, rule, fixed)
+        role = self.role
+        names = self._named(head, rule, fixed)
         atoms = [(atom, role.places[atom.collection]) for atom in atoms_of(rule)]
         parts = [(atom, one, self._passed(one, rule, names, atom)) for atom, one in atoms]
         if rule.op == "<=" and any(not a.negated and self._is_over(p, x) for a, p, x in parts):
@@ -219,7 +227,9 @@ class _End:
         has no such column, any column may match.
         """
         columns = [column.name for column in place.collection.columns]
-        for end, values in self.ended if assumed.kind == "ends" else ():
+        if assumed.kind != "ends":
+            return False
+        for end, values in self.ended:
             if end.name == assumed.collection and end is not place:
                 named = {end.collection.columns[i].name: values[i] for i in values}
                 if all(

@@ -19,16 +19,24 @@ from bloomish.analysis.proofs.normal import Normal, Place, Role, in_one_tick, sl
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions, walk
 
-RULES, SETTLING = 40, 3
-"""The maximum number of rules in one question, and of empty ticks in which a node may settle."""
-DEPTH, UNFOLDED, FACTS = 7, 60, 24
-"""Limits on formulas.  An origin formula unfolds at most `DEPTH` levels and `UNFOLDED` collections.
-A formula lists at most `FACTS` facts."""
+RULES = 40
+"""The maximum number of rules in one question."""
+SETTLING = 3
+"""The maximum number of empty ticks in which a node may settle."""
+DEPTH = 7
+"""An origin formula unfolds at most this many levels."""
+UNFOLDED = 60
+"""An origin formula unfolds at most this many collections."""
+FACTS = 24
+"""A formula lists at most this many facts."""
 HOPS = 5
 """The maximum number of passing collections through which a message is followed."""
-FEW, SOME, USUAL, MOST = 30_000, 50_000, 150_000, 1_500_000
-"""Limits on the solver's steps for one search.  A million steps take about a second.  Most proofs
-need far fewer steps."""
+# Limits on the solver's steps for one search.  A million steps take about a second.  Most proofs
+# need far fewer steps.
+FEW = 30_000
+SOME = 50_000
+USUAL = 150_000
+MOST = 1_500_000
 
 
 @dataclass(slots=True)
@@ -124,9 +132,10 @@ def grows_in_steps(place: Place) -> bool:
 def delay(place: Place, path: tuple[Place, ...] = ()) -> int:
     """Return the length of the longest acyclic chain of staged rules that leads to a place."""
     longest = 0
-    for rule in place.rules if place not in path and len(path) < 2 * SETTLING else ():
-        below = (delay(one, (*path, place)) for one in place.role.read(rule))
-        longest = max(longest, (rule.op != "<=") + max(below, default=0))
+    if place not in path and len(path) < 2 * SETTLING:
+        for rule in place.rules:
+            below = (delay(one, (*path, place)) for one in place.role.read(rule))
+            longest = max(longest, (rule.op != "<=") + max(below, default=0))
     return min(longest, SETTLING)
 
 
@@ -185,11 +194,14 @@ def stored_tests(place: Place) -> Iterator[Place]:
     A table counts only if a rule of `place` reads it and also has a `notin`.
     """
     negating = (rule for rule in place.rules if any(atom.negated for atom in atoms_of(rule)))
-    for table in (one for rule in negating for one in place.role.positives(rule) if one.table):
-        if all(rule.op == "<=" for rule in table.rules) and table is not place:
-            views = (one for one in table.reads() if one.is_view and not one.constant)
-            if any(mentions(rule, ir.Aggregate) for view in views for rule in view.rules):
-                yield table
+    for rule_1_ in negating:
+        for table in place.role.positives(rule_1_):
+            if not table.table:
+                continue
+            if all(rule.op == "<=" for rule in table.rules) and table is not place:
+                views = (one for one in table.reads() if one.is_view and not one.constant)
+                if any(mentions(rule, ir.Aggregate) for view in views for rule in view.rules):
+                    yield table
 
 
 def shows_a_total(place: Place) -> bool:
@@ -200,7 +212,9 @@ def shows_a_total(place: Place) -> bool:
 
 def _is_total(place: Place, column: int, depth: int = 3) -> bool:
     """Return whether a rule puts a total into a column, or copies a total without testing it."""
-    for rule in place.rules if depth else ():
+    if not depth:
+        return False
+    for rule in place.rules:
         arg = rule.args[column]
         if arg in [*_aggregates(rule, "count", "sum", "avg")]:
             if not all(read.constant for read in place.role.read(rule)):

@@ -163,7 +163,8 @@ def _keeps_keys_apart(
     needs no key column if it only collects events.  `known` has the key columns of the sources
     whose rows are not commands.
     """
-    role, columns = places[0].role, dict(known)
+    role = places[0].role
+    columns = dict(known)
     pending = [
         (head, rule)
         for head in places
@@ -182,7 +183,8 @@ def _keeps_keys_apart(
             sides = [side for side in sides if not side[0].constant]
             if any(one.arrives and one not in known for one, _ in sides):
                 alone = len(sides) == 1
-                keys, sides = _delivered_keys(rule, sides[0][1], items) if alone else [], []
+                keys = _delivered_keys(rule, sides[0][1], items) if alone else []
+                sides = []
             else:
                 both = (*sides, (head, rule.args))
                 keys = [args[columns[one]] for one, args in both if one in columns]

@@ -28,9 +28,11 @@ Tests = frozenset[ir.Expr]
 
 def is_replaced(table: Place, log: Place) -> bool:
     """Return whether the snapshots of a shipped log carry a table whole, and replace it."""
-    guard, rules = log.promise, table.role.written.rules
+    guard = log.promise
+    rules = table.role.written.rules
     assert guard is not None
-    installed, copying = under(guard, INSTALLED), under(guard, COPYING)
+    installed = under(guard, INSTALLED)
+    copying = under(guard, COPYING)
     own = [rule for rule in rules if rule.head == table.name]
     restoring = [rule for rule in own if any(a.collection == installed for a in atoms_of(rule))]
     adding = [rule for rule in restoring if rule.op != "<-"]

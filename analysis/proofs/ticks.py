@@ -33,7 +33,8 @@ class Node:
     def __init__(
         self, role: Role, question: ObligationEncoder | None = None, here: Term | None = None
     ) -> None:
-        self.role, self.question = role, question or ObligationEncoder(role.normal)
+        self.role = role
+        self.question = question or ObligationEncoder(role.normal)
         self.here = here or self.question.node(role)
         self.state: State = self.any_state()
         self.constants = self.question.constants(self.here)
@@ -83,7 +84,8 @@ class Node:
 
     def one_row(self, places: Container[Place], there: Term | None = None) -> Batch:
         """Return a batch with at most one row for each of these places."""
-        question, make = self.question, self.question.theory.constant
+        question = self.question
+        make = self.question.theory.constant
 
         @cache
         def arrivals(place: Place) -> Sequence[SymbolicRelation]:
@@ -100,7 +102,8 @@ class Node:
 
         That is one command, or any number if the log lets commands share a tick.
         """
-        one, many = self.one_row(logs), self.batch()
+        one = self.one_row(logs)
+        many = self.batch()
         sharing = [log for log in logs if log.is_fifo_log or entry_of(log, TOUCHED)]
         return lambda place: many(place) if place in sharing else one(place)
 
@@ -112,14 +115,16 @@ class Node:
         The sender may have logs of its own.  If such a log promises one slot per tick, it delivers
         at most one slot in the sender's tick.
         """
-        question, anything = self.question, self.batch()
+        question = self.question
+        anything = self.batch()
 
         @cache
         def sending(role: Role) -> Tick:
             """Return an arbitrary tick of a role's only node."""
             sender = Node(role, question)
             logs = [one for one in role.places.values() if one.sequence and one.promise]
-            slot, others = sender.slot(logs), sender.batch()
+            slot = sender.slot(logs)
+            others = sender.batch()
 
             def arrivals(place: Place) -> Sequence[SymbolicRelation]:
                 """Return the rows that arrive at the sender, and record the logs' promises."""
@@ -135,7 +140,8 @@ class Node:
             """Return any subset of the derived rows, because a rule may send only its new rows."""
             if place not in channels or place.cells or place.flattens:
                 return anything(place)
-            (sent,), (some,) = place.senders, anything(place)
+            (sent,) = place.senders
+            (some,) = anything(place)
             there = sending(sent.role).content(sent)
             return [some._replace(has=lambda *row: and_(some.has(*row), there.has(*row)))]
 
@@ -170,7 +176,9 @@ class Tick:
     """One tick of a node: its collections, and its next state.  Both are made on demand."""
 
     def __init__(self, node: Node, state: State, batch: Batch) -> None:
-        self.node, self._state, self._batch = node, state, batch
+        self.node = node
+        self._state = state
+        self._batch = batch
         self._number = next(node.question.ticks)
         self._open: set[Place] = set()
         self.content: State = cache(self._content)
@@ -186,7 +194,8 @@ class Tick:
 
     def _content(self, place: Place) -> SymbolicRelation:
         """Return the rows of a place in this tick: its state, arrivals, facts and `<=` rules."""
-        question, collection = self.node.question, place.collection
+        question = self.node.question
+        collection = place.collection
         if place.constant:
             return self.node.constants(place)
         require(not place.opaque, place.opaque)
@@ -209,7 +218,8 @@ class Tick:
 
         A row that is both added and deleted stays.
         """
-        question, collection = self.node.question, place.collection
+        question = self.node.question
+        collection = place.collection
         if all(rule.op == "<=" for rule in place.rules):
             return self.content(place)
         require(place.table or not place.loses_rows, f"a rule deletes from the scratch {place}")
