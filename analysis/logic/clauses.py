@@ -76,7 +76,9 @@ class Clause(NamedTuple):
 
         The given terms must not contain variables of this clause.
         """
-        free, pairs, tests = list(self.variables), [], []
+        free = list(self.variables)
+        pairs = []
+        tests = []
         for mine, theirs in zip(own, given, strict=True):
             if mine in free:
                 free.remove(mine)
@@ -128,7 +130,8 @@ class Encoder:
     """Whether to use fewer variables and axioms, and to translate more kinds of aggregates."""
 
     def __init__(self, nodes: Mapping[str, Sequence[str]] = {}) -> None:
-        self.theory, self.nodes = Theory(), nodes
+        self.theory = Theory()
+        self.nodes = nodes
         self.values = Values(self.theory, self.whole)
         self._bests: dict[object, Function] = {}
 
@@ -179,7 +182,8 @@ class Encoder:
         sorts = zip(plain_places(collection), self.sorts(collection), strict=True)
         at = {place: known.get(place) or self.theory.variable(sort) for place, sort in sorts}
         variables = [term for place, term in at.items() if place not in known]
-        plain, row = [*at.values()], []
+        plain = [*at.values()]
+        row = []
 
         def fresh(sort: Sort) -> Term:
             """Return a new variable of the clause."""
@@ -234,7 +238,9 @@ class Encoder:
 
         With `total`, the function gives the lattice's bottom for a key that has no row.
         """
-        theory, values, plain = self.theory, self.values, carrier(type_)
+        theory = self.theory
+        values = self.values
+        plain = carrier(type_)
         cells = [clause.row[place] for clause in clauses]
 
         def somewhere(test: Callable[[Value], Term]) -> Term:
@@ -256,7 +262,8 @@ class Encoder:
                 bottom = theory.define(xs, not_(somewhere(lambda cell: not_(cell.bottom))))
         elif entry := parts(plain, "MapUnion"):  # a map merges as a table of its entries does
             term = theory.function((x.sort for x in xs), "Real")
-            entries, longer = [], []
+            entries = []
+            longer = []
             for clause, cell, key in zip(clauses, cells, keys, strict=True):
                 for one in self._entries(cell):
                     variables = [*clause.variables, *one.variables]
@@ -391,7 +398,8 @@ class Encoder:
             ]
             if ready:
                 place, name, expr = max(ready, key=lambda one: firmness(one[2]))
-                scope.bound[name], holds[place] = scope.value(expr), TRUE
+                scope.bound[name] = scope.value(expr)
+                holds[place] = TRUE
             elif each:
                 place, literal = each[0]
                 elements = self.each(scope, literal)
@@ -410,8 +418,11 @@ class Encoder:
 
     def each(self, scope: Scope, literal: ir.Each) -> Clause:
         """Return the items over which `each` ranges.  Only those of a set or a map are known."""
-        values, source, count = self.values, scope.value(literal.source), len(literal.items)
-        element, entry = parts(source.type, "SetUnion"), parts(source.type, "MapUnion")
+        values = self.values
+        source = scope.value(literal.source)
+        count = len(literal.items)
+        element = parts(source.type, "SetUnion")
+        entry = parts(source.type, "MapUnion")
         if not element and not entry:
             row = [Value(self.theory.variable(), ANY) for _ in range(count)]
             there = values.unknown("each", [source, *row], BOOL).term
@@ -440,7 +451,8 @@ class Encoder:
     ) -> Term:
         """Return the formula that some row matches an atom whose variables are all bound."""
         rows = self.rows(collection, relation)
-        own, given = [], []
+        own = []
+        given = []
         for arg, value, column in zip(atom.args, rows.row, collection.columns, strict=True):
             mine = None if isinstance(arg, ir.Wild) else scope.value(arg)
             if mine and (mine.type, mine.bottom) == (value.type, FALSE) and value.term in rows[0]:
@@ -465,7 +477,8 @@ class Encoder:
             variables.append(self.theory.variable(sort))
             return variables[-1]
 
-        matches, row = Clause(variables, and_(*holds.values())), []
+        matches = Clause(variables, and_(*holds.values()))
+        row = []
         for place, (arg, column) in enumerate(zip(rule.args, head.columns, strict=True)):
             if not isinstance(arg, ir.Aggregate):
                 row.append(scope.column(arg, column.type))
@@ -484,7 +497,9 @@ class Encoder:
 
     def _aggregate(self, rule: ir.Rule, place: int, matches: Clause, scope: Scope) -> Value:
         """Return an aggregate of a group: its best value, or a function of its set of matches."""
-        theory, values, arg = self.theory, self.values, rule.args[place]
+        theory = self.theory
+        values = self.values
+        arg = rule.args[place]
         assert isinstance(arg, ir.Aggregate)
         plain = [scope.value(one) for one in rule.args if not isinstance(one, ir.Aggregate)]
         group = [term for value in plain for term in values.terms(value)]
@@ -526,7 +541,8 @@ class Encoder:
             ints = [x for x, term in zip(xs, group, strict=True) if Value(term, INT) in plain]
             counted = Clause(xs, member, [Value(ws[0], operands[0].type)])
             limits = [Clause((), TRUE, [Value(x, INT)]) for x in ints]
-            for limit in (scope.value(one) for one in _limits(rule, arg.value)):
+            for one_1_ in _limits(rule, arg.value):
+                limit = scope.value(one_1_)
                 if limit.type == INT and limit.is_certain and limit not in plain:
                     limits.append(matches.where(all_equal(group, xs))._replace(row=[limit]))
             self.bound_count(rule, place, counted, values.total("size", bag(*xs), sorts), limits)
@@ -575,8 +591,9 @@ class Encoder:
 def _limits(rule: ir.Rule, value: ir.Expr | None) -> Iterator[ir.Expr]:
     """Yield each variable `x` for which the rule has a condition such as `value <= x`."""
     tests = (one.test for one in rule.body if isinstance(one, ir.Condition))
-    for test in (one for whole in tests for one in conjuncts(whole)):
-        if isinstance(test, ir.Binary) and test.op in ("<", "<=", ">", ">="):
-            low, high = (test.left, test.right) if "<" in test.op else (test.right, test.left)
-            if low == value and isinstance(high, ir.Var):
-                yield high
+    for whole in tests:
+        for test in conjuncts(whole):
+            if isinstance(test, ir.Binary) and test.op in ("<", "<=", ">", ">="):
+                low, high = (test.left, test.right) if "<" in test.op else (test.right, test.left)
+                if low == value and isinstance(high, ir.Var):
+                    yield high

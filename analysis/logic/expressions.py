@@ -55,7 +55,8 @@ class Scope:
 
     def column(self, expr: ir.Expr, type_: ir.Type) -> Value:
         """Return the value of an expression as a column of this type holds it."""
-        values, plain = self.values, carrier(type_)
+        values = self.values
+        plain = carrier(type_)
         if isinstance(expr, ir.Const):
             return values.constant(expr.value, type_)
         if isinstance(expr, ir.SetExpr) and (element := parts(plain, "SetUnion")):
@@ -143,14 +144,16 @@ class Scope:
 
     def _when(self, expr: ir.When) -> Value:
         """Return one of two values, each converted to their common type."""
-        type_, holds = self._type(expr), self.truth(expr.test)
+        type_ = self._type(expr)
+        holds = self.truth(expr.test)
         yes, no = (self.column(side, type_) for side in (expr.then, expr.otherwise))
         bottom = FALSE if yes.bottom == no.bottom == FALSE else if_(holds, yes.bottom, no.bottom)
         return Value(if_(holds, yes.term, no.term), yes.type, bottom)
 
     def _merged(self, type_: ir.Type, left: ir.Expr, right: ir.Expr) -> Value:
         """Return `left | right`, which has the atoms of both sides."""
-        values, plain = self.values, carrier(type_)
+        values = self.values
+        plain = carrier(type_)
         sides = [self.column(side, type_) for side in (left, right)]
         merged = values.unknown(("|", type_), sides, type_, is_ordered(plain))
         if not isinstance(plain, ir.Lattice):
@@ -159,8 +162,10 @@ class Scope:
 
     def _binary(self, op: str, left: Value, right: Value) -> Value:
         """Return a comparison or a result of arithmetic.  It is exact only on ordered types."""
-        values, types = self.values, {left.type, right.type}
-        bottom, numbers = or_(left.bottom, right.bottom), types <= {*NUMBERS}
+        values = self.values
+        types = {left.type, right.type}
+        bottom = or_(left.bottom, right.bottom)
+        numbers = types <= {*NUMBERS}
         if op == "!=":
             return Value(not_(self._binary("==", left, right).term), BOOL)
         by_value = numbers or types == {INT, DECIMAL}
@@ -182,11 +187,13 @@ class Scope:
 
         `+`, `-` and scaling by a constant keep the order.
         """
-        theory, adds = self.values.theory, op in ("+", "-")
+        theory = self.values.theory
+        adds = op in ("+", "-")
         if op == "*" and is_positive_number(left.term):
             left, right = right, left
         one, other = (getattr(value.type, "name", "") for value in (left, right))
-        whole, numbers = one == other == "int" and op != "/", {one, other} <= {"int", "float"}
+        whole = one == other == "int" and op != "/"
+        numbers = {one, other} <= {"int", "float"}
         result = "int" if whole else "float" if numbers else ARITHMETIC.get((one, op, other))
         if not result or not (adds or (op in ("*", "/", "//") and is_positive_number(right.term))):
             return None
@@ -213,10 +220,13 @@ class Scope:
         A few methods are exact.  Any other is an unknown function, which is monotone if the method
         is marked so.
         """
-        values, declared = self.values, self._type(receiver)
-        own, given = self.value(receiver), [*map(self.value, args)]
+        values = self.values
+        declared = self._type(receiver)
+        own = self.value(receiver)
+        given = [*map(self.value, args)]
         if own.type == carrier(declared) and isinstance(declared, ir.Lattice):
-            element, entry = parts(own.type, "SetUnion"), parts(own.type, "MapUnion")
+            element = parts(own.type, "SetUnion")
+            entry = parts(own.type, "MapUnion")
             first = own.type if is_ordered(own.type) else (*element, *entry, ANY)[0]
             fits = [(one.type, one.bottom) for one in given] == [(first, FALSE)]
             if is_ordered(own.type) and name in ("value", "when_true"):

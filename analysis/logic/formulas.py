@@ -32,7 +32,8 @@ def apply(symbol: str, *args: Term, sort: Sort = "Bool") -> Term:
 
 def number(value: int | Fraction, sort: Sort = "Real") -> Term:
     """Return a numeral."""
-    top, bottom = abs(value.numerator), value.denominator
+    top = abs(value.numerator)
+    bottom = value.denominator
     text = str(top) if sort == "Int" else f"{top}.0" if bottom == 1 else f"(/ {top}.0 {bottom}.0)"
     return Term(f"(- {text})" if value < 0 else text, sort)
 

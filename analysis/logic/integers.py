@@ -119,10 +119,11 @@ class IntegerScope(Scope):
 
     def _binary(self, op: str, left: Value, right: Value) -> Value:
         """Return a comparison or arithmetic.  A `T | None` equals only the same T, or None."""
-        for one, other in ((left, right), (right, left)) if op == "==" else ():
-            if inner := _inside_optional(one.type):
-                if other.type in (inner, one.type) or other == self.values.constant(None, ANY):
-                    return Value(equal(one.term, self.values.cast(other, one.type).term), BOOL)
+        if op == "==":
+            for one, other in ((left, right), (right, left)):
+                if inner := _inside_optional(one.type):
+                    if other.type in (inner, one.type) or other == self.values.constant(None, ANY):
+                        return Value(equal(one.term, self.values.cast(other, one.type).term), BOOL)
         return super()._binary(op, left, right)
 
     def arithmetic(self, op: str, left: Value, right: Value) -> Value | None:
@@ -150,7 +151,9 @@ class IntegerEncoder(Encoder):
     It is not `lean`: other formulas could change the classes of operations.
     """
 
-    scope, whole, lean = IntegerScope, "Int", False
+    scope = IntegerScope
+    whole = "Int"
+    lean = False
 
     def __init__(self, for_examples: bool = False) -> None:
         super().__init__()
@@ -161,7 +164,8 @@ class IntegerEncoder(Encoder):
 
         The items of a list have its item type, and each index has one item.
         """
-        values, source = self.values, literal.source
+        values = self.values
+        source = literal.source
         numbered = source if isinstance(source, ir.Method) and source.name == ENUMERATED else None
         whole = scope.value(numbered.receiver if numbered else source)
         is_list = isinstance(whole.type, ir.Plain) and whole.type.name == "List"

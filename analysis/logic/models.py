@@ -31,7 +31,9 @@ class Model:
         """Return the numerals in the model, sorted: candidates for the values of its rows."""
         import z3
 
-        waiting, seen, found = [], set(), set()
+        waiting = []
+        seen = set()
+        found = set()
         for symbol in self._model.decls():
             meaning = self._model[symbol]
             if isinstance(meaning, z3.FuncInterp):

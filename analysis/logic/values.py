@@ -130,7 +130,8 @@ class Values:
     """Makes and compares values.  `whole` is the sort of ints."""
 
     def __init__(self, theory: Theory, whole: Sort) -> None:
-        self.theory, self.whole = theory, whole
+        self.theory = theory
+        self.whole = whole
         self.marks: set[ir.LatticeDecl] = set()
         """The user's lattices whose `monotone` marks some axiom relies on."""
         self._totals: list[tuple[Callable[..., Term], Sequence[Sort]]] = []
@@ -159,7 +160,8 @@ class Values:
 
     def constant(self, value: object, type_: ir.Type) -> Value:
         """Return a constant as a value of a column."""
-        plain, kind = carrier(type_), type(value)
+        plain = carrier(type_)
+        kind = type(value)
         if value is None and is_chain(type_):
             return Value(self._zero(self.sort(plain)), plain, TRUE)
         if isinstance(value, (str, bytes)) and plain == (STR if kind is str else BYTES):
@@ -330,10 +332,13 @@ class Values:
         total = theory.function(["Real"], self.whole, (name, *sorts))
         if theory.first_time((name, *sorts)):
             self._totals += [(total, sorts)] if name in ("size", "sum") else []
-            (i, j), w = theory.variables(["Real", "Real"]), theory.variables(sorts)
+            i, j = theory.variables(["Real", "Real"])
+            w = theory.variables(sorts)
             in_i, in_j = (theory.unknown("in", [one, *w], "Bool") for one in (i, j))
-            zero, one = number(0, self.whole), number(1, self.whole)
-            lost, both = and_(in_i, not_(in_j)), [total(i), total(j)]
+            zero = number(0, self.whole)
+            one = number(1, self.whole)
+            lost = and_(in_i, not_(in_j))
+            both = [total(i), total(j)]
             theory.assume(forall([i], or_(equal(total(i), zero), exists(w, in_i)), both[:1]))
             if name == "size":
                 grown = compare("<=", apply("+", total(i), one, sort=self.whole), total(j))
@@ -352,7 +357,9 @@ class Values:
         theory = self.theory
         for total, sorts in self._totals:
             if total is theory.function(["Real"], self.whole, ("size", *sorts)):
-                i, v, w = theory.variable(), theory.variables(sorts), theory.variables(sorts)
+                i = theory.variable()
+                v = theory.variables(sorts)
+                w = theory.variables(sorts)
                 both = (theory.unknown("in", [i, *one], "Bool") for one in (v, w))
                 two = exists(v + w, and_(*both, not_(all_equal(v, w))))
                 small = compare("<=", total(i), number(1, self.whole))
@@ -363,7 +370,8 @@ class Values:
         theory = self.theory
         while self._totals:
             total, sorts = self._totals.pop()
-            sets, w = theory.variables(["Real"] * 3), theory.variables(sorts)
+            sets = theory.variables(["Real"] * 3)
+            w = theory.variables(sorts)
             in_i, in_j, in_both = (theory.unknown("in", [one, *w], "Bool") for one in sets)
             other = exists(w, or_(and_(in_i, in_j), not_(equal(in_both, or_(in_i, in_j)))))
             i, j, both = map(total, sets)

@@ -25,7 +25,9 @@ def watched(interrupt: Callable[[], object], steps: int) -> Iterator[Event]:
 
     Time in which the process waits does not count, so a busy machine changes no answer.
     """
-    done, stuck, start = Event(), Event(), process_time()
+    done = Event()
+    stuck = Event()
+    start = process_time()
 
     def watch() -> None:
         while not done.wait(LOOK):
