@@ -44,7 +44,8 @@ class Calls:
         """Return the call of a function, or None if the claims do not expose the function."""
         if (name := self._names.get(python)) is None:
             return None
-        relation, theory = self.relations[name], self._values.theory
+        relation = self.relations[name]
+        theory = self._values.theory
         *parameters, result = relation.layout
         if isinstance(type_ := result.declared.type, ir.Lattice) and type_.name != "SetUnion":
             raise Untranslatable("a function that may return a bottom")

@@ -101,7 +101,8 @@ class Search:
             return _Reader(self.transition, self.solver).candidate()
 
     def _shrink(self) -> None:
-        transition, theory = self.transition, self.transition.theory
+        transition = self.transition
+        theory = self.transition.theory
         groups = [transition.arrivals, transition.before, transition.local]
         relations = [relation for group in groups for relation in group.values()]
         for relation in relations:
@@ -136,7 +137,8 @@ class Search:
 
 def _named_in_order(transition: Transition) -> Iterator[Term]:
     """Yield formulas that order the nodes by their names, which begin with their roles."""
-    theory, roles = transition.theory, transition.system.roles
+    theory = transition.theory
+    roles = transition.system.roles
 
     def is_a(role: str, node: Term) -> Term:
         if role in roles:
@@ -215,12 +217,14 @@ class _Reader:
         if isinstance(value, list):
             return tuple(map(self._value, value))
         assert isinstance(value, Term)
-        values, sorts = self._transition.relations.values, self._theory.sorts
+        values = self._transition.relations.values
+        sorts = self._theory.sorts
         if sorts.type_of(value.sort) is None:
             return self._values[self._solver.value(value)]
         if sorts.fields(value.sort):
             return self._value(values.opened(value))
-        shape, entries = sorts.keys(value.sort), sorts.entries(value.sort)
+        shape = sorts.keys(value.sort)
+        entries = sorts.entries(value.sort)
         possible = product(*map(self._theory.elements, sorts_in(shape)))
         found = {
             self._value(shaped(shape, iter(key))): shaped(
@@ -235,8 +239,10 @@ class _Reader:
 
     def _named(self, sort: Sort) -> list[Any]:
         """Return real values for the elements of a sort, in the same order if that is possible."""
-        theory, solver = self._theory, self._solver
-        kind, elements = theory.sorts.kind(sort), theory.elements(sort)
+        theory = self._theory
+        solver = self._solver
+        kind = theory.sorts.kind(sort)
+        elements = theory.elements(sort)
         if kind == "int" and sort in theory.ranks:
             return [int(solver.value(theory.ranks[sort](one))) for one in elements]
         literals = theory.literals.get(sort, {})

@@ -67,7 +67,8 @@ class _Reader:
         self._refusal = refusal
 
     def read(self, node: ast.expr) -> ir.Expr:
-        read, parameters = self.read, self._parameters
+        read = self.read
+        parameters = self._parameters
         match node:
             case ast.Constant(value):
                 return ir.Const(value)

@@ -134,7 +134,8 @@ class Matches:
 
     def _done(self, values: Sequence[Value]) -> Rows:
         """Return the matches so far as rows with these values, and reset the state."""
-        variables, theory = self._variables, self._theory
+        variables = self._variables
+        theory = self._theory
         unknown = [theory.gap(variables, "Bool", self._gap(one)) for one in self._missing]
         test = and_(*self._tests, *unknown)
         for box, meaning in self._boxes:
@@ -142,14 +143,18 @@ class Matches:
             theory.know(every(variables, implies(test, meaning)), (symbol, True))
         # A tick in which a call fails does not count as a step, so a node's calls have returned.
         # That does not hold for the claims, whose failing calls stop no run.
-        for returned in self._expressions.returned if self._here is not None else ():
-            results = uses_in(returned.text) - {
-                (one.text, s) for one in variables for s in (True, False)
-            }
-            called = (returned.text.lstrip("(").split()[0], True)
-            theory.know(every(variables, implies(test, returned)), *(results - {called}))
+        if self._here is not None:
+            for returned in self._expressions.returned:
+                results = uses_in(returned.text) - {
+                    (one.text, s) for one in variables for s in (True, False)
+                }
+                called = (returned.text.lstrip("(").split()[0], True)
+                theory.know(every(variables, implies(test, returned)), *(results - {called}))
         self._expressions.returned.clear()
-        self._variables, self._tests, self._missing, self._boxes = [], [], [], []
+        self._variables = []
+        self._tests = []
+        self._missing = []
+        self._boxes = []
         return Rows(variables, test, values, self._bound)
 
     # ------------------------------------------------------------------ the body
@@ -190,7 +195,8 @@ class Matches:
         For example, 1.0 of type `Any` matches the int 1.
         """
         values = self._values
-        given, column = values.opened(given), values.opened(column)
+        given = values.opened(given)
+        column = values.opened(column)
         if isinstance(given, list) and isinstance(column, list):
             return any(map(self._may_be_converted, given, column))
         is_exact = isinstance(column, Term) and values.kind(column) in ("str", "Any")
@@ -250,9 +256,11 @@ class Matches:
         return not_(some(variables, and_(has, *same)))
 
     def _each(self, literal: ir.Each) -> None:
-        values, opaque = self._values, self._values.opaque
+        values = self._values
+        opaque = self._values.opaque
         whole = self._expressions.value(literal.source, self._bound)
-        source, (item, *entry) = values.members(whole), literal.items
+        source = values.members(whole)
+        item, *entry = literal.items
         is_map = isinstance(whole, Term) and bool(values.sorts.entries(whole.sort))
         if isinstance(whole, Term) and (is_map or values.is_any(whole)):
             source = Members(opaque.key_shape(whole), partial(opaque.has, whole))
@@ -301,8 +309,10 @@ class Matches:
 
         A set is treated as a map whose values are empty.
         """
-        (sort,), sorts = sorts_in(column.shape), self._theory.sorts
-        keys, entries = sorts.keys(sort), sorts.entries(sort)
+        (sort,) = sorts_in(column.shape)
+        sorts = self._theory.sorts
+        keys = sorts.keys(sort)
+        entries = sorts.entries(sort)
         pairs = value.items if isinstance(value, ListedMap) else [(one, []) for one in value.items]
         fit = partial(self._values.fit, box=self._box)
         return ListedMap([(fit(key, keys), fit(entry, entries)) for key, entry in pairs])
@@ -352,7 +362,8 @@ class Matches:
         matches = self._done([value for _, value in merging])
         grouped = self._relations.union(tuple(column for column, _ in merging), [matches])
         groups = self._relations.rows(grouped)
-        self._variables, self._tests = list(groups.variables), [groups.test]
+        self._variables = list(groups.variables)
+        self._tests = [groups.test]
         rows = self._done(
             [
                 self._result(arg, value, column) if isinstance(arg, ir.Aggregate) else value
@@ -395,7 +406,8 @@ class Matches:
         """
         match self._rule.args, self._rule.body:
             case [ir.Aggregate("collect", value) as arg], [ir.Atom(name, [ir.Var() as node])]:
-                sorts, shape = self._theory.sorts, layout[0].shape
+                sorts = self._theory.sorts
+                shape = layout[0].shape
                 if name in self._rosters and not isinstance(shape, list) and sorts.is_any(shape):
                     key = "collect", self._rosters[name], _pattern(value, node)
                     items = self._collected(arg, layout[0], ())

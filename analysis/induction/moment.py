@@ -49,7 +49,8 @@ class Moment:
         return self._now[name]
 
     def _translated(self, collection: ir.Collection) -> SymbolicRows:
-        name, relations = collection.name, self._relations
+        name = collection.name
+        relations = self._relations
         if collection.kind == "roster":
             return SymbolicRows(self._part.layout(name), relations.theory.role(collection.role), {})
         if name in self._part.arbitrary:
@@ -62,15 +63,20 @@ class Moment:
 
     def contributions(self, name: str) -> Iterator[tuple[ir.Span, Rows]]:
         """Yield the rows that rules and facts add to a collection in this tick."""
-        part, layout = self._part, self._part.layout(name)
+        part = self._part
+        layout = self._part.layout(name)
         is_table = part.collections[name].kind == "table"
         for rule in part.rules(name, "<="):
             if rule.name in part.recursive:
                 yield rule.span, self._any(name, rule.span, "recursion")
             else:
                 yield rule.span, self.derived(rule, layout)
-        for rule in () if is_table or part.is_staged(name) else part.rules(name, "<+"):
-            yield rule.span, self._any(name, rule.span, "`<+` into a collection that is no table")
+        if not is_table and not part.is_staged(name):
+            for rule in part.rules(name, "<+"):
+                yield (
+                    rule.span,
+                    self._any(name, rule.span, "`<+` into a collection that is no table"),
+                )
         for facts in part.source.program.facts:
             if facts.collection == name and facts.at is not None:
                 yield facts.span, self._any(name, facts.span, "facts with `at`")
@@ -82,9 +88,10 @@ class Moment:
 
     def _facts(self, name: str) -> Iterator[tuple[ir.Span, Rows]]:
         for facts in self._part.source.program.facts:
-            for row in facts.rows if facts.collection == name and facts.at is None else ():
-                rule = ir.Rule("", name, tuple(map(ir.Const, row)), "<=", (), span=facts.span)
-                yield facts.span, self.derived(rule, self._part.layout(name))
+            if facts.collection == name and facts.at is None:
+                for row in facts.rows:
+                    rule = ir.Rule("", name, tuple(map(ir.Const, row)), "<=", (), span=facts.span)
+                    yield facts.span, self.derived(rule, self._part.layout(name))
 
     def derived(self, rule: ir.Rule, layout: Layout, *also: ir.Literal) -> Rows:
         """Return the rows that a rule derives.  `also` are further literals of its body."""
@@ -105,7 +112,9 @@ class Moment:
         return self._next[name]
 
     def _changed(self, name: str) -> SymbolicRows:
-        part, relations, layout = self._part, self._relations, self._part.layout(name)
+        part = self._part
+        relations = self._relations
+        layout = self._part.layout(name)
         inserted = [self.derived(rule, layout) for rule in part.rules(name, "<+")]
         if part.is_staged(name):
             return self._union(name, inserted)
@@ -137,7 +146,8 @@ class Moment:
         return self.derived(rule, keys, ir.Atom(rule.head, args))
 
     def _union(self, name: str, parts: list[Rows]) -> SymbolicRows:
-        relations, remote = self._relations, name in self._part.remote
+        relations = self._relations
+        remote = name in self._part.remote
         relation = relations.union(self._part.layout(name), parts, remote)
         # A tick with a key conflict fails, so it is no step.
         if self._here is not None and (unique := relations.one_row_per_key(relation)) != TRUE:

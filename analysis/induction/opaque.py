@@ -58,7 +58,8 @@ class Opaque:
 
         `parts` are its accessor functions, one for each term.
         """
-        theory, sorts = self._theory, [one.sort for one in terms]
+        theory = self._theory
+        sorts = [one.sort for one in terms]
         make = self._symbol(key, sorts, sort)
         if theory.bounds is None and theory.first_time(("opaque", key, sort, *sorts)):
             items = theory.variables(sorts)
@@ -145,7 +146,8 @@ class Opaque:
         sets has a node that is not in the list.  Each member names at most one node: the one in the
         item that rules read as an address.
         """
-        theory, any_ = self._theory, self._sorts.any
+        theory = self._theory
+        any_ = self._sorts.any
         for place in self._node_places:
             one, other, members, member, node = theory.variables([sort, sort, any_, any_, NODE])
             named = self._reader(NODE)(member if place is None else self.item(member, place))

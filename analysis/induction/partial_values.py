@@ -29,7 +29,8 @@ class PartialValues:
     """Names the values of one partial model.  `roles` has the nodes that were named so far."""
 
     def __init__(self, transition: Transition, points: Points) -> None:
-        self._theory, self._sorts = transition.theory, transition.system.sorts
+        self._theory = transition.theory
+        self._sorts = transition.system.sorts
         self._values = transition.relations.values
         self._points = points
         self._elements = {
@@ -48,7 +49,8 @@ class PartialValues:
 
     def rows(self, relation: SymbolicRows) -> Iterator[list[str]]:
         """Yield the rows that a relation is known to have."""
-        layout, cells = relation.layout, relation.cells
+        layout = relation.layout
+        cells = relation.cells
         plain = [one.shape for one in layout if one.form == "plain"]
         for key in self._holding(relation.has, plain):
             terms = iter(key)
@@ -103,7 +105,8 @@ class PartialValues:
     # --------------------------------------------------------------------- names
 
     def _described(self, term: Term) -> str:
-        kind, type_ = self._sorts.kind(term.sort), self._sorts.type_of(term.sort)
+        kind = self._sorts.kind(term.sort)
+        type_ = self._sorts.type_of(term.sort)
         if term.sort == NODE:
             return self._node(term)
         if kind == "int" and (rank := self._rank(term)) is not None:
@@ -128,7 +131,8 @@ class PartialValues:
 
     def _container(self, term: Term) -> str:
         opaque = self._values.opaque
-        keys, entries = self._sorts.keys(term.sort), self._sorts.entries(term.sort)
+        keys = self._sorts.keys(term.sort)
+        entries = self._sorts.entries(term.sort)
         return _set_text(
             self.text(shaped(keys, iter(key)))
             + (f": {self.text(shaped(entries, iter(opaque.entry(term, key))))}" if entries else "")

@@ -105,7 +105,8 @@ class Prover:
         self._satisfiable: set[str] = set()
 
     def _translated(self, step: Step, size: Size | None = None) -> Transition:
-        system, version = self._system, self._system.sorts.version
+        system = self._system
+        version = self._system.sorts.version
         transition = Transition(system, step, size.bounds(system) if size else None)
         assert system.sorts.version == version, "the sorts were not settled"
         return transition
@@ -115,7 +116,8 @@ class Prover:
         self._check_assumptions()
         invariants = self._claims.invariants
         failed = {answer.invariant: answer for answer in self.failures()}
-        causes, before = list(failed), 0
+        causes = list(failed)
+        before = 0
         while len(failed) > before:
             before = len(failed)
             held = [name for name in invariants if name not in failed]
@@ -187,7 +189,8 @@ class Prover:
         Such an invariant is added to `implied`.  The invariants in `implied` are never used to
         imply another one, because that reasoning could be circular.
         """
-        name, transition = question.goal.invariant, self._transition(question.step)
+        name = question.goal.invariant
+        transition = self._transition(question.step)
         if name in implied:
             return True
         if self._refutes(transition, question.goal.violated, transition.premises(held), stage):
@@ -205,7 +208,8 @@ class Prover:
     def _was_proved(self, question: StepGoal, stages: Sequence[Stage]) -> bool:
         """Return whether the cache has a proof from a later stage, so that no search is needed."""
         transition = self._transition(question.step)
-        goal, premises = question.goal.violated, transition.premises(self._claims.invariants)
+        goal = question.goal.violated
+        premises = transition.premises(self._claims.invariants)
         return any(self._refutes(transition, goal, premises, one, recall) for one in stages)
 
     def _refutes(
@@ -235,24 +239,29 @@ class Prover:
         """Return a counterexample to a goal that the reference evaluator confirms, or None."""
         step, number, _ = question
         too_large: list[Size] = []
-        for size in (size for one in STAGES[: stage + 1] for size in one.sizes):
-            if (question, size) in self._tried or any(all(map(ge, size, x)) for x in too_large):
-                continue
-            if (search := self._search(step, size)).size > STAGES[stage].largest:
-                too_large.append(size)
-                continue
-            self._tried.add((question, size))
-            goal = search.transition.goals[number]
-            self._show(f"looking for a state in which {step} breaks {goal.invariant}")
-            if (candidate := search.find(goal.violated, SEARCH_STEPS)) is None:
-                continue
-            replay = self._replay(candidate)
-            if replay is None or replay.violated_before or goal.invariant not in replay.violated:
-                continue
-            if replay.violated.keys().isdisjoint(self._claims.assumptions):
-                return InvariantResult(
-                    goal.invariant, "broken", step, goal.rule, (candidate, replay)
-                )
+        for one_1_ in STAGES[: stage + 1]:
+            for size in one_1_.sizes:
+                if (question, size) in self._tried or any(all(map(ge, size, x)) for x in too_large):
+                    continue
+                if (search := self._search(step, size)).size > STAGES[stage].largest:
+                    too_large.append(size)
+                    continue
+                self._tried.add((question, size))
+                goal = search.transition.goals[number]
+                self._show(f"looking for a state in which {step} breaks {goal.invariant}")
+                if (candidate := search.find(goal.violated, SEARCH_STEPS)) is None:
+                    continue
+                replay = self._replay(candidate)
+                if (
+                    replay is None
+                    or replay.violated_before
+                    or goal.invariant not in replay.violated
+                ):
+                    continue
+                if replay.violated.keys().isdisjoint(self._claims.assumptions):
+                    return InvariantResult(
+                        goal.invariant, "broken", step, goal.rule, (candidate, replay)
+                    )
         return None
 
     def _check_assumptions(self) -> None:

@@ -30,8 +30,9 @@ def every(variables: Sequence[Term], body: Term, asked: Sequence[Term] = ()) -> 
     trigger = [one for one in trigger if wanted & uses_in(one.text)]
     is_complete = wanted <= {use for one in trigger for use in uses_in(one.text)}
     formula = forall(others, body, trigger if is_complete else ())
-    for one in (one for one in variables if one.sort == "Bool"):
-        formula = and_(let([(one, TRUE)], formula), let([(one, FALSE)], formula))
+    for one in variables:
+        if one.sort == "Bool":
+            formula = and_(let([(one, TRUE)], formula), let([(one, FALSE)], formula))
     return formula
 
 
@@ -60,8 +61,9 @@ def _text(tree: Tree) -> str:
 
 def some(variables: Sequence[Term], body: Term) -> Term:
     """Return an existential formula, in which both cases of each bool are spelled out."""
-    for one in (one for one in variables if one.sort == "Bool"):
-        body = or_(let([(one, TRUE)], body), let([(one, FALSE)], body))
+    for one in variables:
+        if one.sort == "Bool":
+            body = or_(let([(one, TRUE)], body), let([(one, FALSE)], body))
     return exists([one for one in variables if one.sort != "Bool"], body)
 
 
@@ -150,10 +152,12 @@ class Expansion:
                 return self._expanded(body, commands)
             case ["forall" | "exists" as quantifier, list(binders), body]:
                 body, size = self._expanded(body, commands)
-                for name in (cast(str, binder[0]) for binder in reversed(binders)):
+                for binder in reversed(binders):
+                    name = cast(str, binder[0])
                     if name not in (free := list(dict.fromkeys(self._free(body)))):
                         continue
-                    symbol, self._defined = f"q{self._defined}", self._defined + 1
+                    symbol = f"q{self._defined}"
+                    self._defined = self._defined + 1
                     parameters = " ".join(f"({one} {self._sorts[one]})" for one in free)
                     commands.append(f"(define-fun {symbol} ({parameters}) Bool {_text(body)})")
                     elements = self._elements[self._sorts[name]]

@@ -81,7 +81,8 @@ class Rows:
 
 def hidden(column: Column) -> Hidden:
     """Return the value of a hidden column."""
-    name, type_ = column.declared.name, type_text(column.declared.type)
+    name = column.declared.name
+    type_ = type_text(column.declared.type)
     return Hidden(f"the column `{name}` of type {type_}")
 
 
@@ -109,7 +110,8 @@ class Relations:
 
     def free(self, layout: Layout) -> SymbolicRows:
         """Return a relation that may hold any rows of its types."""
-        theory, key = self.theory, self.key_of(layout)
+        theory = self.theory
+        key = self.key_of(layout)
         cells: dict[int, Cell] = {}
         for place, column in enumerate(layout):
             if column.form in ("chain", "container"):
@@ -185,15 +187,17 @@ class Relations:
 
         If the column has no directions in `rising`, the result is any one of the values.
         """
-        theory, key = self.theory, self.key_of(layout)
+        theory = self.theory
+        key = self.key_of(layout)
         symbols = [theory.over(key, sort) for sort in sorts_in(column.shape)]
         cell = _chain_cell(column.shape, symbols)
         best = [*key, *terms_in(cell(key))]
         sources = (_extended(rows, one).gives(best) for rows, one in given)
         laws = [every(key, implies(has(*key), or_(*sources)))]
-        for rows, value in given if column.rising else ():
-            bounded = self._is_below(terms_in(value), terms_in(cell(rows.terms)), column)
-            laws.append(every(rows.variables, implies(rows.test, bounded)))
+        if column.rising:
+            for rows, value in given:
+                bounded = self._is_below(terms_in(value), terms_in(cell(rows.terms)), column)
+                laws.append(every(rows.variables, implies(rows.test, bounded)))
         for symbol in symbols:
             theory.know(and_(*laws), true(symbol), remote=remote)
         return cell
@@ -215,17 +219,24 @@ class Relations:
         remote: bool,
     ) -> Cell:
         """Return the merge of some maps or sets: all their keys, each with its best value."""
-        theory, opaque, key = self.theory, self.values.opaque, self.key_of(layout)
+        theory = self.theory
+        opaque = self.values.opaque
+        key = self.key_of(layout)
         (sort,) = sorts_in(column.shape)
-        merge, laws, sources = theory.over(key, sort), [], []
-        for rows, inner, entry in (one for pair in given for one in self._entries(*pair)):
-            whole = merge(*rows.terms)
-            kept = self._is_below(entry, opaque.entry(whole, inner), column)
-            laws.append(
-                every(rows.variables, implies(rows.test, and_(opaque.has(whole, inner), kept)))
-            )
-            sources.append(_extended(rows, [*inner, *entry]))
-        whole, inner = merge(*key), terms_in(self.values.fresh(theory.sorts.keys(sort)))
+        merge = theory.over(key, sort)
+        laws = []
+        sources = []
+        for pair in given:
+            for one_1_ in self._entries(*pair):
+                rows, inner, entry = one_1_
+                whole = merge(*rows.terms)
+                kept = self._is_below(entry, opaque.entry(whole, inner), column)
+                laws.append(
+                    every(rows.variables, implies(rows.test, and_(opaque.has(whole, inner), kept)))
+                )
+                sources.append(_extended(rows, [*inner, *entry]))
+        whole = merge(*key)
+        inner = terms_in(self.values.fresh(theory.sorts.keys(sort)))
         wanted = [*key, *inner, *opaque.entry(whole, inner)]
         was_given = or_(*(one.gives(wanted) for one in sources))
         laws.append(
@@ -252,7 +263,8 @@ class Relations:
         if isinstance(container, ListedMap):
             yield from ((rows, terms_in(key), terms_in(value)) for key, value in container.items)
             return
-        (whole,), opaque = terms_in(container), self.values.opaque
+        (whole,) = terms_in(container)
+        opaque = self.values.opaque
         key = terms_in(self.values.fresh(opaque.key_shape(whole)))
         test = and_(rows.test, opaque.has(whole, key))
         yield Case([*rows.variables, *key], test, rows.terms), key, opaque.entry(whole, key)

@@ -49,7 +49,8 @@ def scene_of(claims: CompiledClaims, invariant: str, candidate: Candidate, repla
     for places, tables in (before, candidate.local), (after, replay.local):
         if local := _lines(tables):
             places.setdefault(candidate.node, []).extend(local)
-    removed, added = _without(before, after), _without(after, before)
+    removed = _without(before, after)
+    added = _without(after, before)
     return Scene(
         "" if kind == "start" else candidate.node,
         candidate.step.taken_by(candidate.node),
@@ -76,9 +77,11 @@ def _by_place(claims: CompiledClaims, state: Tables) -> dict[str, list[str]]:
     for name, rows in state.items():
         for row in _sorted(rows):
             if kinds.get(name, "channel") == "channel":
-                place, text = SENT if name in kinds else REMEMBERED, row_text(name, row)
+                place = SENT if name in kinds else REMEMBERED
+                text = row_text(name, row)
             else:
-                place, text = row[0], row_text(name, row[1:])
+                place = row[0]
+                text = row_text(name, row[1:])
                 text += "" if kinds[name] == "table" else f" as {kinds[name]}"
             places.setdefault(place, []).append(text)
     return places

@@ -12,7 +12,8 @@ from bloomish.ir.errors import where
 Row = tuple[Any, ...]
 Tables = Mapping[str, Sequence[Row]]
 Word = Literal["proved", "broken", "unknown"]
-SENT, REMEMBERED = "sent so far", "tables of the claims"
+SENT = "sent so far"
+REMEMBERED = "tables of the claims"
 
 
 @dataclass(frozen=True)

@@ -33,7 +33,8 @@ from bloomish.analysis.logic.formulas import (
 
 Test = Callable[[Sequence[Term]], Term]
 """Says whether these terms are an element of a set."""
-ZERO, ONE = number(0, "Int"), number(1, "Int")
+ZERO = number(0, "Int")
+ONE = number(1, "Int")
 
 
 @dataclass(frozen=True)
@@ -77,7 +78,8 @@ class Sizes:
     def _size(
         self, member: Function, key: Sequence[Term], elements: Sequence[Sort], is_roster: bool
     ) -> Term:
-        theory, name = self._theory, member().text
+        theory = self._theory
+        name = member().text
         if theory.bounds is not None:
             possible = product(*map(theory.elements, elements))
             ones = (if_(member(*key, *element), ONE, ZERO) for element in possible)
@@ -133,7 +135,9 @@ class Sizes:
             self._state(law, [one], [family], remote=True)
 
     def _about_two(self, family: Family, other_family: Family) -> None:
-        one, other, both = self._any_of(family), self._any_of(other_family), [family, other_family]
+        one = self._any_of(family)
+        other = self._any_of(other_family)
+        both = [family, other_family]
         by_one, by_two = self._differences(one, other, family.elements)
         self._state(by_one, [one, other], both, remote=family.is_roster)
         self._state(by_two, [one, other], both, remote=True)

@@ -65,15 +65,16 @@ def _wishes(
     yield [and_(*_only_nodes(transition, nodes[: size + 1])) for size in range(len(nodes))]
     symbols = {symbol for one in question for symbol, _ in uses_in(one.text)}
     groups = (transition.arrivals, transition.before, transition.local, transition.scratches)
-    for relation in (relation for group in groups for relation in group.values()):
-        key, other = (transition.relations.key_of(relation.layout) for _ in range(2))
-        if symbols.isdisjoint(symbol for symbol, _ in uses_in(relation.has(*key).text)):
-            continue
-        both = and_(relation.has(*key), relation.has(*other))
-        yield [
-            every(key, not_(relation.has(*key))),
-            every([*key, *other], implies(both, all_equal(key, other))),
-        ]
+    for group in groups:
+        for relation in group.values():
+            key, other = (transition.relations.key_of(relation.layout) for _ in range(2))
+            if symbols.isdisjoint(symbol for symbol, _ in uses_in(relation.has(*key).text)):
+                continue
+            both = and_(relation.has(*key), relation.has(*other))
+            yield [
+                every(key, not_(relation.has(*key))),
+                every([*key, *other], implies(both, all_equal(key, other))),
+            ]
 
 
 def _only_nodes(transition: Transition, nodes: Sequence[Term]) -> Iterator[Term]:
@@ -117,7 +118,8 @@ def _scene(transition: Transition, values: PartialValues, rows: Rows, is_step: b
         derived = [f"{one} in this tick" for one in lines(transition.scratches)]
         after[node] = derived + after.get(node, [])
     added = {at: [one for one in new if one not in before.get(at, ())] for at, new in after.items()}
-    step, arrives = transition.step.taken_by(node) if is_step else "", lines(transition.arrivals)
+    step = transition.step.taken_by(node) if is_step else ""
+    arrives = lines(transition.arrivals)
     return Scene(node, step, values.roles, _filled(before), arrives, {}, _filled(added), matched)
 
 

@@ -121,8 +121,9 @@ class Transition:
         self.given = [*self._roles(), *_hold(later, system.claims.assumptions).values()]
         """The formulas that hold of the step even if no invariant is assumed."""
         for name, holds in _hold(earlier, system.claims.guidance.contracts).items():
-            for one in (one for one in called if one in judge.behind([name])):
-                self.theory.know(holds, true(called[one].has))  # only for questions with a call
+            for one in called:
+                if one in judge.behind([name]):
+                    self.theory.know(holds, true(called[one].has))  # only for questions with a call
         lemmas = system.claims.guidance.lemmas.values()
         used = dict.fromkeys(name for one in lemmas if not one.is_implied for name in one.after)
         self.holds_after = _hold(later, used)
@@ -149,7 +150,8 @@ class Transition:
 
     def _roles(self) -> Iterator[Term]:
         """Yield the formulas that each role has a node, and that no node has two roles."""
-        theory, node = self.theory, self.theory.variable(NODE)
+        theory = self.theory
+        node = self.theory.variable(NODE)
         for role in self.system.roles:
             yield theory.role(role)(self.here if role == self.step.role else theory.constant(NODE))
         for one, other in combinations(map(theory.role, self.system.roles), 2):
@@ -173,7 +175,8 @@ class Transition:
 
     def _at_tick_start(self, collection: ir.Collection) -> SymbolicRows | None:
         """Return the rows of a collection when the tick begins: stored rows, or arrivals."""
-        part, name = self.system.roles[self.step.role], collection.name
+        part = self.system.roles[self.step.role]
+        name = collection.name
         observed = part.observed.get(name)
         if collection.kind == "table" or part.is_staged(name):
             if observed is not None:
@@ -215,9 +218,9 @@ class Transition:
                 parts = [self.relations.rows(old), *events]
                 yield observed.name, self.relations.union(old.layout, parts)
         self.scratches = tick.scratches()
-        for name, collection in (
-            part.collections.items() if whole and self.step.kind == "tick" else ()
-        ):
+        if not whole or self.step.kind != "tick":
+            return
+        for name, collection in part.collections.items():
             tick.now(name)
             self._sent(tick, name)
             if collection.kind == "table":
@@ -226,12 +229,13 @@ class Transition:
 
     def _at_start(self, observed: Observed) -> SymbolicRows:
         parts = []
-        for role, name in observed.sources.items() if observed.kind == "table" else ():
-            node = self.theory.variable(NODE)
-            moment = self._moment(self.system.roles[role], lambda one: None, node)
-            rows = self.relations.rows(moment.initial(name))
-            test = and_(self.theory.role(role)(node), rows.test)
-            parts.append(Rows([node, *rows.variables], test, [node, *rows.values]))
+        if observed.kind == "table":
+            for role, name in observed.sources.items():
+                node = self.theory.variable(NODE)
+                moment = self._moment(self.system.roles[role], lambda one: None, node)
+                rows = self.relations.rows(moment.initial(name))
+                test = and_(self.theory.role(role)(node), rows.test)
+                parts.append(Rows([node, *rows.variables], test, [node, *rows.values]))
         return self.relations.union(self.before[observed.name].layout, parts)
 
     def _table_after(self, tick: Moment, observed: Observed, name: str) -> SymbolicRows | None:
@@ -258,7 +262,8 @@ class Transition:
         Any tick may end with a sync.  A tick must sync if it changes a durable table that is not
         regained.
         """
-        part, relations = self.system.roles[self.step.role], self.relations
+        part = self.system.roles[self.step.role]
+        relations = self.relations
         syncs = self.theory.function((), "Bool", key="syncs")
         if self.theory.first_time("syncs"):
             regained = regained_tables(part.source.program)
@@ -280,7 +285,8 @@ class Transition:
 
     def _is_within(self, one: SymbolicRows, other: SymbolicRows) -> Term:
         """Return the formula that each row of `one` is in `other`, ignoring hidden columns."""
-        key, values = self.relations.key_of(one.layout), self.relations.values
+        key = self.relations.key_of(one.layout)
+        values = self.relations.values
         same = (
             TRUE
             if one.layout[at].form == "hidden"
@@ -292,7 +298,8 @@ class Transition:
     def _changed_here(self, old: SymbolicRows, new: SymbolicRows) -> SymbolicRows:
         """Return the table of all nodes, in which the node `here` has new rows."""
 
-        own, others = self.relations.key_of(new.layout), self.relations.key_of(old.layout)
+        own = self.relations.key_of(new.layout)
+        others = self.relations.key_of(old.layout)
         parts = [
             Case(own, new.has(*own), [self.here, *own]),
             Case(others, and_(old.has(*others), not_(equal(others[0], self.here))), others),
@@ -312,13 +319,15 @@ class Transition:
 
         The laws of opaque values need such symbols as their triggers.
         """
-        column, theory = layout[place], self.theory
+        column = layout[place]
+        theory = self.theory
         if column.form not in ("chain", "container") or not theory.sorts.wholes:
             return cell
         key = self.relations.key_of(layout)
         symbols = [theory.over(key, sort) for sort in sorts_in(column.shape)]
         for symbol, term in zip(symbols, terms_in(cell(key)), strict=True):
-            for trigger in (symbol, has) if column.form == "container" else (symbol,):
+            triggers = (symbol, has) if column.form == "container" else (symbol,)
+            for trigger in triggers:
                 theory.know(forall(key, equal(symbol(*key), term), [trigger(*key)]), true(symbol))
         return lambda terms: shaped(column.shape, (symbol(*terms) for symbol in symbols))
 
@@ -337,7 +346,8 @@ class Transition:
 
     def _events(self, tick: Moment, observed: Observed, name: str) -> list[Rows]:
         """Return the rows that the step adds to a history."""
-        part, layout = self.system.roles[self.step.role], self.before[observed.name].layout
+        part = self.system.roles[self.step.role]
+        layout = self.before[observed.name].layout
         if self.step.kind != ("wipe" if observed.view == "lost" else "tick"):
             return []
         if observed.view == "lost":
@@ -360,7 +370,8 @@ class Transition:
     def _sent(self, tick: Moment, name: str) -> list[Rows]:
         """Return the rows that the tick sends on a channel."""
         part = self.system.roles[self.step.role]
-        rules, program = part.rules(name, "<~"), part.source.program
+        rules = part.rules(name, "<~")
+        program = part.source.program
         layout: Layout = part.event_layout(name)
         if rule := next((one for one in rules if one.name in part.flattening), None):
             gap = Gap(name, rule.span, "a set in a column of `Any`, which arrives as a tuple")

@@ -160,7 +160,8 @@ class System:
 
     def writers(self, role: str, claim: ir.Span) -> list[ir.Span]:
         """Return a role's rules that change a collection which the rule at `claim` reads."""
-        part, rules = self.roles[role], self.judge.source.program.rules
+        part = self.roles[role]
+        rules = self.judge.source.program.rules
         atoms = (atom for rule in rules if rule.span == claim for atom in atoms_of(rule))
         read = self.judge.behind(atom.collection for atom in atoms)
         heads = {one.sources.get(role) for one in self.claims.observed if one.name in read}

@@ -174,7 +174,8 @@ class StepTheory(Theory):
             self.sorts.note_ordered(sort)
             rank = self.ranks[sort] = self.function([sort], "Int")
             if self.bounds is None:
-                one, inverse = self.variable(sort), self.function(["Int"], sort)
+                one = self.variable(sort)
+                inverse = self.function(["Int"], sort)
                 self.know(forall([one], equal(inverse(rank(one)), one), [rank(one)]), true(rank))
             elif self.sorts.kind(sort) == "int":
                 for low, high in pairwise(self.elements(sort)):
@@ -189,7 +190,8 @@ class StepTheory(Theory):
         self.sorts.note_constant(sort, value)
         others = self.literals.setdefault(sort, {})
         if value not in others:
-            new, rank = self.function((), sort), self.rank(sort)
+            new = self.function((), sort)
+            rank = self.rank(sort)
             if isinstance(value, int):
                 self.know(equal(rank(new()), number(value, "Int")), true(new), true(rank))
             elif value == "":

@@ -221,7 +221,8 @@ class Values:
             if self.sorts.fields(sort):
                 self._order_records(sort)
                 continue
-            whole, key = self.theory.variable(sort), terms_in(self.fresh(self.sorts.keys(sort)))
+            whole = self.theory.variable(sort)
+            key = terms_in(self.fresh(self.sorts.keys(sort)))
             # This call declares the symbols through which a counterexample is read.
             self.opaque.has(whole, key)
             if not self.opaque.entry(whole, key) and self.sorts.keys(sort) == NODE:
@@ -232,7 +233,8 @@ class Values:
 
         In a theory with bounds, they are ordered by all fields.
         """
-        theory, symbols = self.theory, self.opaque.field_symbols(sort)
+        theory = self.theory
+        symbols = self.opaque.field_symbols(sort)
         one, other = theory.variables([sort, sort])
         if not symbols or not all(self.sorts.has_order(field(one).sort) for field in symbols):
             return
@@ -284,7 +286,8 @@ class Values:
         """Return `left < right`, or `left <= right`.  Tuples compare item by item."""
         if isinstance(left, list) or isinstance(right, list):
             return self.in_order(list(self._pairs(left, right)), or_equal)
-        kind, symbol = self.kind(left), "<=" if or_equal else "<"
+        kind = self.kind(left)
+        symbol = "<=" if or_equal else "<"
         if kind not in ORDERED and not (isinstance(left, Term) and self.sorts.has_order(left.sort)):
             raise Untranslatable(f"the order of {kind}")
         if isinstance(left, Constant) or isinstance(right, Constant):
