@@ -118,7 +118,8 @@ class _Widening:
                 if unit.id == self.sending.id:
                     added = tuple(_expr(unit.rule.args[number]) for number in self.missing)
                 elif derives and not named and not atom.negated:
-                    added, named = variables, True
+                    added = variables
+                    named = True
                 body[use.index] = replace(atom, args=(*atom.args, *added))
         head = (*unit.rule.args, *values) if derives else unit.rule.args
         return replace(unit.rule, args=head, body=tuple(body))

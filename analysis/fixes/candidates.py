@@ -69,7 +69,8 @@ def _declare_lattices(system: System, unit: Unit) -> Iterator[Fix]:
     for column in range(len(system.nodes[unit.head].columns)):
         _find_rising(system, (unit.head, column), here, frozenset())
     everywhere = _copies(system, here)
-    for places in (here, everywhere) if everywhere != here else (here,):
+    place_sets = (here, everywhere) if everywhere != here else (here,)
+    for places in place_sets:
         if places and all(_is_rising(system, place, places) for place in places):
             yield _declaring(system, places)
 

@@ -115,10 +115,13 @@ def _parts(system: System, unit: Unit) -> Iterator[frozenset[str]]:
     if len(unit.positives) > 1:
         yield from (_names(use.atom.args) for use in unit.positives)
     steps = (reader for reader in system.readers[unit.head] if reader.op == "<+-" != unit.op)
-    for use in (use for step in steps for use in step.positives if use.node == unit.head):
-        # A lookup, such as that of a cursor.
-        looked_up = zip(unit.rule.args, use.atom.args, strict=True)
-        yield _names(own for own, arg in looked_up if not isinstance(arg, ir.Wild))
+    for step in steps:
+        for use in step.positives:
+            if use.node != unit.head:
+                continue
+            # A lookup, such as that of a cursor.
+            looked_up = zip(unit.rule.args, use.atom.args, strict=True)
+            yield _names(own for own, arg in looked_up if not isinstance(arg, ir.Wild))
 
 
 def _names(args: Iterable[ir.HeadArg]) -> frozenset[str]:

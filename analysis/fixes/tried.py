@@ -42,7 +42,9 @@ def with_tried_fixes(
         return report
     tries = iter(range(RULES // max(1, len(system.units))))
     points: dict[str, Point] = {}
-    for point in (one for one in report.unguarded if only is None or one.id in only):
+    for point in report.unguarded:
+        if only is not None and point.id not in only:
+            continue
         found = _found(system, point, partial(_tried, system, report, point), tries)
         certain = any(not fix.promises and not fix.changes for fix in found)
         general = (
@@ -91,7 +93,9 @@ def _without_keys(
         return after if after <= _kinds(report) else _kinds(report)
 
     for head, points in races.items():
-        for point in (one for one in points if one.id in asked):
+        for point in points:
+            if point.id not in asked:
+                continue
             choices = dict.fromkeys([(head,), tuple(races)])
             settled = (one for one in choices if _kind(point) not in left(one))
             if heads := next(settled, None):
@@ -181,7 +185,8 @@ def settles(system: System, report: Report, point: Point, fix: Fix) -> bool:
 
 def _tried(system: System, report: Report, point: Point, fix: Fix) -> Fix | None:
     """Return a fix as confirmed if it settles a point, and else None."""
-    after, settled = _edited(system, fix), _kind(point)
+    after = _edited(system, fix)
+    settled = _kind(point)
     if after is None:
         return None
     evidence = Evidence(after.system, report.replicas)
