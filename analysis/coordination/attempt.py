@@ -75,7 +75,8 @@ def analysed(deployed: CompiledCluster, proved: bool = True) -> Analysed:
     system = System(deployed.deployment)
     judge = Judge(infer(system), Evidence(system, system.sizes))
     report = judge.report()
-    counted, agreed = report if proved else report.races, judge.agreed_points(report)
+    counted = report if proved else report.races
+    agreed = judge.agreed_points(report)
     return Analysed(deployed, judge.inference, counted, report, agreed)
 
 

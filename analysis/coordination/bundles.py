@@ -35,10 +35,15 @@ from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program
 
-VOICE, WHOLE_MODULE = "bloomish.programs.log.voice", "bloomish.programs.log.whole"
-SENDER, RECEIVER, REPLY_RECEIVER = f"{VOICE}:Voice", f"{VOICE}:Ear", f"{VOICE}:ReplyReceiver"
-GATE, SIEVE = "bloomish.programs.log.gate", "bloomish.programs.log.sieve"
-ONE_VOICE, WHOLE = "coordination: one voice", "coordination: whole messages"
+VOICE = "bloomish.programs.log.voice"
+WHOLE_MODULE = "bloomish.programs.log.whole"
+SENDER = f"{VOICE}:Voice"
+RECEIVER = f"{VOICE}:Ear"
+REPLY_RECEIVER = f"{VOICE}:ReplyReceiver"
+GATE = "bloomish.programs.log.gate"
+SIEVE = "bloomish.programs.log.sieve"
+ONE_VOICE = "coordination: one voice"
+WHOLE = "coordination: whole messages"
 BACKLOG = "bloomish.programs.log.backlog"
 TO_A_COORDINATOR = f"{SIEVE}:StampingForEach", f"{SIEVE}:SievingEar"
 """The modules that carry transactions.  They have no limit, because no transaction may be lost."""
@@ -80,7 +85,8 @@ def insert_voice(
 
 def insert_speech(before: CompiledCluster, system: System, speech: Speech) -> Inserted:
     """Let the replicas of a role speak as one in the rules of a speech."""
-    speaker, listener = speech.speaker, speech.listener
+    speaker = speech.speaker
+    listener = speech.listener
     path = free_path(before, f"voice_{speaker}_to_{listener}")
     sending, taking = MODULES[speech.is_in_unison, speech.is_to_a_log]
     if speech.is_reply and not speech.is_to_a_log:
@@ -90,7 +96,8 @@ def insert_speech(before: CompiledCluster, system: System, speech: Speech) -> In
     deployed = embed(deployed, listener, path, taking, speakers, ONE_VOICE)
     units = {system.stated(speaker, rule)[0]: why for rule, why in speech.reasons.items()}
     channels = {unit.head: why for unit, why in units.items()}
-    size, carried = system.sizes[speaker], {}
+    size = system.sizes[speaker]
+    carried = {}
     if speech.is_to_a_log:
         deployed = _gated(deployed, system, listener, units, path)
         deployed = without_unused_channels(before, deployed)
@@ -234,7 +241,9 @@ def _said(
     program = role_of(deployed, role).program  # unlike in `system`, it may have its order by now
     declared = {one.name: one for one in program.collections}
     labels = {label_of(system.nodes[id].collection) for id in channels}
-    for rule in (one for one in program.rules if rules is None or one.name in rules):
+    for rule in program.rules:
+        if rules is not None and rule.name not in rules:
+            continue
         is_moved = rule.op == "<~" and label_of(declared[rule.head]) in labels
         if is_moved and (origin == WHOLE or is_ephemeral(program, rule)):
             channel = declared[rule.head]

@@ -89,7 +89,9 @@ class Copies:
     """
 
     def __init__(self, ways: Ways, stated: Stated, own_timers: Collection[str] = ()) -> None:
-        self.ways, self.system, self.stated = ways, ways.system, stated
+        self.ways = ways
+        self.system = ways.system
+        self.stated = stated
         self._own_timers = own_timers
         invariants = (id for id, node in self.system.nodes.items() if node.kind == "invariant")
         self._watched = {table for id in invariants for table in ways.known.tables_behind(id)}
@@ -152,7 +154,8 @@ class Copies:
         several = "; ".join(dict.fromkeys(filter(None, spread.values())))
         single = ", ".join(arrival for arrival, why in spread.items() if not why)
         single = single and f"each row of {single} goes to one node"
-        why, sender = "; ".join(filter(None, (several, single))), self._only_sender(visits)
+        why = "; ".join(filter(None, (several, single)))
+        sender = self._only_sender(visits)
         if not self.logged(role).isdisjoint(entries):
             return Layout("replicas and shards" if several and single else "replicas", why, sender)
         if not several:
@@ -286,7 +289,8 @@ class Copies:
 
     def _is_reconciled(self, shared: Sequence[Write]) -> bool:
         """Return whether peers get a table's rows from each other, and keep the best of them."""
-        from_peers, first = list[Write](), list[Write]()
+        from_peers = list[Write]()
+        first = list[Write]()
         for visit, touch in shared:
             earlier = (one for one in visit.earlier() if one.role == visit.role)
             is_passed_on = any(t.table == touch.table for one in earlier for t in one.touches)
@@ -313,13 +317,14 @@ def _compares_with_the_old_row(unit: Unit) -> bool:
     read = (use.atom for use in unit.positives if use.node == unit.head)
     new = {name for argument in unit.rule.args for name in variables_of(argument)}
     old = {name for atom in read for name in variables_of(atom)} - new
-    for test in (test for one in unit.conditions for test in conjuncts(one.test)):
-        if isinstance(test, ir.Binary) and test.op in ("<", ">", "<=", ">="):
-            left, right = variables_of(test.left), variables_of(test.right)
-            if (
-                left
-                and right
-                and any(a <= old and b <= new for a, b in ((left, right), (right, left)))
-            ):
-                return True
+    for one_1_ in unit.conditions:
+        for test in conjuncts(one_1_.test):
+            if isinstance(test, ir.Binary) and test.op in ("<", ">", "<=", ">="):
+                left, right = variables_of(test.left), variables_of(test.right)
+                if (
+                    left
+                    and right
+                    and any(a <= old and b <= new for a, b in ((left, right), (right, left)))
+                ):
+                    return True
     return False

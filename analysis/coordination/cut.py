@@ -29,7 +29,8 @@ from bloomish.analysis.proofs.promises import covers
 from bloomish.analysis.properties.contracts import within
 from bloomish.analysis.result import Point
 
-SOURCE, SINK = "source", "sink"
+SOURCE = "source"
+SINK = "sink"
 PACKER = "bloomish.programs.log.whole:Packer"
 """A protocol that only packs rows into messages, and gives these messages no order."""
 UNSETTLED = 1_000.0
@@ -77,7 +78,9 @@ def still_open(
         rules = dict.fromkeys(point.rule for point in unguarded if point.role == role)
         goals = [unit for rule in rules for unit in inference.system.stated(role, rule)]
         goals = [unit for unit in goals if not kept_apart(inference, unit)]
-        for kinds in ((), ("output",)) if goals else ():
+        if not goals:
+            continue
+        for kinds in ((), ("output",)):
             rivals = _with_rivals(inference.system, goals, kinds)
             if entries := placement(inference, role, rivals).entries:
                 for node in entries:
@@ -145,7 +148,8 @@ def _graph(inference: Inference, role: str, goals: tuple[Unit, ...]) -> nx.DiGra
 
     Each collection is an edge, weighted with the cost of cutting there.
     """
-    system, rates = inference.system, Rates(inference.system)
+    system = inference.system
+    rates = Rates(inference.system)
     graph = nx.DiGraph()
     queue = list(dict.fromkeys(use.node for goal in goals for use in goal.uses))
     seen = set(queue)
@@ -245,7 +249,8 @@ class Rates:
 
     def _derived(self, unit: Unit) -> float:
         """Return how many rows a rule derives.  A sent row counts once for each receiving node."""
-        rate, fan = 0.0, 1.0
+        rate = 0.0
+        fan = 1.0
         for use in unit.positives:
             collection = self.system.nodes[use.node]
             if collection.kind == "roster":

@@ -54,7 +54,8 @@ def for_guarantees(attempt: Attempt) -> list[Need]:
 
 def with_guarantees(attempt: Attempt) -> Attempt:
     """Give the channels what they lack.  A channel that was made durable before is listed once."""
-    needs, old = for_guarantees(attempt), attempt.insertions
+    needs = for_guarantees(attempt)
+    old = attempt.insertions
     step = _raised(attempt.result.deployed, attempt.ladder.system, needs)
     raised = {need.channel for need in needs}
     earlier = {one.entries[0]: one for one in old if one.mechanism == "delivery"}
@@ -70,7 +71,8 @@ def with_guarantees(attempt: Attempt) -> Attempt:
 
 def _raised(deployed: CompiledCluster, system: System, needs: Iterable[Need]) -> Inserted:
     """Make channels durable or FIFO."""
-    rates, insertions = Rates(system), []
+    rates = Rates(system)
+    insertions = []
     for need in needs:
         wire = {label_of(system.nodes[need.channel].collection)}
         if need.rung == "fifo":

@@ -19,7 +19,9 @@ APART = "no commit: one may take effect although another is refused"
 
 def guesses(transactions: Transactions, insertions: Sequence[Insertion]) -> Iterator[Guess]:
     """Yield the questions whose other answer would change the plan."""
-    ladder, system, logs = transactions.ladder, transactions.system, logs_of(insertions)
+    ladder = transactions.ladder
+    system = transactions.system
+    logs = logs_of(insertions)
     for role in dict.fromkeys(one.role for one in insertions if one.layout):
         copies = ladder.copies(logs, role)
         entries = [e for one in insertions if one.role == role and one.layout for e in one.entries]
@@ -44,7 +46,8 @@ def guesses(transactions: Transactions, insertions: Sequence[Insertion]) -> Iter
 def _about_tables(
     system: System, role: str, tables: Sequence[Table], guess: str, why: str
 ) -> Guess:
-    program, size = system.program(role), system.sizes[role]
+    program = system.program(role)
+    size = system.sizes[role]
     names = [written(program, system.nodes[one.id].collection) for one in tables]
     nodes_differ = "each takes the rows in its own order, so they may differ for good"
     if all(one.lead for one in tables):
@@ -87,7 +90,8 @@ def broken(
 
     `forced` is the value of `--with`.
     """
-    ladder, logs = transactions.ladder, logs_of(insertions)
+    ladder = transactions.ladder
+    logs = logs_of(insertions)
     for role in logs:
         for table, unit in ladder.copies(logs, role).misled(role):
             rule = unit.rule
@@ -98,7 +102,9 @@ def broken(
             )
             yield Refusal("", rule.name, rule.span, why)
     ordered = {entry for one in insertions if one.layout for entry in one.entries}
-    for group in transactions.groups if forced else ():
+    if not forced:
+        return
+    for group in transactions.groups:
         if group.is_transaction and not ordered.isdisjoint(group.collections):
             sender = next(part.sender for part in group.parts if part.sender)
             apart = _about_messages(ladder.system, group).other.line
@@ -161,7 +167,9 @@ def split_decisions(ladder: Ladder, insertions: Sequence[Insertion]) -> Iterator
 def warnings(transactions: Transactions, insertions: Sequence[Insertion]) -> Iterator[str]:
     """Yield what the author may not expect of a plan."""
     ladder = transactions.ladder
-    for commit in (one for one in insertions if one.mechanism == "atomic commit"):
+    for commit in insertions:
+        if commit.mechanism != "atomic commit":
+            continue
         for role in sorted(transactions.claim.roles):
             listed = (v.arrival for v in ladder.ways.at(role, commit.entries) if v.at.has("each"))
             tables = ladder.copies({}).touched(role, {*commit.entries} - {*listed})
@@ -176,11 +184,14 @@ def warnings(transactions: Transactions, insertions: Sequence[Insertion]) -> Ite
 
 def copies_without_rows(ladder: Ladder, insertions: Sequence[Insertion]) -> Iterator[str]:
     """Yield the stated copies that a row changes at one node only.  A log has its own warning."""
-    ways, nodes = ladder.ways, ladder.system.nodes
+    ways = ladder.ways
+    nodes = ladder.system.nodes
     logs = logs_of(insertions)
     for visit in ways.visits:
         is_alone = ladder.system.sizes[visit.role] == 1 or nodes[visit.arrival].kind == "periodic"
-        for touch in visit.writes() if not (is_alone or visit.role in logs) else ():
+        if is_alone or visit.role in logs:
+            continue
+        for touch in visit.writes():
             if ladder.stated.says(touch.table) == "copies" and not ways.at_two_nodes(visit, touch):
                 yield (
                     f"{touch.table} is stated to have copies, but a row of {visit.arrival} changes "

@@ -61,8 +61,9 @@ class Need:
 def logs_of(insertions: Iterable[Insertion]) -> dict[str, frozenset[str]]:
     """Return the arrivals that go through a log, by role."""
     logs: dict[str, frozenset[str]] = {}
-    for one in (one for one in insertions if one.has_log):
-        logs[one.role] = logs.get(one.role, frozenset()).union(one.entries)
+    for one in insertions:
+        if one.has_log:
+            logs[one.role] = logs.get(one.role, frozenset()).union(one.entries)
     return logs
 
 
@@ -70,7 +71,8 @@ class Ladder:
     """Says what a deployment needs, given the logs that it already has."""
 
     def __init__(self, system: System, kept: Kept | None = None, is_explored: bool = False) -> None:
-        self.system, self.kept = system, kept or Kept()
+        self.system = system
+        self.kept = kept or Kept()
         self._is_explored = is_explored
         self.stated = Stated(system)
         self.carried: dict[str, tuple[str, ...]] = {}
@@ -109,7 +111,9 @@ class Ladder:
         """
         ways = self.copies(logs, role).ways
         rung: Rung | None = None
-        for visit in (one for one in ways.at(role, [entry]) if not one.is_repeated):
+        for visit in ways.at(role, [entry]):
+            if visit.is_repeated:
+                continue
             upstream = [one for one in _back(ways, visit) if one.role != role]
             if any(_makes_an_order(ways, one) for one in upstream):
                 return "fifo"
@@ -140,13 +144,18 @@ class Ladder:
 
         A store that has such rows in its log keeps them as they are.
         """
-        copies, nodes = self.copies(logs), self.system.nodes
+        copies = self.copies(logs)
+        nodes = self.system.nodes
         ways = copies.ways
-        for speaker in (role for role in logs if self.system.sizes[role] > 1):
+        for speaker in logs:
+            if self.system.sizes[speaker] <= 1:
+                continue
             for is_in_unison in (True, False):
                 spoken = in_unison(ways, speaker) if is_in_unison else self._by_some(ways, speaker)
                 groups: dict[tuple[str, bool], list[Visit]] = {}
-                for visit in (v for v in self._counted(ways, spoken) if v.arrival not in parts):
+                for visit in self._counted(ways, spoken):
+                    if visit.arrival in parts:
+                        continue
                     is_kept = label_of(nodes[visit.arrival].collection) in self.kept.commands
                     is_to_a_log = ways.is_logged(visit)
                     is_heard = not (is_in_unison or self._is_read_behind_a_log(copies, visit))
@@ -233,14 +242,17 @@ class Ladder:
         orders = ("local order", "consensus", "atomic commit")
         decided = {entry for one in insertions if one.mechanism in orders for entry in one.entries}
         voiced = {e for one in insertions if one.mechanism == "one voice" for e in one.entries}
-        lossy, nodes = {(one.role, one.rule) for one in losses}, self.system.nodes
+        lossy = {(one.role, one.rule) for one in losses}
+        nodes = self.system.nodes
         needs: dict[str, Need] = {}
 
         def is_queued(visit: Visit) -> bool:
             return (visit.role, visit.arrival) in queued
 
         def climb(last: Visit, rung: Rung, why: str) -> None:
-            for hop in (last, *_back(ways, last, taken)) if not last.is_repeated else ():
+            if last.is_repeated:
+                return
+            for hop in (last, *_back(ways, last, taken)):
                 is_free = hop.arrival not in taken and not ways.is_logged(hop)
                 senders = [
                     cause
@@ -283,10 +295,14 @@ class Ladder:
         which the row both reads and writes.  A row of an input counts only if it names the key,
         because a client's operation on a CRDT may act on all that its node has seen.
         """
-        for visit in (one for one in self.ways.visits if one.role == role and rule in one.rules):
+        for visit in self.ways.visits:
+            if visit.role != role or rule not in visit.rules:
+                continue
             is_message = self.system.nodes[visit.arrival].kind == "channel"
             written = {touch.table for touch in visit.writes()}
-            for read in (t for t in visit.touches if t.how == "answer" and t.table in written):
+            for read in visit.touches:
+                if read.how != "answer" or read.table not in written:
+                    continue
                 is_named = not any(term.has("stored", *SEVERAL) for term in read.key.values())
                 if is_message or (read.key and is_named):
                     return True
@@ -297,7 +313,9 @@ class Ladder:
         nodes = self.system.nodes
         visits = [v for v in self.ways.at(role, entries) if nodes[v.arrival].collection.fifo]
         torn = set()
-        for visit in (one for one in visits if one.causes and not one.table):
+        for visit in visits:
+            if not visit.causes or visit.table:
+                continue
             spread = {*visit.at.find(*SEVERAL)}
             of_the_row = {one for term in visit.row[1:] for one in term.find(*SEVERAL)}
             # Two rows may have the same address, unless that address is the only thing that varies.
@@ -317,7 +335,9 @@ class Ladder:
         logs = logs_of(insertions)
         ways = self.copies(logs).ways
         voiced = {e for one in insertions if one.mechanism == "one voice" for e in one.entries}
-        for role in (one for one in logs if self.system.sizes[one] > 1):
+        for role in logs:
+            if self.system.sizes[role] <= 1:
+                continue
             yield from self._echoes(ways, role, voiced)
             yield from self._overtakings(ways, role, voiced)
         by_entry: Mapping[str, str] = {e: one.mechanism for one in insertions for e in one.entries}
@@ -417,11 +437,15 @@ def _may_go_back(ways: Ways, visit: Visit) -> bool:
 def _crossing(ways: Ways, visit: Visit) -> str:
     """Return a role through whose nodes ordered writes to one key reach `visit` on several ways."""
     way = visit.way
-    for write in (touch for touch in visit.touches if touch.how == "replace"):
+    for write in visit.touches:
+        if write.how != "replace":
+            continue
         for place, maker in enumerate(way[:-2]):
             keys = [t.key for t in maker.touches if t.how == "replace"]
             if write.key in keys and not any(one.is_repeated for one in way[place + 1 :]):
-                for relay in (one for one in way[place + 1 : -1] if one.role != visit.role):
+                for relay in way[place + 1 : -1]:
+                    if relay.role == visit.role:
+                        continue
                     if relay.at.by_key(write.key).has("column", "stored", *SEVERAL):
                         return relay.role
     return ""

@@ -54,7 +54,8 @@ def impatient_lookups(attempt: Attempt) -> Iterator[str]:
     words = {verdict.collection: verdict.word for verdict in attempt.result.whole.verdicts}
     in_time = {one.role for one in attempt.insertions if one.mechanism == "time order"}
     for lookup in final_lookups(flow):
-        word, is_timed = words.get(flow.ids[lookup.output]), lookup.event in stream
+        word = words.get(flow.ids[lookup.output])
+        is_timed = lookup.event in stream
         if is_timed and lookup.unit.role in in_time:
             continue
         if word == "snapshot" or (word == "ordered" and is_timed):

@@ -40,13 +40,15 @@ class Record:
 
 def planned(start: Analysed, request: Request) -> Attempt:
     """Insert the mechanisms that a deployment needs."""
-    attempt, may_lower_aim = Attempt.begin(start, request), request.proved
+    attempt = Attempt.begin(start, request)
+    may_lower_aim = request.proved
     while record := _next(attempt):
         if record.is_once:
             attempt.tried.add(record.name)
         attempt = record.insert(attempt)
         if may_lower_aim and "watermark" not in attempt.tried and _is_stuck(attempt):
-            attempt, may_lower_aim = _for_known_races(attempt), False
+            attempt = _for_known_races(attempt)
+            may_lower_aim = False
     return attempt
 
 
@@ -75,7 +77,8 @@ def _after_waits(start: Analysed, request: Request) -> Attempt:
 
 def _with_rewrites(attempt: Attempt) -> Attempt:
     """Change the types of channels.  All other mechanisms then plan for the changed program."""
-    now, rewrites = attempt.result, []
+    now = attempt.result
+    rewrites = []
     while found := rewritten(now.deployed, now.inference.system, now.report):
         now = analysed(found[0], attempt.request.proved)
         rewrites.append(found[1])

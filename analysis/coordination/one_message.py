@@ -37,7 +37,9 @@ class _Tick:
     """
 
     def __init__(self, system: System, role: str, source: str | None) -> None:
-        self.system, self.role, self.source = system, role, source
+        self.system = system
+        self.role = role
+        self.source = source
         self.encoder = IntegerEncoder()
         checker = RuleChecker(system.program(role))
         self.moment = Moment(checker, self._read, self.encoder.theory.constant(), 0)
@@ -56,8 +58,10 @@ class _Tick:
         return self._relations[id]
 
     def _relation(self, id: str) -> SymbolicRelation:
-        system, encoder = self.system, self.encoder
-        node, makers = system.nodes[id], system.producers[id]
+        system = self.system
+        encoder = self.encoder
+        node = system.nodes[id]
+        makers = system.producers[id]
         collection = node.collection
         if node.kind in SOURCES and self.source is not None:
             row = [encoder.values.of_type(c.type, encoder.theory.constant) for c in node.columns]
@@ -74,7 +78,8 @@ class _Tick:
 
     def _is_cyclic(self, unit: Unit) -> bool:
         """Return whether a view depends on itself by way of other views."""
-        system, queue = self.system, [use.node for use in unit.uses]
+        system = self.system
+        queue = [use.node for use in unit.uses]
         for id in queue:
             if not system.nodes[id].persisted and system.nodes[id].kind not in SOURCES:
                 read = dict.fromkeys(use.node for u in system.producers[id] for use in u.uses)

@@ -68,7 +68,8 @@ def for_seals(attempt: Attempt) -> list[Point]:
     points = [point for point in attempt.open if point.kind not in LOSSES]
     if attempt.request.mechanism:
         return points if attempt.request.mechanism == "seal" else []
-    inference, report = attempt.result.inference, attempt.result.report
+    inference = attempt.result.inference
+    report = attempt.result.report
     sealed = [
         point
         for point in points
@@ -122,10 +123,11 @@ def _sealed(start: Attempt, coarse: Set[str]) -> Attempt:
     while points := for_seals(attempt):
         now = attempt.result
         attempt.take(insert_seals(now.deployed, now.inference, now.report, points, coarse), points)
-        for point in points if not attempt.request.mechanism else ():
-            if place_of(point) in attempt.given_up and not _is_final_view(now.inference, point):
-                attempt.given_up.remove(place_of(point))
-                attempt.unsealed.add(point.role)
+        if not attempt.request.mechanism:
+            for point in points:
+                if place_of(point) in attempt.given_up and not _is_final_view(now.inference, point):
+                    attempt.given_up.remove(place_of(point))
+                    attempt.unsealed.add(point.role)
     return attempt
 
 
@@ -206,10 +208,12 @@ def for_orders(attempt: Attempt) -> list[Point]:
 
 
 def with_orders(attempt: Attempt) -> Attempt:
-    now, request = attempt.result, attempt.request
-    for point in for_orders(attempt) if not request.mechanism else ():
-        if why := _why_no_order(attempt, point):
-            attempt.refuse(point, why)
+    now = attempt.result
+    request = attempt.request
+    if not request.mechanism:
+        for point in for_orders(attempt):
+            if why := _why_no_order(attempt, point):
+                attempt.refuse(point, why)
     if points := for_orders(attempt):
         logs = logs_of(attempt.insertions)
         options = LogOptions(
@@ -222,7 +226,8 @@ def with_orders(attempt: Attempt) -> Attempt:
 
 def _why_no_order(attempt: Attempt, point: Point) -> str:
     """Return why an order would change what a rule means, or ""."""
-    inference, report = attempt.result.inference, attempt.result.report
+    inference = attempt.result.inference
+    report = attempt.result.report
     if attempt.transactions.needed_by(point):
         return "it belongs to a transaction"
     if any(fix.detects_termination for fix in point.fixes) and _may_wait(attempt, point):
@@ -263,7 +268,8 @@ def with_stated_commits(attempt: Attempt) -> Attempt:
 
 
 def _commit_for(attempt: Attempt, points: Sequence[Point]) -> Inserted:
-    now, request = attempt.result, attempt.request
+    now = attempt.result
+    request = attempt.request
     step = insert_transactions(
         now.deployed, now.inference, points, attempt.transactions, request.log, request.proved
     )

@@ -30,7 +30,8 @@ def log(nodes: int) -> Price:
     if nodes == 1:
         stops = "everything, while the one node is down"
         return Price(2, "2: submission and acknowledgement", 1, stops)
-    affected, majority = "everything that reads or writes this state", nodes // 2 + 1
+    affected = "everything that reads or writes this state"
+    majority = nodes // 2 + 1
     stops = f"nothing, as long as {majority} of {nodes} nodes are up; with fewer, {affected}"
     if majority == nodes:
         stops = f"{affected}, as soon as one of the {nodes} nodes is down; a third node helps"

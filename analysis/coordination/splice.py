@@ -26,7 +26,8 @@ def with_function(deployed: CompiledCluster, role: str, path: str) -> CompiledCl
     """Let the rules of a role call a `@function`, which is found at `path`."""
     name, _, attribute = path.partition(":")
     function = getattr(importlib.import_module(name), attribute)
-    program, python = role_of(deployed, role).program, deployed.externals[role]
+    program = role_of(deployed, role).program
+    python = deployed.externals[role]
     functions = union(program.functions, (function._decl,), "function")
     more = Externals({attribute: function.__wrapped__}, {})
     return with_role(deployed, role, replace(program, functions=functions), together(python, more))
@@ -174,7 +175,9 @@ def with_marks(before: CompiledCluster, after: CompiledCluster) -> CompiledClust
     for role in after.deployment.roles:
         written = {one.name for one in role_of(before, role.name).program.collections}
         origins: dict[str, str] = {}
-        for rule in (rule for rule in role.program.rules if rule.origin.startswith(INSERTED)):
+        for rule in role.program.rules:
+            if not rule.origin.startswith(INSERTED):
+                continue
             origins.setdefault(rule.head, rule.origin)
             origins.setdefault(rule.head.partition(".")[0], rule.origin)
         collections = tuple(

@@ -101,13 +101,17 @@ def with_windows(empty: Attempt, search: Search) -> Attempt:
 
     `search` inserts all mechanisms except waits.
     """
-    start, request, is_narrow = empty.start, empty.request, empty.request.earlier_windows
-    flow, unordered = Flow(start.deployed.deployment), dict[str, str]()
+    start = empty.start
+    request = empty.request
+    is_narrow = empty.request.earlier_windows
+    flow = Flow(start.deployed.deployment)
+    unordered = dict[str, str]()
     survey = survey_of(flow, marked_columns(flow))
     if not is_narrow and (earliest := with_earliest_rows(start.deployed, survey)):
         changed = Flow(earliest.deployment)
         if len(survey_of(changed, marked_columns(changed)).waits()) > len(survey.waits()):
-            start, flow = replace(start, deployed=earliest), changed
+            start = replace(start, deployed=earliest)
+            flow = changed
     stream = flow.downstream(one.of for one in marked_columns(flow))
 
     def best_with(ordered: Sequence[str]) -> Attempt:
@@ -135,7 +139,8 @@ def with_windows(empty: Attempt, search: Search) -> Attempt:
     if best.result.whole.status and len(unordered) < len(roles):
         if _left(plain := best_with(())) < _left(best) and not _finals(plain.result, FLAGGED):
             left = "; ".join(f"{one.rule}: {one.why}" for one in best.all_refusals())
-            best, unordered = plain, dict.fromkeys(roles, left) | unordered
+            best = plain
+            unordered = dict.fromkeys(roles, left) | unordered
     ids = {flow.ids[name] for name in stream}
     for place, one in enumerate(best.insertions):
         if one.mechanism in ORDERS and not ids.isdisjoint(one.entries):
@@ -168,7 +173,9 @@ def _needing_order(flow: Flow, stream: Set[Name], flagged: Set[tuple[str, str]])
 
 def or_rounds(best: Attempt, search: Search) -> Attempt:
     """Return an attempt with rounds if it is better than `best`; otherwise return `best`."""
-    start, request, is_narrow = best.start, best.request, best.request.earlier_windows
+    start = best.start
+    request = best.request
+    is_narrow = best.request.earlier_windows
     for waiting, keys in _forms(start, partial(with_rounds, is_narrow=is_narrow)):
         if not best.result.whole.status and any(one.name == END for one in waiting.ends):
             rules = {wait.stated.rule.name for wait in waiting.waits}
@@ -205,18 +212,21 @@ def _finals(result: Analysed, word: str) -> list[str]:
 
 def or_rest(best: Attempt, search: Search) -> Attempt:
     """Return an attempt that waits for rest if it is better than `best`; otherwise `best`."""
-    start, request = best.start, best.request
+    start = best.start
+    request = best.request
     roles = start.deployed.deployment.roles
     if any(one.kind == "ends" and one.key for role in roles for one in role.program.assumptions):
         return best  # the input ends job by job, and rest comes only once
     deployed = with_merging_channels(_with_same_ends(start.deployed, best.result.deployed))
     try:
         # A rewrite may change a view, so it must come before the copies of that view.
-        waits, rewrites = analysed(with_rest(deployed).deployed), []
+        waits = analysed(with_rest(deployed).deployed)
+        rewrites = []
         while found := rewritten(deployed, waits.inference.system, waits.report):
             deployed, waits = found[0], analysed(with_rest(found[0]).deployed)
             rewrites.append(found[1])
-        start, attempts = replace(start, deployed=deployed), []
+        start = replace(start, deployed=deployed)
+        attempts = []
         for waiting, keys in _forms(start, with_rest):
             attempts.append(_after(start, waiting, request, search, keys))
             if not attempts[-1].result.whole.status:
@@ -304,7 +314,8 @@ def _after(
 
 def _queue(start: Analysed, waiting: Waiting, queue: Queue) -> Insertion:
     """Describe a queue in the order of time."""
-    flow, role = Flow(start.deployed.deployment), queue.role
+    flow = Flow(start.deployed.deployment)
+    role = queue.role
     rules = [one.rule.name for one in flow.rules if one in queue.rules]
     points = [one for one in start.report.unguarded if one.role == role and one.rule in rules]
     entries = [flow.local(role, name) for name in queue.entries]

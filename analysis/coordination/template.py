@@ -70,7 +70,8 @@ def filled(
     def variable(part: ir.Expr) -> ir.Expr | None:
         return variables.get(part.name) if isinstance(part, ir.Var) else None
 
-    columns, expressions = columns or {}, texts or {}
+    columns = columns or {}
+    expressions = texts or {}
     own = specialised(template.ir, dict.fromkeys(columns, ()))
     unique = iter(free_names(chain.from_iterable(columns.values()), own))
     free = {column: tuple(islice(unique, len(new))) for column, new in columns.items()}

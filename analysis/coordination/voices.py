@@ -77,8 +77,11 @@ def reasons_for_one_voice(ways: Ways, spoken: Sequence[Visit]) -> dict[str, str]
             found.setdefault(visit.arrival, why)
     written = {t.table for one in spoken if one.arrival in found for t in one.writes()}
     for visit in spoken:
-        for touch in (t for t in ways.clashes(visit) if t.table in written):
-            found.setdefault(visit.arrival, f"it must not overtake other rows for {touch.table}")
+        for touch in ways.clashes(visit):
+            if touch.table in written:
+                found.setdefault(
+                    visit.arrival, f"it must not overtake other rows for {touch.table}"
+                )
     return found
 
 
@@ -151,7 +154,8 @@ def has_the_same_senders(ways: Ways, role: str, table: str) -> bool:
     """
     senders: dict[object, set[Term]] = defaultdict(set)
     for visit, touch in ways.touches[table]:
-        for cause in (one for one in visit.causes if one.role == role and touch.writes):
-            senders[cause.arrival, visit.arrival].add(cause.at.by_key(touch.key))
+        for cause in visit.causes:
+            if cause.role == role and touch.writes:
+                senders[cause.arrival, visit.arrival].add(cause.at.by_key(touch.key))
     is_open = any(at.has("column", "stored", "origin") for one in senders.values() for at in one)
     return not is_open and len({*map(frozenset, senders.values())}) <= 1

@@ -73,13 +73,16 @@ class Transactions:
     """The messages of a deployment that must take effect together."""
 
     def __init__(self, ladder: Ladder) -> None:
-        self.ladder, self.system = ladder, ladder.system
+        self.ladder = ladder
+        self.system = ladder.system
 
     @cached_property
     def groups(self) -> list[Group]:
         """All groups of messages for which the question arises."""
         found: list[Group] = []
-        for cause in self.ladder.ways.visits if self.system.closed else ():
+        if not self.system.closed:
+            return found
+        for cause in self.ladder.ways.visits:
             sent = [v for v in cause.effects if not is_private(self.system, v.role, v.arrival)]
             sent = [visit for visit in sent if not self._only_listens(visit, sent)]
             for table in dict.fromkeys(visit.table for visit in sent):
@@ -91,7 +94,8 @@ class Transactions:
         """All transactions."""
         groups = [group for group in self.groups if group.is_transaction]
         parts = [part for group in groups for part in group.parts]
-        kept, nodes = self.ladder.kept.parts, self.system.nodes
+        kept = self.ladder.kept.parts
+        nodes = self.system.nodes
         parts += (
             visit
             for visit in self.ladder.ways.visits
@@ -214,7 +218,8 @@ class Transactions:
 
     def _changes_state(self, visit: Visit) -> bool:
         """Return whether a message changes state that other messages depend on."""
-        program, (_, name) = self.system.program(visit.role), self.effects(visit)
+        program = self.system.program(visit.role)
+        _, name = self.effects(visit)
         channels = (one.name for one in program.collections if one.kind == "channel")
         effects = Effects(program, frozenset(channels))
         rules = effects.by_entry(name)
@@ -234,8 +239,11 @@ class Transactions:
 
     def why_not_together(self, system: System) -> str:
         """Return why the rules of `system` cannot send a transaction in one piece, or ""."""
-        for group in (group for group in self.groups if group.is_transaction):
-            role, channels = group.cause.role, {part.arrival for part in group.parts}
+        for group in self.groups:
+            if not group.is_transaction:
+                continue
+            role = group.cause.role
+            channels = {part.arrival for part in group.parts}
             wires = {self.system.nodes[id].collection.wire for id in channels}
             names = {part.sender.rule.name for part in group.parts if part.sender}
             triggers = {
@@ -264,7 +272,8 @@ class Transactions:
         """Return whether a point of order lies in a transaction, or depends on one."""
         if self.sends(point):
             return True
-        claim, system = self.claim, self.system
+        claim = self.claim
+        system = self.system
         if point.role not in claim.roles:
             return False
         heads = {unit.head for unit in system.stated(point.role, point.rule)}

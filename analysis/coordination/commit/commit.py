@@ -81,7 +81,8 @@ def insert_transactions(
     If `log` is "contract", the result is explored state by state.  Then participants remember what
     was delivered, so that schedules with different decisions stay different states.
     """
-    system, original = inference.system, before
+    system = inference.system
+    original = before
     entries = transactions.entries(system)
     forced = [
         point
@@ -245,9 +246,10 @@ class _Work:
             entry = self.system.nodes[node].collection
             if entry.kind == "periodic":
                 return by_a_timer(entry.name, "voted on")
-        for trial in (trial for trials in self.trials.values() for trial in trials):
-            if why := trial.why_not():
-                return why
+        for trials in self.trials.values():
+            for trial in trials:
+                if why := trial.why_not():
+                    return why
         for name, node in sorted(self.meddling):
             if is_private(self.system, name, node):
                 source = self.system.nodes[node].collection.name
@@ -331,7 +333,8 @@ class _Work:
         deployed = replace_rules(deployed, role, changed)
         module = f"{TRANSACTIONS}:{'Keeper' if role == self.keeper else 'Participant'}"
         deployed = embed(deployed, role, self.path, module, {"keeper": self.keeper}, ORIGIN)
-        collections, rules = voting.collections, voting.rules
+        collections = voting.collections
+        rules = voting.rules
         if role == self.keeper:
             for name in self.participants[1:]:
                 names = {
@@ -356,9 +359,10 @@ class _Work:
         program = role_of(deployed, role).program
         sent: set[str] = set()
         by_name = {rule.name: rule for rule in program.rules}
+        entries = self._at(role) if role in self.participants else ()
         arriving = {
             entry.name: entry
-            for entry in (self._at(role) if role in self.participants else ())
+            for entry in entries
             if self._is_submitted(role, self.system.id(role, entry.name))
             or label_of(entry) in self.unvoted
         }

@@ -48,7 +48,8 @@ def _guess(role: str, program: ir.Program, doubts: Sequence[_Doubt]) -> Guess:
         return [declared[name] for name in dict.fromkeys(collections)]
 
     every = names(table for one in doubts for table in one.tables)
-    guarded, first = names(one.guarded.head for one in doubts), doubts[0]
+    guarded = names(one.guarded.head for one in doubts)
+    first = doubts[0]
     return Guess(
         role,
         program.name,
@@ -74,7 +75,9 @@ def diverging_copies(ladder: Ladder, insertions: Sequence[Insertion]) -> Iterato
     """
     for role, effects, name, entry in _entries(ladder, insertions):
         is_spread = ladder.ways.is_spread(role, entry)
-        for rule in effects.beside_a_refusal(name) if is_spread else ():
+        if not is_spread:
+            continue
+        for rule in effects.beside_a_refusal(name):
             if ladder.stated.says(table := ladder.system.id(role, rule.head)) == "copies":
                 yield (
                     f"{rule.name} changes {table} also if {role} refuses {entry}, so its copies "
@@ -88,7 +91,9 @@ def _entries(
     """Yield each role that votes, its effects, and an entry's name in the role and in the graph."""
     system = ladder.system
     entries = {e for one in insertions if one.mechanism == "atomic commit" for e in one.entries}
-    for role in system.roles if entries else ():
+    if not entries:
+        return
+    for role in system.roles:
         program = system.program(role)
         ids = {one.name: system.id(role, one.name) for one in program.collections}
         voted = [name for name, id in ids.items() if id in entries and ladder.ways.at(role, [id])]

@@ -114,7 +114,8 @@ class Effects:
 
     def beside_a_refusal(self, entry: str) -> tuple[ir.Rule, ...]:
         """Return the rules that may change a table even if the node refuses the message."""
-        effects, mine = self.by_entry(entry), Effects(self.program, frozenset({entry}))
+        effects = self.by_entry(entry)
+        mine = Effects(self.program, frozenset({entry}))
         if any(map(self.is_certain, effects)):
             return ()
         return tuple(rule for rule in mine.changing if rule not in effects)
@@ -213,7 +214,8 @@ class Effects:
 
     def _rules_behind(self, rule: ir.Rule) -> Iterable[ir.Rule]:
         """Yield the rules of all views between the messages and a rule."""
-        queue, seen = [rule], {rule.name}
+        queue = [rule]
+        seen = {rule.name}
         while queue:
             views = {name for name in _names(queue.pop()) if name in self.views}
             for other in self.program.rules:

@@ -78,7 +78,8 @@ def with_one_trigger(
         for group, root in zip(groups, roots, strict=True):
             if group.messages[1:] and roots.count(root) == 1:
                 continue
-            for rule in (message.rule for message in group.messages):
+            for message in group.messages:
+                rule = message.rule
                 (unit,) = system.stated(name, rule.name)
                 negated = {use.node for use in unit.negatives}
                 if (forms := unfolding.alternatives(unit, whole | negated)) != (unit,):
@@ -114,7 +115,8 @@ def _trigger(program: ir.Program, rule: ir.Rule, ephemeral: Collection[str]) -> 
 
 def goes_to_several(system: System, fan_out: FanOut) -> bool:
     """Return whether the messages of one trigger are broadcast, or may go to different nodes."""
-    known, addresses = Collections(system), set()
+    known = Collections(system)
+    addresses = set()
     for message in fan_out.messages:
         (unit,) = system.stated(fan_out.role, message.rule.name)
         trigger = next(use for use in unit.positives if use.atom == message.trigger)

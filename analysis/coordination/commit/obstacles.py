@@ -33,7 +33,9 @@ def splits_a_transaction(system: System, wires: Set[str], home: Iterable[Place])
     """
     for _, node in sorted(home):
         trigger = system.nodes[node].collection
-        for name, role in system.roles.items() if trigger.kind == "channel" else ():
+        if trigger.kind != "channel":
+            continue
+        for name, role in system.roles.items():
             for one in fan_outs(name, role.program, wires | {trigger.wire}):
                 heads = {system.id(name, message.rule.head) for message in one.messages}
                 if node in heads and (len(one.messages) > 1 or goes_to_several(system, one)):
@@ -53,11 +55,15 @@ def sends_from_old_rows(
 
     A trigger at `home` sends its messages when it arrives, and takes effect only at its commit.
     """
-    for one in (one for one in sending if (one.role, system.id(one.role, one.trigger)) in home):
+    for one in sending:
+        if (one.role, system.id(one.role, one.trigger)) not in home:
+            continue
         own = (node for role, node in entries if role == one.role)
         changed = system.downstream(own, lambda unit: unit.op != "<~")
         for message in one.messages:
-            for atom in (atom for atom in atoms_of(message.rule) if atom != message.trigger):
+            for atom in atoms_of(message.rule):
+                if atom == message.trigger:
+                    continue
                 if system.id(one.role, atom.collection) in changed:
                     return (
                         f"{message.rule.name} reads {atom.collection} when {one.trigger} arrives, "

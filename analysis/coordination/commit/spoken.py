@@ -37,7 +37,9 @@ def with_one_submitter(
 ) -> Inserted:
     """Extend the insertion of a commit, so that the replicas of an `earlier` log submit as one."""
     for commit in step.insertions:
-        for log in (one for one in earlier if one.has_log and one.role != commit.role):
+        for log in earlier:
+            if not log.has_log or log.role == commit.role:
+                continue
             channels = ladder.echoed(log.role, logs_of(earlier), commit.entries)
             # A row that comes in a later tick has the slot of its command only if the log waits.
             if channels and log.shards == 1 and (log.waits or not goes_on(before, log.role)):
@@ -51,7 +53,8 @@ def _spoken(
     before: CompiledCluster, speaker: str, keeper: str, reasons: Mapping[str, str]
 ) -> Inserted:
     """Let a role hand the transactions that its log causes to the first node of `keeper`."""
-    program, system = role_of(before, speaker).program, System(before.deployment)
+    program = role_of(before, speaker).program
+    system = System(before.deployment)
     commit = [one.path for one in program.modules if one.source == SUBMITTER][-1]
     logs = [*behind_logs(program)]
     if len(logs) != 1:
@@ -73,6 +76,7 @@ def _spoken(
         for unit in system.producers[system.id(speaker, names["submit"])]
         if any(use.node in caused for use in unit.positives)
     }
-    deployed, size = replace_rules(deployed, speaker, moved), system.sizes[speaker]
+    deployed = replace_rules(deployed, speaker, moved)
+    size = system.sizes[speaker]
     what = f"a transaction that the {size} replicas start counts once"
     return one_voice(before, deployed, speaker, reasons, what, prices.sieve(size, is_limited=False))

@@ -25,7 +25,8 @@ class Submissions:
     """
 
     def __init__(self, path: str, locks: Mapping[str, int]) -> None:
-        self.path, self.locks = path, locks
+        self.path = path
+        self.locks = locks
         self.collections: list[ir.Collection] = []
         self.rules: list[ir.Rule] = []
         self.count = 0

@@ -43,7 +43,9 @@ class Trial:
 
     def __init__(self, program: ir.Program, entries: Set[str], prefix: str) -> None:
         """`prefix` begins the name of each new collection."""
-        self.program, self.entries, self.prefix = program, entries, prefix
+        self.program = program
+        self.entries = entries
+        self.prefix = prefix
         self.declared = {one.name: one for one in program.collections}
         self.deriving: dict[str, list[ir.Rule]] = defaultdict(list)
         for rule in program.rules:
@@ -147,13 +149,16 @@ class Trial:
             return self.declared[rule.head].kind in VIEWS
 
         staged = (rule for rule in self.firing if rule.op == "<+" and is_passing(rule))
-        for step in (rule for rule in staged if _reads(rule, self.changed)):
+        for step in staged:
+            if not _reads(step, self.changed):
+                continue
             later = self._following({step.head}, is_passing)
-            for rule in (one for one in self.firing if _reads(one, later) and self._may_fail(one)):
-                return (
-                    f"{rule.name} can fail a tick after the commit, and no vote can try that: "
-                    f"write {step.name} with `<=`, so that the message takes effect in one tick"
-                )
+            for rule in self.firing:
+                if _reads(rule, later) and self._may_fail(rule):
+                    return (
+                        f"{rule.name} can fail a tick after the commit, and no vote can try that: "
+                        f"write {step.name} with `<=`, so that the message takes effect in one tick"
+                    )
         return ""
 
     # ------------------------------------------------------------------ the new rules
@@ -167,7 +172,8 @@ class Trial:
         these rows comes with its ticket and part.  The collection `unable` has the tickets that are
         voted down anyway.
         """
-        is_open, is_tried = ir.Atom(unable, (_TICKET,), True), ir.Atom(self.prefix, (_TICKET,))
+        is_open = ir.Atom(unable, (_TICKET,), True)
+        is_tried = ir.Atom(self.prefix, (_TICKET,))
         heads = {self._name(rule.head, rule.op): rule.head for rule in self.tried}
         rules = [*map(self._tried, self.tried)]
         for name in self.read_entries:
@@ -222,9 +228,11 @@ class Trial:
 
     def _stored(self, own: ir.Collection, ops: Set[str]) -> Iterator[ir.Rule]:
         """Yield the rules that copy the stored rows of a collection into its trial collections."""
-        name, row = own.name, _row(own)
+        name = own.name
+        row = _row(own)
         key = tuple(x if c.key else ir.Wild() for x, c in zip(row, own.columns, strict=True))
-        now, asked = self._name(name), ir.Atom(self.prefix, (_TICKET,))
+        now = self._name(name)
+        asked = ir.Atom(self.prefix, (_TICKET,))
 
         def of(op: str, args: Sequence[ir.Expr], negated: bool = False) -> list[ir.Atom]:
             return [ir.Atom(self._name(name, op), (_TICKET, *args), negated)] * (op in ops)

@@ -176,7 +176,8 @@ class Voting:
 def _free_variables(rule: ir.Rule) -> tuple[ir.Var, ir.Var]:
     """Return two variables that `rule` does not use: one for the ticket, and one for the part."""
     used = variables_of(rule)
-    ticket, part = "ticket_", "part_"
+    ticket = "ticket_"
+    part = "part_"
     while ticket in used:
         ticket += "_"
     while part in used:

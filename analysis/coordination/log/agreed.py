@@ -94,7 +94,8 @@ def polls(system: System, unit: Unit) -> bool:
 
 def _acts_alone(inference: Inference, timed: Sequence[Unit]) -> bool:
     """Return whether the time may change a table, an output or a send without any message."""
-    system, queue = inference.system, [*timed]
+    system = inference.system
+    queue = [*timed]
     for unit in queue:
         if not inference.known.lineage.is_prompted(unit):
             head = system.nodes[unit.head]

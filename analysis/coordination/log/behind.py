@@ -49,7 +49,8 @@ def tables_of_the_log(inference: Inference, role: str) -> set[str]:
 
 def goes_on(after: Inference, role: str) -> list[Unit]:
     """Return the rules by which a command may still change a role's state in later ticks."""
-    system, units = after.system, {unit.id: unit for unit in effects(after, role)}
+    system = after.system
+    units = {unit.id: unit for unit in effects(after, role)}
     logs = (log for log in after.known.lineage.logs if system.nodes[log].role == role)
     reached = system.downstream(logs, lambda unit: unit.id in units and unit.op != "<~")
     return [
@@ -93,7 +94,8 @@ def _at_first(after: Inference, unit: Unit) -> bool:
     The tables that the rule negates must never lose a row, except when a snapshot of the log
     replaces the whole state.
     """
-    nodes, producers = after.system.nodes, after.system.producers
+    nodes = after.system.nodes
+    producers = after.system.producers
     return all(nodes[use.node].kind in ("const", "roster") for use in unit.positives) and all(
         nodes[use.node].persisted
         and not nodes[use.node].lattices

@@ -22,9 +22,10 @@ from bloomish.checks.types import RuleChecker
 COMMAND = ir.Var("command")
 """The variable that stands for the command in the expressions of its keys."""
 NONE: frozenset[str] = frozenset()
-REPLY_SENDER, REPLY = "bloomish.programs.log.voice:ReplySender", "reply"
-"""The module that sends the replies of replicas with one voice, and its collection for them.  The
-name of the view that replaces a channel of replies begins with `REPLY`, too."""
+# The module that sends the replies of replicas with one voice, and its collection for them.  The
+# name of the view that replaces a channel of replies begins with `REPLY`, too.
+REPLY_SENDER = "bloomish.programs.log.voice:ReplySender"
+REPLY = "reply"
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,8 +71,12 @@ class Effects:
     def __init__(
         self, after: Inference, role: str, path: str, roots: Sequence[Root], shared: Iterable[str]
     ) -> None:
-        self.system, self.modes, self.role, self.path = after.system, after.modes, role, path
-        self.roots, self.shared = roots, frozenset(shared)
+        self.system = after.system
+        self.modes = after.modes
+        self.role = role
+        self.path = path
+        self.roots = roots
+        self.shared = frozenset(shared)
         self.kinds: dict[str, frozenset[str]] = {}
         """Maps each collection that commands fill to the kinds of commands that fill it."""
         for root in roots:
@@ -182,7 +187,8 @@ class Effects:
             again = False
             for unit in self.units:
                 if unit.head in self.kinds and self._passes_on(unit) and self.causes(unit):
-                    args, known = unit.rule.args, self.items[unit.head]
+                    args = unit.rule.args
+                    known = self.items[unit.head]
                     kept = {place for place in known if self.keeps(unit, unit.head, args, place)}
                     again |= kept < known
                     self.items[unit.head] = kept

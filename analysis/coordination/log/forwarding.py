@@ -88,7 +88,8 @@ def keeps_its_key(forward: Forwarded, trigger: Sequence[int], sent: Sequence[int
 
     `trigger` and `sent` list the key columns of the two rows.
     """
-    received, args = forward.trigger.args, forward.rule.args
+    received = forward.trigger.args
+    args = forward.rule.args
     return all(
         isinstance(received[a], ir.Var) and received[a] == args[b]
         for a, b in zip(trigger, sent, strict=True)
@@ -141,7 +142,8 @@ def _reads(literal: ir.Literal, collection: str) -> bool:
 
 def _reached(program: ir.Program, source: str) -> list[ir.Rule]:
     """Return the rules that a row of a collection can fire in its own tick."""
-    names, rules = [source], list[ir.Rule]()
+    names = [source]
+    rules = list[ir.Rule]()
     for name in names:
         for rule in program.rules:
             if rule not in rules and any(_reads(one, name) for one in rule.body):

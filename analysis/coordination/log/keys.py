@@ -35,7 +35,8 @@ def key_of(
     program = system.program(role)
     names = {system.id(role, c.name): c.name for c in program.collections}
     columns = system.nodes[written].columns
-    kept, all_places = [], []
+    kept = []
+    all_places = []
     for name in gate:
         place = next((i for i, column in enumerate(columns) if column.name == name), None)
         if place is None or isinstance(columns[place].type, ir.Lattice):

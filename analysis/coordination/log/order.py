@@ -207,7 +207,8 @@ def _joins(inference: Inference, unit: Unit) -> list[Unit]:
     """
     system = inference.system
     partial = {one.unit.id for one in inference.conclusions if one.mode is PART}
-    queue, elsewhere = [unit], []
+    queue = [unit]
+    elsewhere = []
     for reader in queue:
         gaps = [use.node for use in reader.positives if inference.modes[use.node] is PART]
         makers = [u for node in gaps for u in system.producers[node] if u.id in partial]
@@ -219,7 +220,9 @@ def _joins(inference: Inference, unit: Unit) -> list[Unit]:
 
 def _breaks_a_join(system: System, role: str, entries: Sequence[str]) -> str:
     """Return why a log for these entries would keep some rule from ever firing, or ""."""
-    for unit in (unit for unit in system.units if unit.role == role):
+    for unit in system.units:
+        if unit.role != role:
+            continue
         joined = sources(system, unit, staged=True)
         if joined and joined <= {*entries} and (apart := never_together(system, unit)):
             return f"its log would silence `{unit.rule.name}`, because {only_by_chance(apart)}"
@@ -265,7 +268,10 @@ class _Ordering:
 
     def insert(self) -> tuple[Ordered, dict[Point, str]]:
         """Return the insertion, and the points that it leaves flagged, each with the reason."""
-        system, role, points, goals = self.inference.system, self.role, self.points, self.goals
+        system = self.inference.system
+        role = self.role
+        points = self.points
+        goals = self.goals
         cut = placement(self.inference, role, goals)
         if cut.uncut or not cut.entries:
             refusals = (refused(point, self.inference, goals, cut.uncut) for point in points)
@@ -280,7 +286,8 @@ class _Ordering:
             # them.
             stamped, more = self._closed(reasons, agrees=True)
             if len(stamped.unguarded) < len(trial.unguarded):
-                trial, reasons = stamped, more
+                trial = stamped
+                reasons = more
         if why := _breaks_a_join(system, role, trial.entries) or self._why_not_fifo(trial):
             refusals = (Refusal(point.id, point.rule, point.span, why) for point in points)
             return self.refusing(refusals), {}
@@ -295,7 +302,8 @@ class _Ordering:
 
         Return the last trial, and the reason for each of its entries.
         """
-        system, role = self.inference.system, self.role
+        system = self.inference.system
+        role = self.role
         while True:
             reasons = reasons | sharing_an_order(system, role, reasons)
             trial = self._tried(tuple(reasons), agrees)
@@ -315,7 +323,8 @@ class _Ordering:
 
     def _kept(self) -> dict[str, str]:
         """Return the arrivals that the node's store has in its log or queue, with that reason."""
-        system, commands = self.inference.system, self.options.ladder.kept.commands
+        system = self.inference.system
+        commands = self.options.ladder.kept.commands
         declared = (one for one in system.program(self.role).collections if one.kind in SOURCES)
         ids = (system.id(self.role, one.name) for one in declared if label_of(one) in commands)
         read = (id for id in ids if any(unit.role == self.role for unit in system.readers[id]))
@@ -337,11 +346,14 @@ class _Ordering:
 
     def _tried(self, entries: tuple[str, ...], agrees: bool, wait: bool = False) -> _Trial:
         """Insert a trial log for these entries, and analyse the result."""
-        system, role, options = self.inference.system, self.role, self.options
+        system = self.inference.system
+        role = self.role
+        options = self.options
         agreed = agreement(self.inference, role, entries) if agrees else Agreement()
         key = self._key(entries)
         meant = options.ladder.meant(system, entries)
-        layout, is_log = options.copies(role).layout(role, meant), options.wants_log(role, meant)
+        layout = options.copies(role).layout(role, meant)
+        is_log = options.wants_log(role, meant)
         log = log_for(system.sizes[role], options.kind) if is_log else QUEUES
         may_split = key.names and not agreed and not any(map(self._is_fifo, entries))
         paths = self._paths(log, options.shards if may_split else 1)
@@ -358,7 +370,8 @@ class _Ordering:
             kept = _keep_state(deployed, after, role, paths, key)
             report = judged(infer(System(kept.deployment)))
         unguarded = self._mine(report if options.proved else report.races)
-        flagged, restless = bool(self._mine(report)), endless(after, rules)
+        flagged = bool(self._mine(report))
+        restless = endless(after, rules)
         return _Trial(
             entries,
             layout,
@@ -377,7 +390,8 @@ class _Ordering:
 
     def _paths(self, log: Log, shards: int) -> tuple[str, ...]:
         """Return the path at which each log is embedded."""
-        kept, before = self.options.ladder.kept, self.before.real.deployed
+        kept = self.options.ladder.kept
+        before = self.before.real.deployed
         reserved = {*kept.logs.values(), *kept.queues.values()}
         if not log.outbox:
             return (kept.queues.get(self.role) or free_path(before, "turn", reserved),)
@@ -427,7 +441,8 @@ class _Ordering:
         paths: Sequence[str],
     ) -> tuple[CompiledCluster, Sending]:
         """Insert the logs with these entries: senders submit, replicas keep and deliver."""
-        system, role = self.inference.system, self.role
+        system = self.inference.system
+        role = self.role
         entries = [self._entry(node, key if len(paths) > 1 else NO_KEY, log) for node in nodes]
         shared = self._shared_timers(nodes, log)
         timers = [SharedTimer(entry, paths[0]) for entry in entries if entry.node in shared]
@@ -471,7 +486,8 @@ class _Ordering:
 
         A log needs no durable outbox for a channel that only an earlier insertion made durable.
         """
-        system, role = self.inference.system, self.role
+        system = self.inference.system
+        role = self.role
         found = next(c for c in system.program(role).collections if system.id(role, c.name) == node)
         is_channel = found.kind == "channel"
         if is_channel and log.outbox:
@@ -490,9 +506,14 @@ class _Ordering:
 
     def _inserted(self, trial: _Trial, reasons: Mapping[str, str]) -> Inserted:
         """Insert the real log, with the entries and options that a trial has found."""
-        role, options, after, paths = self.role, self.options, trial.after, trial.paths
-        log, layout = trial.log, trial.layout
-        before, how = self.before.real.deployed, (trial.entries, trial.agreed, trial.key, paths)
+        role = self.role
+        options = self.options
+        after = trial.after
+        paths = trial.paths
+        log = trial.log
+        layout = trial.layout
+        before = self.before.real.deployed
+        how = (trial.entries, trial.agreed, trial.key, paths)
         deployed, sending = self._carried_out(before, log, *how)
         if log.module == CONTRACT and any(self._is_fifo(entry) for entry in trial.entries):
             program = role_of(deployed, role).program
@@ -656,7 +677,8 @@ def _deliver(
             rules.extend(program.rules)
 
     for entry in entries:
-        own, name = entry.collection, names[entry.collection.name]
+        own = entry.collection
+        name = names[entry.collection.name]
         doc = f"{own.name}, in the log's order"
         collections.append(ir.Collection(name, "scratch", keeping_rows_apart(own.columns), doc=doc))
         for form in sorted(sending.forms.get(own.name, ())):

@@ -86,8 +86,10 @@ def _asks_the_clock(inference: Inference, point: Point) -> str:
 
     A `now()` or `random()` that gets an agreed value does not count.
     """
-    system, lineage = inference.system, inference.known.lineage
-    queue, seen = system.stated(point.role, point.rule), set[str]()
+    system = inference.system
+    lineage = inference.known.lineage
+    queue = system.stated(point.role, point.rule)
+    seen = set[str]()
     for unit in queue:
         clocks = lineage.clocks(unit)
         if not polls(system, unit):
@@ -106,13 +108,15 @@ def _unprompted_writer(inference: Inference, goals: Iterable[Unit]) -> Unit | No
 
     Only the tables on which the `goals` depend are considered.
     """
-    system, modes = inference.system, inference.modes
+    system = inference.system
+    modes = inference.modes
     for goal in goals:
         cycle = system.components[system.component[goal.head]]
         local = (use.node for use in goal.uses if use.node not in system.asynchronous)
         read = sorted(node for node in local if modes[node] is not CONST)
-        for unit in (u for node in (*sorted(cycle), *read) for u in system.producers[node]):
-            if unit.role == goal.role and unit.op in ("<+", "<+-") and unit.positives:
-                if not any(use.node in system.asynchronous for use in unit.positives):
-                    return unit
+        for node_1_ in (*sorted(cycle), *read):
+            for unit in system.producers[node_1_]:
+                if unit.role == goal.role and unit.op in ("<+", "<+-") and unit.positives:
+                    if not any(use.node in system.asynchronous for use in unit.positives):
+                        return unit
     return None

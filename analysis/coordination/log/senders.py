@@ -190,8 +190,11 @@ class _Submitter:
         origin: str,
     ) -> None:
         self.sending = sending
-        self.name, self.ordered, self.paths = name, ordered, paths
-        self.log, self.origin = log, origin
+        self.name = name
+        self.ordered = ordered
+        self.paths = paths
+        self.log = log
+        self.origin = origin
         self.program = role_of(sending.deployed, name).program
         self.collections: list[ir.Collection] = []
         self.rules: list[ir.Rule] = []
@@ -226,7 +229,8 @@ class _Submitter:
         if not self.rules:
             return
         if self.name != self.ordered:
-            outbox, roles = self.log.sender(replaced, False), {"replica": self.ordered}
+            outbox = self.log.sender(replaced, False)
+            roles = {"replica": self.ordered}
             for path in self.paths:
                 sending.deployed = embed(
                     sending.deployed, self.name, path, outbox, roles, self.origin

@@ -90,7 +90,8 @@ def _is_worked_off(after: Inference, node: str) -> bool:
     """
     system = after.system
     for taking in system.readers[node]:
-        queue, read = taking.head, {use.node for use in taking.positives}
+        queue = taking.head
+        read = {use.node for use in taking.positives}
         if taking.op != "<-" or len(taking.positives) < len(taking.body) or read - {node, queue}:
             continue
         makers = [] if node == queue else system.producers[node]

@@ -78,7 +78,8 @@ class _Keys:
     """One attempt to find the key column of all collections that the entries lead to."""
 
     def __init__(self, program: ir.Program, entries: frozenset[str]) -> None:
-        self.program, self.entries = program, entries
+        self.program = program
+        self.entries = entries
         self.kinds = {c.name: c.kind for c in program.collections}
         self.cluster = self._reached()
         self.keys: dict[str, int] = {}

@@ -81,7 +81,9 @@ class _Turns:
         parts: Collection[str],
     ) -> None:
         self.done = Ordered(Inserted(before), before)
-        self.options, self._inference, self._parts = options, inference, parts
+        self.options = options
+        self._inference = inference
+        self._parts = parts
         self._unordered = before
         """The deployment that `_inference` is about: it has the new channels, but no order."""
 
@@ -106,7 +108,8 @@ class _Turns:
 
         The rows for the roles `beside_logs` stay as they are, because these roles get a log, too.
         """
-        system, options = self._inference.system, self.options
+        system = self._inference.system
+        options = self.options
         logs = {**options.logs, role: options.copies(role).logged(role)}
         # Several logs have no common order, and so cannot number their messages.
         has_one_log = system.sizes[role] > 1 and options.shards == 1
@@ -127,7 +130,8 @@ class _Turns:
     def _beside_the_log(self, role: str) -> set[str]:
         """Return the rules that stay out of a role's log, because they use tables that vary."""
         copies = self.options.copies(role)
-        logged, says = copies.logged(role), copies.stated.says
+        logged = copies.logged(role)
+        says = copies.stated.says
         visits = [visit for visit in copies.ways.visits if visit.role == role]
         behind = {rule for visit in visits if visit.arrival in logged for rule in visit.rules}
         varying = (v for v in visits if any(says(touch.table) == "varies" for touch in v.touches))
@@ -159,7 +163,9 @@ class _Turns:
         self, change: Callable[[CompiledCluster], Inserted], order: Callable[[], bool]
     ) -> bool:
         """Change the channels, and then insert an order.  If that fails, undo the change."""
-        done, unordered, inference = self.done, self._unordered, self._inference
+        done = self.done
+        unordered = self._unordered
+        inference = self._inference
         changed = change(done.real.deployed)
         self.options.ladder.carried |= changed.carried
         self.done = Ordered(
@@ -174,13 +180,15 @@ class _Turns:
             self.done = replace(self.done, real=Inserted(deployed, insertions, now.refusals))
             return True
         self.done = replace(done, real=replace(done.real, refusals=self.done.real.refusals))
-        self._unordered, self._inference = unordered, inference
+        self._unordered = unordered
+        self._inference = inference
         return False
 
     def _take(self, step: Ordered) -> bool:
         """Add a step to what is done.  Return whether it has inserted anything."""
         old, new = self.done.real, step.real
-        insertions, refusals = (*old.insertions, *new.insertions), (*old.refusals, *new.refusals)
+        insertions = (*old.insertions, *new.insertions)
+        refusals = (*old.refusals, *new.refusals)
         self.done = Ordered(Inserted(new.deployed, insertions, refusals), step.sketch)
         self.options = replace(self.options, logs={**self.options.logs, **logs_of(new.insertions)})
         return bool(new.insertions)

@@ -22,7 +22,8 @@ class SealPlan:
     """Texts and prices for the streams of one insertion."""
 
     def __init__(self, splice: Splice) -> None:
-        self.splice, self.system = splice, splice.system
+        self.splice = splice
+        self.system = splice.system
         self.streams: dict[str, SealedStream] = splice.streams
 
     def insertion(self, role: str, questions: Sequence[WaitingRule]) -> Insertion:

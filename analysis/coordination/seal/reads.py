@@ -18,7 +18,8 @@ from bloomish.analysis.result import Point
 
 def would_wait_for_ever(inference: Inference, point: Point) -> bool:
     """Return whether a point is a read with a parameter, and a seal would wait for all clients."""
-    system, survey = inference.system, Survey(inference)
+    system = inference.system
+    survey = Survey(inference)
     try:
         question = survey.question(point)
         for node in question.streams:

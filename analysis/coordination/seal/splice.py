@@ -79,7 +79,8 @@ class Splice:
         self, given: CompiledCluster, survey: Survey, questions: Sequence[WaitingRule]
     ) -> None:
         self.deployed = given
-        self.survey, self.system = survey, survey.system
+        self.survey = survey
+        self.system = survey.system
         self.questions = questions
         self.inserted: list[str] = []
         self.path = free_path(given, "seal")
@@ -178,7 +179,8 @@ class Splice:
         senders = list(dict.fromkeys(unit.role for unit in sealed.stream.senders))
         receivers = self.receivers(node)
         for role in self.declaring(node):
-            sends, asks = role in senders, role in receivers
+            sends = role in senders
+            asks = role in receivers
             if sealed.stream.is_cycle:
                 name = "Terminating"
                 self._tell(role, sealed, self.declaring(node), "peers")
@@ -274,7 +276,8 @@ class Splice:
             program = role_of(self.deployed, role).program
             assume = ir.Assume("ends", signal, tuple(column.name for column in columns))
             self._put(role, replace(program, assumptions=(assume, *program.assumptions)))
-        own = [column.name for column in (declared.columns if declared else part)]
+        signal_columns = declared.columns if declared else part
+        own = [column.name for column in signal_columns]
         order = [own.index(column.name) for column in columns]
         self.rules[role][-1] = _reading(rule, signal, order, len(own))
 
@@ -291,7 +294,9 @@ class Splice:
         """Add the rules that end each stream which the role sends, or which its clients feed."""
         for node, sealed in self.streams.items():
             rules: list[ir.Rule] = []
-            for end in (end for end in sealed.stream.ends if end.role == role):
+            for end in sealed.stream.ends:
+                if end.role != role:
+                    continue
                 columns = ending_columns(sealed.stream, end)
                 for name, order in self._complete(sealed.stream, end, columns):
                     names = {"complete": name}
@@ -342,7 +347,8 @@ class Splice:
 
     def _keep_rows(self, role: str, use: Use) -> None:
         last = use.atom.collection.rpartition(".")[2]
-        name, number = f"{self.path}.{last}", 1
+        name = f"{self.path}.{last}"
+        number = 1
         while name in self.kept.values() or name in (f"{self.path}.end", f"{self.path}.over"):
             number += 1
             name = f"{self.path}.{last}_{number}"

@@ -15,7 +15,8 @@ from bloomish.ir.binding import assignments
 from bloomish.ir.walk import conjuncts, mentions, parts, variables_of
 
 SIGNS = {"==": "=", "!=": "<>", "<": "<", "<=": "<=", ">": ">", ">=": ">="}
-EQUAL, UNEQUAL = frozenset("="), frozenset("<>")
+EQUAL = frozenset("=")
+UNEQUAL = frozenset("<>")
 
 
 class Collections:
@@ -63,7 +64,9 @@ class Match:
         here: Term,
         events: Mapping[str, Sequence[Term]],
     ) -> None:
-        self._known, self._unit, self._here = known, unit, here
+        self._known = known
+        self._unit = unit
+        self._here = here
         self._values: dict[str, Term] = {}
         self._given = [(trigger, row)]
         others = (use for use in unit.positives if use is not trigger)
@@ -75,7 +78,8 @@ class Match:
         self._infer()
         # The address is named last, so that it can be a function of the other columns.
         args = unit.rule.args
-        for column in (*args[1:], args[0]) if unit.op == "<~" else args:
+        naming_order = (*args[1:], args[0]) if unit.op == "<~" else args
+        for column in naming_order:
             if not isinstance(column, ir.Aggregate):
                 self._name_unknown(column, is_address=unit.op == "<~" and column is args[0])
 
@@ -98,7 +102,8 @@ class Match:
             for test in conjuncts(condition.test):
                 yield from self._compared(test)
         for use in self._others:
-            outcomes, given = UNEQUAL if use.atom.negated else EQUAL, self.columns(use)
+            outcomes = UNEQUAL if use.atom.negated else EQUAL
+            given = self.columns(use)
             yield Test(self._looked_up(use, -1, given), outcomes, TRUE)
             for place, term in given.items():
                 rest = {other: value for other, value in given.items() if other != place}
@@ -108,13 +113,15 @@ class Match:
     def _compared(self, test: ir.Expr) -> Iterator[Test]:
         match test:
             case ir.Binary(op, left, right) if op in SIGNS:
-                sides, outcomes = (self._term(left), self._term(right)), frozenset(SIGNS[op])
+                sides = (self._term(left), self._term(right))
+                outcomes = frozenset(SIGNS[op])
             case ir.Unary("not", operand):
                 for one in self._compared(operand):
                     yield Test(one.left, frozenset("<=>") - one.outcomes, one.right)
                 return
             case _:
-                sides, outcomes = (self._term(test), TRUE), EQUAL
+                sides = (self._term(test), TRUE)
+                outcomes = EQUAL
         if sides[0] is not None and sides[1] is not None:
             yield Test(sides[0], outcomes, sides[1])
 
@@ -133,14 +140,20 @@ class Match:
         while len(self._values) > before:
             before = len(self._values)
             tests = (test for one in self._unit.conditions for test in conjuncts(one.test))
-            for name, value in (pair for test in tests for pair in assignments(test)):
-                if (term := self._term(value)) is not None:
-                    self._values.setdefault(name, term)
-            for each in (part for part in self._unit.body if isinstance(part, ir.Each)):
+            for test_1_ in tests:
+                for pair in assignments(test_1_):
+                    name, value = pair
+                    if (term := self._term(value)) is not None:
+                        self._values.setdefault(name, term)
+            for each in self._unit.body:
+                if not isinstance(each, ir.Each):
+                    continue
                 if (source := self._term(each.source)) is not None:
                     for place, item in enumerate(each.items):
                         self._bind(item, Term("each", place, (source,)))
-            for use in (use for use in self._others if not use.atom.negated):
+            for use in self._others:
+                if use.atom.negated:
+                    continue
                 given = self.columns(use)
                 for place in self._determined(use, given) - given.keys():
                     self._bind(use.atom.args[place], self._looked_up(use, place, given))
@@ -184,7 +197,8 @@ class Match:
 
     def _is_any_node(self, name: str) -> bool:
         """Return whether a variable ranges over a roster, perhaps without the node itself."""
-        nodes, variable = self._known.system.nodes, ir.Var(name)
+        nodes = self._known.system.nodes
+        variable = ir.Var(name)
         others = (ir.Binary("!=", variable, ir.Here()), ir.Binary("!=", ir.Here(), variable))
         rosters = [use.atom for use in self._unit.positives if nodes[use.node].kind == "roster"]
         return all(

@@ -76,7 +76,8 @@ class Ways:
     """All visits of all input rows.  Replicas behind one of the `logs` count as one node."""
 
     def __init__(self, system: System, logs: Logs | None = None) -> None:
-        self.system, self._logs = system, logs or {}
+        self.system = system
+        self._logs = logs or {}
         self.known = Collections(system)
         self._repetition = Repetition(system)
         self.runs: list[list[Visit]] = []
@@ -148,7 +149,8 @@ class Ways:
             at = self._address(role, source, ANY_NODE if node.kind == "channel" else ORIGIN)
             row = (at, *row[1:]) if node.kind == "channel" else row
             self.runs.append(run := [Visit(role, source, at, row)])
-            run[0].is_repeated, run[0].is_for_some = node.kind == "periodic", node.kind == "input"
+            run[0].is_repeated = node.kind == "periodic"
+            run[0].is_for_some = node.kind == "input"
             for visit in run:  # the list grows while it is read
                 sent = [*self._follow(visit)]
                 for unit, message in sent:
@@ -170,15 +172,20 @@ class Ways:
         if sum(one.arrival == unit.head for one in cause.way) >= LAPS:
             return
         is_repeated = self._is_repeated(cause, unit, message)
-        roles, to = self.system.roles, message.terms[0]
+        roles = self.system.roles
+        to = message.terms[0]
         addressed = next((r for r in roles if to in (Term("every", r), only_node(r))), None)
         is_chosen = not to.is_several or to.has("column", "origin", "stored")
-        for role in (one for one in self._readers(unit.head) if addressed in (None, one)):
+        for role in self._readers(unit.head):
+            if addressed not in (None, role):
+                continue
             at = self._address(role, unit.head, message.terms[0])
-            row, tests = (at, *message.terms[1:]), message.tests
+            row = (at, *message.terms[1:])
+            tests = message.tests
             alike = [one for one in run if one.sender is unit and one.role == role]
             if len(alike) >= FORMS:
-                row, tests = _without_terms(unit, len(row)), frozenset()
+                row = _without_terms(unit, len(row))
+                tests = frozenset()
                 at = self._address(role, unit.head, row[0])
             new = Visit(
                 role,
@@ -279,7 +286,8 @@ class Ways:
         match = Match(self.known, unit, trigger, row.terms, visit.at, events)
         reads = set(row.reads)
         # A standing join sees every row sooner or later, so only its negations depend on order.
-        for use in unit.negatives if row.table else unit.uses:
+        order_dependent_uses = unit.negatives if row.table else unit.uses
+        for use in order_dependent_uses:
             if use is not trigger and not self.system.is_own_row(unit, use):
                 for table in self.known.tables_behind(use.node):
                     columns = match.columns(use) if table == use.node else {}
