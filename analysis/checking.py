@@ -49,7 +49,8 @@ def analyse(
             for broken in broken_laws(program, externals):
                 raise broken.error()
     judge = judge_of(source, replicas, explain)
-    report, apart = judge.report(), local_inputs(judge.system, judge.replicas)
+    report = judge.report()
+    apart = local_inputs(judge.system, judge.replicas)
     impure = dict.fromkeys(_impure(source, judge.system))
     falling = dict.fromkeys(text for one, _ in source.programs for text in tolerated_warnings(one))
     from_loading = (*source.all_diagnostics, *source.warnings)

@@ -148,7 +148,8 @@ def _finished(start: Analysed, best: Attempt) -> Coordinated:
     best.result = replace(best.result, report=best.result.whole)
     after = best.result.report
     gaps = (one for one in after.verdicts if one.collection in after.only_unproved)
-    transactions, insertions = best.transactions, best.insertions
+    transactions = best.transactions
+    insertions = best.insertions
     guessed = () if option else tuple(guesses(transactions, insertions))
     torn = [*dict.fromkeys(torn_transactions(transactions, insertions))]
     refusals = [*best.all_refusals(), *dict.fromkeys(broken(transactions, insertions, option))]
@@ -181,7 +182,8 @@ def _finished(start: Analysed, best: Attempt) -> Coordinated:
 
 def _compiled(services: CompiledCluster) -> Coordinated:
     """Return a cluster of services as it runs.  The compiler gives each its log."""
-    name, roles = services.deployment.name, services.deployment.roles
+    name = services.deployment.name
+    roles = services.deployment.roles
     deployed = replicated(target_of(TargetSpec(name, coordinate=True), services)).cluster
     assert deployed is not None
     report = Report(name, tuple(role.name for role in roles), (), (), {})

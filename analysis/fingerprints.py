@@ -100,7 +100,8 @@ class _Reader:
 
     def _named(self, value: Any) -> Iterator[str]:
         """Describe a function or a class."""
-        module, name = getattr(value, "__module__", None), getattr(value, "__qualname__", None)
+        module = getattr(value, "__module__", None)
+        name = getattr(value, "__qualname__", None)
         if not isinstance(module, str) or not isinstance(name, str):
             raise _Unknown
         if module.startswith("bloomish."):  # the name of a cached file covers bloomish itself

@@ -56,7 +56,8 @@ class System(Graph):
 
     def _state(self, role: ir.Role) -> None:
         framed = frames(role.program)
-        for id in (self.id(role.name, name) for name in framed):
+        for name in framed:
+            id = self.id(role.name, name)
             self.nodes[id] = replace(self.nodes[id], persisted=True)
             self._has_frames = True
         for rule in role.program.rules:

@@ -70,7 +70,8 @@ def infer(
         # Findings depend on the order of evaluation, and a set has no stable order.
         ids = sorted(component, key=position.__getitem__)
         units = [u for id in ids for u in system.producers[id] if not _fills_a_log(u, logs)]
-        flagged, unasked = evaluation.settle(units), ids
+        flagged = evaluation.settle(units)
+        unasked = ids
         while prove is not None:
             blamed = {case.unit.head for case in flagged.values()}
             asked = [id for id in unasked if id in blamed or (id in doubted and modes[id] is FLUX)]
@@ -80,7 +81,8 @@ def infer(
             known.proved |= proved
             modes.update({id: base(known, id) for id in ids})
             evaluation.forget(units)
-            flagged, unasked = evaluation.settle(units), [id for id in unasked if id not in asked]
+            flagged = evaluation.settle(units)
+            unasked = [id for id in unasked if id not in asked]
         first_case |= flagged
     conclusions = []
     for unit in system.judged:
@@ -156,7 +158,9 @@ class Evaluation:
 
         Return the first evaluation of each rule that had a point of order.
         """
-        system, modes, cell_modes = self._known.system, self._modes, self._known.cell_modes
+        system = self._known.system
+        modes = self._modes
+        cell_modes = self._known.cell_modes
         heads = {unit.head for unit in units}
         is_cycle = any(use.node in heads for unit in units for use in unit.uses)
         flagged: dict[int, Case] = {}
@@ -173,7 +177,8 @@ class Evaluation:
                     flagged.setdefault(unit.id, case)
                 union = _union(system, unit.head, modes[unit.head], case.mode)
                 if union is not modes[unit.head]:
-                    modes[unit.head], again = union, is_cycle
+                    modes[unit.head] = union
+                    again = is_cycle
         return flagged
 
     def forget(self, units: Iterable[Unit]) -> None:

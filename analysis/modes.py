@@ -41,8 +41,14 @@ def label_of(word: str) -> str:
     return "Retract" if word == Mode.FLUX.word else word
 
 
-CONST, GROW, EVENT, PART = Mode.CONST, Mode.GROW, Mode.EVENT, Mode.PART
-FLUX, DET, SEQ, NONDET = Mode.FLUX, Mode.DET, Mode.SEQ, Mode.NONDET
+CONST = Mode.CONST
+GROW = Mode.GROW
+EVENT = Mode.EVENT
+PART = Mode.PART
+FLUX = Mode.FLUX
+DET = Mode.DET
+SEQ = Mode.SEQ
+NONDET = Mode.NONDET
 
 MEANING: dict[Mode, str] = {
     CONST: "complete from the first tick, and never changed",

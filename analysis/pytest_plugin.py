@@ -68,7 +68,8 @@ def _report(target: Any, replicas: int) -> Report:
     from bloomish.ir.service import is_source
     from bloomish.notation.elaborate import Compiled
 
-    report, source = check(target, replicas), loaded(target)
+    report = check(target, replicas)
+    source = loaded(target)
     verdicts = list(report.verdicts)
     for role, (program, externals) in zip(report.replicas, source.programs, strict=False):
         if is_source(program):

@@ -38,8 +38,10 @@ Planned = tuple[CompiledCluster, tuple[str, ...]]
 """A coordinated deployment, and the warnings about it."""
 logger = logging.getLogger("bloomish.coordination")
 PACKAGE = Path(__file__).resolve().parent.parent
-KEPT, RECENT = 200, 3600.0
-"""Keep the newest KEPT files of each kind, and any file that was used within RECENT seconds."""
+KEPT = 200
+"""The newest files of each kind are kept, up to this number."""
+RECENT = 3600.0
+"""Any file that was used within this many seconds is kept, too."""
 _IN_MEMORY = 8
 """How many files of each kind stay decoded.  Nodes in one process then share their program."""
 _CHECKSUM_BYTES = 16
@@ -153,7 +155,8 @@ def _pickled(value: object) -> bytes:
 @lru_cache(_IN_MEMORY)
 def _object(content: bytes) -> Any:
     """Return what `_pickled` wrote, or None if the file is damaged."""
-    checksum, data = content[:_CHECKSUM_BYTES], content[_CHECKSUM_BYTES:]
+    checksum = content[:_CHECKSUM_BYTES]
+    data = content[_CHECKSUM_BYTES:]
     return pickle.loads(data) if checksum == _checksum(data) else None
 
 

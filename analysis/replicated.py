@@ -31,7 +31,8 @@ def replicated(target: Target) -> Target:
             cure="run the service in a cluster of its own; it needs no `--coordinate`",
         )
     if target.cluster is not None:
-        deployment, externals = target.cluster.deployment, target.cluster.externals
+        deployment = target.cluster.deployment
+        externals = target.cluster.externals
     else:
         (only,) = target.programs
         name = only.program.name.lower()
@@ -39,7 +40,8 @@ def replicated(target: Target) -> Target:
             return replace(target, programs=tuple(_runnable(only, name).values()))
         deployment = ir.Deployment("cluster", (ir.Role(name, only.program),))
         externals = {name: only.externals}
-    roles, python = [], {}
+    roles = []
+    python = {}
     for role in deployment.roles:
         for name, one in _runnable(Compiled(role.program, externals[role.name]), role.name).items():
             if name in python:

@@ -39,7 +39,9 @@ def assumption_text(assumption: ir.Assume) -> str:
     """Return what a program assumes about columns, as it is written."""
     if assumption.kind == "watermark":
         return f'assume("ends", {assumption.collection}, below="{assumption.key[0]}")'
-    kind, key, value = assumption.kind, " ".join(assumption.key), " ".join(assumption.value)
+    kind = assumption.kind
+    key = " ".join(assumption.key)
+    value = " ".join(assumption.value)
     return f'assume("{kind}", {assumption.collection}, key="{key}", value="{value}")'
 
 

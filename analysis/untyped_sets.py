@@ -23,10 +23,11 @@ def hides_a_set(
     loose = [i for i, type_ in enumerate(columns) if has_any(type_)]
     given = [(i, constant(row[i])) for i in loose for row in facts]
     try:
-        for rule in rules if loose else ():
-            types = checker.rule(rule)
-            parts = ((i, x) for i in loose for x in walk(rule.args[i]))
-            given += ((i, checker.expr(x, types)) for i, x in parts if isinstance(x, ir.Expr))
+        if loose:
+            for rule in rules:
+                types = checker.rule(rule)
+                parts = ((i, x) for i in loose for x in walk(rule.args[i]))
+                given += ((i, checker.expr(x, types)) for i, x in parts if isinstance(x, ir.Expr))
     except (ProgramError, Clash):
         return True
     return any(_sets(type_) > _sets(columns[i]) for i, type_ in given)
