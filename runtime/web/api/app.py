@@ -125,7 +125,7 @@ class Api(Application):
             async with self._discreetly(path, caller):
                 program = from_json(await node.program_text())
             return json_response(openapi(program, self._calls, root))
-        routes = ", ".join(f"{root}/{one}" for one in (*self._calls, "openapi.json"))
+        routes = ", ".join(f"{root}/{route}" for route in (*self._calls, "openapi.json"))
         raise Problem("not_found", Message(f"there is no {shortened(f'/{path}')}", f"try {routes}"))
 
     async def _node(self, request: StrictRequest) -> RemoteNode:
@@ -190,7 +190,9 @@ class Api(Application):
                 verdicts.append(await self._guard.admit(part))
             except Problem as problem:
                 verdicts.append(problem)
-        if len(refusals := [one for one in verdicts if isinstance(one, Problem)]) == len(parts):
+        if len(
+            refusals := [verdict for verdict in verdicts if isinstance(verdict, Problem)]
+        ) == len(parts):
             raise refusals[0]
         node = await self._node(request)
 

@@ -66,7 +66,7 @@ class Parameter:
 def _kinds(schema: Mapping[str, Any]) -> set[str]:
     """Return the JSON types that a schema names."""
     own = schema.get("type", [])
-    inner = (kind for one in schema.get("anyOf", ()) for kind in _kinds(one))
+    inner = (kind for alternative in schema.get("anyOf", ()) for kind in _kinds(alternative))
     return {*([own] if isinstance(own, str) else own), *inner}
 
 
@@ -106,7 +106,8 @@ class Call:
         self.name = name
         self.is_query = signature.is_query
         self.parameters = {
-            one.name: Parameter(one.name, one.type, one.default) for one in signature.parameters
+            parameter.name: Parameter(parameter.name, parameter.type, parameter.default)
+            for parameter in signature.parameters
         }
         self._present_name = signature.present_name
         self.returns = signature.returns
@@ -118,7 +119,7 @@ class Call:
         if not isinstance(given, dict):
             raise self._bad("the body is not a JSON object")
         count = len(given)
-        given = {self._present_name(name): one for name, one in given.items()}
+        given = {self._present_name(name): value for name, value in given.items()}
         if len(given) < count:
             raise self._bad("an argument is given under its name and under its former one")
         if unknown := sorted(given.keys() - self.parameters.keys()):
@@ -145,7 +146,8 @@ class Call:
         """Return the parameters of a URL as a JSON object."""
         known = {name: self.parameters.get(self._present_name(name)) for name in texts}
         return {
-            name: one.from_text(texts[name]) if one else texts[name] for name, one in known.items()
+            name: parameter.from_text(texts[name]) if parameter else texts[name]
+            for name, parameter in known.items()
         }
 
     def _bad(self, what: str) -> Problem:

@@ -45,7 +45,7 @@ def as_stream(problem: Problem) -> Response:
 
 async def until_one_ends(*works: Awaitable[object]) -> None:
     """Run awaitables until the first one returns or raises, and then cancel the others."""
-    tasks = [asyncio.ensure_future(one) for one in works]
+    tasks = [asyncio.ensure_future(work) for work in works]
     try:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
     finally:
@@ -66,7 +66,9 @@ class _Body:
     async def write(self, body: bytes, more: bool = True) -> None:
         async with self._turn:
             if not self.begun:
-                headers = [(k.lower().encode(), v.encode()) for k, v in _HEADERS.items()]
+                headers = [
+                    (name.lower().encode(), value.encode()) for name, value in _HEADERS.items()
+                ]
                 await self._send({"type": "http.response.start", "status": 200, "headers": headers})
                 self.begun = True
             await self._send({"type": "http.response.body", "body": body, "more_body": more})
@@ -100,8 +102,8 @@ class Streams:
         ending = asyncio.Event()
         has_left = False
 
-        async def emit(one: bytes) -> None:
-            await body.write(one)
+        async def emit(encoded_event: bytes) -> None:
+            await body.write(encoded_event)
             if is_head:
                 ending.set()
 

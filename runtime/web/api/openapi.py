@@ -64,7 +64,7 @@ _EVENTS = {
 
 def openapi(program: ir.Program, calls: Mapping[str, Call], root: str) -> Json:
     """Return the document.  `root` is the path at which the application is mounted."""
-    docs = {one.name: one.doc for one in program.collections}
+    docs = {collection.name: collection.doc for collection in program.collections}
     paths: Json = {}
     for name, call in calls.items():
         answer = {"description": "The answer.", "headers": {SESSION: _TOKEN}} | _body(_answer(call))
@@ -72,14 +72,14 @@ def openapi(program: ir.Program, calls: Mapping[str, Call], root: str) -> Json:
         route |= {"description": docs[name]} if docs.get(name) else {}
         options = [_shared("parameters", "latest" if call.is_query else "key")]
         options.append(_shared("parameters", "session"))
-        schemas = {one.name: one.schema for one in call.parameters.values()}
+        schemas = {parameter.name: parameter.schema for parameter in call.parameters.values()}
         if call.cursor_option:
             options += [
                 _CURSOR | {"name": call.cursor_option},
                 _LIMIT | {"name": call.limit_option},
             ]
             schemas |= {call.cursor_option: _NEXT_PAGE, call.limit_option: _PAGE_SIZE}
-        needed = [one.name for one in call.parameters.values() if one.required]
+        needed = [parameter.name for parameter in call.parameters.values() if parameter.required]
         post = route | {
             "operationId": f"{name}.post" if call.is_query else name,
             "parameters": options,
@@ -104,7 +104,10 @@ def openapi(program: ir.Program, calls: Mapping[str, Call], root: str) -> Json:
         "components": {
             "parameters": _PARAMETERS,
             "schemas": {"Problem": _PROBLEM},
-            "responses": {s: {"description": " ".join(m)} | problem for s, m in meanings.items()},
+            "responses": {
+                status: {"description": " ".join(texts)} | problem
+                for status, texts in meanings.items()
+            },
         },
     }
 

@@ -73,7 +73,7 @@ async def apis_of_file(
     }
     guard = Guard(server.authorize, server.caller, server.origins)
     apis = {
-        path: Api(one, guard, error_details=server.error_details) for path, one in links.items()
+        path: Api(link, guard, error_details=server.error_details) for path, link in links.items()
     }
 
     def end_streams() -> None:

@@ -106,7 +106,7 @@ async def parts_of(request: StrictRequest) -> list[StrictRequest]:
         case {"watches": [_, *_] as listed, **others} if not others:
             if len(listed) > WATCHES:
                 raise Problem("too_large", f"more than {WATCHES:,} watches share one stream")
-            return [_part(request, one) for one in listed]
+            return [_part(request, item) for item in listed]
     raise _malformed()
 
 

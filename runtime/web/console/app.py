@@ -47,7 +47,7 @@ from bloomish.runtime.web.console.roles import described
 from bloomish.targets.spec import TargetSpec
 
 MAX_BODY = 1_000_000
-_STATIC = {one.name: one for one in (files("bloomish.runtime.web.console") / "static").iterdir()}
+_STATIC = {file.name: file for file in (files("bloomish.runtime.web.console") / "static").iterdir()}
 _TYPES = {".css": "text/css", ".js": "text/javascript"}
 _POLICY = "Content-Security-Policy"
 _PAGE = HEADERS | {
@@ -119,9 +119,9 @@ class Console(Application):
         return reply if isinstance(reply, Response) else partial(self._guarded, request, reply)
 
     async def _guarded(self, request: StrictRequest, stream: Stream, emit: Emit) -> None:
-        async def confirmed(one: bytes) -> None:
+        async def confirmed(event: bytes) -> None:
             self._guard.confirm(request)
-            await emit(one)
+            await emit(event)
 
         await until_one_ends(stream(confirmed), self._guard.keep_checking(request, None))
 
@@ -141,7 +141,7 @@ class Console(Application):
                     return json_response({})
                 return Response(picture, 200, _PICTURE, "text/html")
             case "rows":
-                filters = {k[6:]: text for k, text in given.items() if k.startswith("where.")}
+                filters = {key[6:]: text for key, text in given.items() if key.startswith("where.")}
                 table = given.get("table", "")
                 start = int(_number(given, "start"))
                 return json_response(await self._reader.page(node, table, filters, start))
@@ -158,8 +158,8 @@ class Console(Application):
     async def _version(self) -> tuple[TargetSpec, object]:
         """Return the program of the cluster file, and the versions that the nodes run."""
         file, statuses = await self.monitor.last()
-        up = (one for one in statuses.values() if not isinstance(one, str))
-        return file.spec, {version for one in up for version in versions_in(one)}
+        up = (status for status in statuses.values() if not isinstance(status, str))
+        return file.spec, {version for status in up for version in versions_in(status)}
 
     async def _roles(self) -> list[dict[str, Any]]:
         """Describe each role of which some node answers.  The groups of a service are one role."""
@@ -178,8 +178,10 @@ class Console(Application):
                 return {"name": name, "nodes": nodes, "api": self._api_of(name), **program}
             return None
 
-        found = await asyncio.gather(*(role(*one) for one in declared_roles(statuses).items()))
-        return [one for one in found if one is not None]
+        found = await asyncio.gather(
+            *(role(*declared_role) for declared_role in declared_roles(statuses).items())
+        )
+        return [description for description in found if description is not None]
 
 
 def _number(given: dict[str, str], name: str) -> float:

@@ -33,7 +33,10 @@ class Checker:
     async def reasons(self, spec: TargetSpec, version: object) -> dict[str, dict[str, Any]]:
         """Return what `check` says about each operation, by service."""
         services = json.loads(await self.report(spec, version, "json")).get("services", ())
-        return {one["name"]: {op["name"]: op for op in one["operations"]} for one in services}
+        return {
+            service["name"]: {op["name"]: op for op in service["operations"]}
+            for service in services
+        }
 
     async def report(self, spec: TargetSpec, version: object, form: str) -> str:
         """Return what `check` prints, or raise BloomishError."""

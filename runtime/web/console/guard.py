@@ -79,7 +79,7 @@ class ConsoleGuard(Guard):
             request.cookies.get(self._cookie, ""),
             in_header if scheme.lower() == "bearer" else "",
         )
-        if not any(hmac.compare_digest(one.encode(), self._secret.encode()) for one in given):
+        if not any(hmac.compare_digest(text.encode(), self._secret.encode()) for text in given):
             raise Problem(
                 "forbidden",
                 Message(

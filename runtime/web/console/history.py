@@ -109,7 +109,7 @@ class History:
 
     def after(self, time: float) -> list[Interval]:
         """Return the intervals that have ended after a time."""
-        return [one for one in self._intervals if one.end > time]
+        return [interval for interval in self._intervals if interval.end > time]
 
     def recent(self) -> Interval:
         """Return the last minute as one interval."""
@@ -140,14 +140,14 @@ def _buckets(counts: CallCounts) -> Counter[int]:
 
 
 def _together(end: float, intervals: Sequence[Interval]) -> Interval:
-    total = Interval(end, sum(one.seconds for one in intervals))
-    for one in intervals:
-        for key in one.outcomes:
-            total.outcomes[key] += one.outcomes[key]
-            total.durations[key] += one.durations[key]
-        total.failures |= one.failures
-        total.channels += one.channels
-        for work, (times, seconds) in one.work.items():
+    total = Interval(end, sum(interval.seconds for interval in intervals))
+    for interval in intervals:
+        for key in interval.outcomes:
+            total.outcomes[key] += interval.outcomes[key]
+            total.durations[key] += interval.durations[key]
+        total.failures |= interval.failures
+        total.channels += interval.channels
+        for work, (times, seconds) in interval.work.items():
             times_before, seconds_before = total.work.get(work, (0, 0.0))
             total.work[work] = times_before + times, seconds_before + seconds
     return total

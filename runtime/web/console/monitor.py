@@ -51,6 +51,6 @@ class Monitor:
         return overview(file, statuses, recent) | {
             "time": recent.end,
             "recent": recent.data(),
-            "intervals": [one.data() for one in self._history.after(after)],
+            "intervals": [interval.data() for interval in self._history.after(after)],
             "changes": list(self._history.changes),
         }

@@ -37,7 +37,7 @@ this."""
 def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
     """Return the findings, nodes, groups, escrow rights and frontiers, and the tasks and timers."""
     found = [*health(statuses).findings, *_failed_calls(recent)]
-    found.sort(key=lambda one: bool(one.node))  # what concerns a whole group comes first
+    found.sort(key=lambda finding: bool(finding.node))  # what concerns a whole group comes first
     services = led_services(statuses)
     hosted = hosted_nodes(statuses)
     places = dict(file.nodes)
@@ -47,8 +47,8 @@ def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
         statuses[node] = {**cast(Status, statuses[primary]), **hosted[node], "group": None}
     up = {name: status for name, status in statuses.items() if not isinstance(status, str)}
     return {
-        "problems": [_finding(one) for one in found if not one.is_warning],
-        "warnings": [_finding(one) for one in found if one.is_warning],
+        "problems": [_finding(finding) for finding in found if not finding.is_warning],
+        "warnings": [_finding(finding) for finding in found if finding.is_warning],
         "upgrades": list(upgrades(statuses)),
         "nodes": [
             {"name": name, "role": role_name(name), "address": host_port_text(places[name])}
@@ -58,9 +58,13 @@ def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
         ],
         "groups": list(_groups(statuses)),
         "rights": list(escrow_rights(statuses)),
-        "frontiers": [{"node": n, **one} for n in up for one in up[n].get("frontiers", ())],
-        "sources": [{"node": n, **one} for n in up for one in up[n].get("sources", ())],
-        "sinks": [{"node": n, **one} for n in up for one in up[n].get("sinks", ())],
+        "frontiers": [
+            {"node": node, **frontier} for node in up for frontier in up[node].get("frontiers", ())
+        ],
+        "sources": [
+            {"node": node, **source} for node in up for source in up[node].get("sources", ())
+        ],
+        "sinks": [{"node": node, **sink} for node in up for sink in up[node].get("sinks", ())],
         "scheduled": [
             {"name": name, "node": node, **state}
             for node, service in services.items()
@@ -111,7 +115,9 @@ def _node(name: str, status: Status, recent: Interval) -> Json:
         "version": ", ".join(versions_in(status)),
         "newest": ", ".join(versions_in(status, "newest")),
         "release": traffic.get("release") if traffic else None,
-        "differs": sorted({one for all_ in status.get("differences", {}).values() for one in all_}),
+        "differs": sorted(
+            {difference for all_ in status.get("differences", {}).values() for difference in all_}
+        ),
         "clock": clock,
         **seconds,
         "rejected": status["rejected_rows"],

@@ -137,7 +137,9 @@ class Reader:
 
 def cells_of(row: Row, columns: Sequence[ir.Column]) -> list[str | None]:
     """Return the cells of a row as text, because JavaScript rounds long numbers."""
-    return [_cell(json_value(value, one.type)) for value, one in zip(row, columns, strict=True)]
+    return [
+        _cell(json_value(value, column.type)) for value, column in zip(row, columns, strict=True)
+    ]
 
 
 def _cell(value: object) -> str | None:
@@ -149,9 +151,11 @@ def _cell(value: object) -> str | None:
 
 def _question(table: str, row: Row, columns: Sequence[ir.Column]) -> str:
     """Return the question for `why` about a row.  It has only the key, as other cells change."""
-    has_key = any(one.key for one in columns)
+    has_key = any(column.key for column in columns)
     texts = (
-        value_text(value) if one.key or not (has_key or isinstance(one.type, ir.Lattice)) else "_"
-        for value, one in zip(row, columns, strict=True)
+        value_text(value)
+        if column.key or not (has_key or isinstance(column.type, ir.Lattice))
+        else "_"
+        for value, column in zip(row, columns, strict=True)
     )
     return f"{table}({', '.join(text if len(text) <= CHARACTERS else '_' for text in texts)})"

@@ -19,9 +19,9 @@ async def send_changes(reader: Reader, replicas: Sequence[str], emit: Emit) -> N
     last: list[bytes] = []
     while True:
         events = await asyncio.gather(*(_event(reader, name) for name in replicas))
-        for one in events:
-            if one not in last:
-                await emit(one)
+        for encoded_event in events:
+            if encoded_event not in last:
+                await emit(encoded_event)
         last = events
         await asyncio.sleep(PAUSE)
 
@@ -29,15 +29,15 @@ async def send_changes(reader: Reader, replicas: Sequence[str], emit: Emit) -> N
 async def _event(reader: Reader, replica: str) -> bytes:
     try:
         async with reader.source(replica) as source:
-            tables = [one for one in source.listed() if one.kind == "table"]
-            found = await source.rows([Selection(one.name, (), ROWS + 1) for one in tables])
+            tables = [collection for collection in source.listed() if collection.kind == "table"]
+            found = await source.rows([Selection(table.name, (), ROWS + 1) for table in tables])
     except BloomishError as fault:
         return event({"replica": replica, "problem": Message.of(fault).headline})
     shown = {
-        one.name: {
-            "rows": [cells_of(row, one.columns) for row in rows[:ROWS]],
+        table.name: {
+            "rows": [cells_of(row, table.columns) for row in rows[:ROWS]],
             "more": len(rows) > ROWS,
         }
-        for one, rows in zip(tables, found, strict=True)
+        for table, rows in zip(tables, found, strict=True)
     }
     return event({"replica": replica, "tables": shown})

@@ -22,25 +22,38 @@ def described(source: Source, traffic: TrafficStatus | None) -> Json:
     service = source.program.service
     hidden = () if service else ephemeral_collections(program)
     calls = calls_of(source.remote.collections) if service else {}
-    tables = [one for one in source.listed() if one.name not in hidden and one.kind != "roster"]
+    tables = [
+        collection
+        for collection in source.listed()
+        if collection.name not in hidden and collection.kind != "roster"
+    ]
     operations = service.operations if service else ()
     return {
         "program": program.name,
         "is_service": service is not None,
-        "tables": [*map(_table, sorted(tables, key=lambda one: one.kind != "table"))],
-        "channels": [one.name for one in program.collections if one.kind == "channel"],
+        "tables": [*map(_table, sorted(tables, key=lambda table: table.kind != "table"))],
+        "channels": [
+            collection.name for collection in program.collections if collection.kind == "channel"
+        ],
         "operations": [
-            {"name": one.name, "kind": one.kind, "doc": source.collections[one.name].doc}
-            | {"class": _class_of(one, traffic), "parameters": _parameters(calls.get(one.name))}
-            for one in operations
+            {
+                "name": operation.name,
+                "kind": operation.kind,
+                "doc": source.collections[operation.name].doc,
+            }
+            | {
+                "class": _class_of(operation, traffic),
+                "parameters": _parameters(calls.get(operation.name)),
+            }
+            for operation in operations
         ],
     }
 
 
 def _table(collection: ir.Collection) -> Json:
     columns = [
-        {"name": one.name, "type": type_text(one.type), "key": one.key}
-        for one in collection.columns
+        {"name": column.name, "type": type_text(column.type), "key": column.key}
+        for column in collection.columns
     ]
     return {
         "name": collection.name,
@@ -68,9 +81,9 @@ def _parameters(call: Call | None) -> list[Json] | None:
 
 def _field(parameter: Parameter) -> Json:
     schemas = (parameter.schema, *parameter.schema.get("anyOf", ()))
-    values = [value for one in schemas for value in one.get("enum", ()) if value is not None]
-    values += [True, False] * any(one.get("type") == "boolean" for one in schemas)
-    hints = [f"like {example}" for one in schemas for example in one.get("examples", ())]
+    values = [value for schema in schemas for value in schema.get("enum", ()) if value is not None]
+    values += [True, False] * any(schema.get("type") == "boolean" for schema in schemas)
+    hints = [f"like {example}" for schema in schemas for example in schema.get("examples", ())]
     hints += [f"a JSON {kind}" for kind in ("array", "object") if kind in parameter.kinds]
     defaults = [f"by default {value_text(value)}" for value in parameter.default]
     return {
@@ -78,6 +91,6 @@ def _field(parameter: Parameter) -> Json:
         "type": type_text(parameter.type),
         "is_text": parameter.is_text,
         "required": parameter.required,
-        "choices": [one if isinstance(one, str) else json.dumps(one) for one in values],
+        "choices": [value if isinstance(value, str) else json.dumps(value) for value in values],
         "hint": ", ".join(hints + (defaults or ["optional"] * parameter.optional)),
     }

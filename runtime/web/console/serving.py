@@ -51,7 +51,7 @@ class _Site:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         path = f"{scope['path']}/"
-        roots = (one for one in (*self.consoles, *self.apis) if path.startswith(f"{one}/"))
+        roots = (name for name in (*self.consoles, *self.apis) if path.startswith(f"{name}/"))
         root = max(roots, key=len, default="")
         is_console = path.removeprefix(root).strip("/").partition("/")[0] in ("", "-")
         console = self.consoles.get(root)
@@ -70,8 +70,8 @@ class _Site:
             async with self._server.serving(with_readiness(self, self._links), self._end_streams):
                 yield
         finally:
-            await asyncio.gather(*(one.close() for one in self.consoles.values()))
-            await asyncio.gather(*(one.close() for one in self._links))
+            await asyncio.gather(*(console.close() for console in self.consoles.values()))
+            await asyncio.gather(*(link.close() for link in self._links))
 
 
 @asynccontextmanager
@@ -114,7 +114,7 @@ async def console_and_apis(
 
 def _reads_caller(role: Role) -> bool:
     service = role.program.service
-    return service is not None and any(one.has_caller for one in service.operations)
+    return service is not None and any(operation.has_caller for operation in service.operations)
 
 
 def _report_a_later_secret(
