@@ -184,7 +184,7 @@ def _add_arrows(
 
 def _label(frame: _Frame) -> str:
     """Return the first row of a frame in short form, and how many others there are."""
-    rows = [(name, row) for name, some in frame.rows.items() for row in some]
+    rows = [(name, row) for name, table_rows in frame.rows.items() for row in table_rows]
     if not rows:
         return ""
     name, row = rows[0]
@@ -271,18 +271,18 @@ def _add_findings(
     """Add what is wrong: violations, and replicas that differ to the end."""
     numbers = {name: number for number, name in enumerate(diagram.collections)}
     diagram.replicas = [
-        [numbers[one.collection], [nodes[node] for node in one.nodes]]
-        for one in same
-        if one.collection in numbers
+        [numbers[replicas.collection], [nodes[node] for node in replicas.nodes]]
+        for replicas in same
+        if replicas.collection in numbers
     ]
     for event in events:
         if event.what == "violated":
             node = nodes.get(event.node, -1)
             diagram.findings.append([moments[event.time], node, event.text, True])
     lost = {node for node, _, end, why in diagram.downs if end == len(moments) and why != "stop"}
-    stated = {numbers.get(one.collection) for one in same if one.stated}
+    stated = {numbers.get(replicas.collection) for replicas in same if replicas.stated}
     lasting = lasting_differences(diagram.changes, diagram.replicas, lost)
-    for collection, moment in sorted(lasting, key=lambda one: one[1]):
+    for collection, moment in sorted(lasting, key=lambda span: span[1]):
         # Replicas may differ for good reason, unless the program declares that they converge.
         if collection in stated or not diagram.findings:
             text = (
@@ -293,7 +293,11 @@ def _add_findings(
 
 
 def _row_texts(rows: Rows) -> list[str]:
-    return [f"{collection}({cells(row)})" for collection, some in rows.items() for row in some]
+    return [
+        f"{collection}({cells(row)})"
+        for collection, table_rows in rows.items()
+        for row in table_rows
+    ]
 
 
 def cells(row: Sequence[object]) -> str:

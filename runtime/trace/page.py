@@ -22,8 +22,8 @@ def page(diagram: Diagram) -> str:
     data = data.replace("<", "\\u003c").replace("\u2028", "\\u2028").replace("\u2029", "\\u2029")
     collections = sorted({name for arrow in diagram.arrows for name in arrow[4]})
     own, inner = (
-        "".join(f"<option>{html.escape(name)}</option>" for name in some)
-        for some in (
+        "".join(f"<option>{html.escape(name)}</option>" for name in names)
+        for names in (
             [name for name in collections if name not in diagram.inner],
             [name for name in collections if name in diagram.inner],
         )

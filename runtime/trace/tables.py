@@ -22,9 +22,13 @@ class TableChanges:
 
     def __init__(self, program: ir.Program, kind: ir.Kind = "table") -> None:
         self._before: dict[str, list[Row]] = {
-            c.name: [] for c in program.collections if c.kind == kind
+            collection.name: [] for collection in program.collections if collection.kind == kind
         }
-        self._durable = [c.name for c in program.collections if c.kind == "channel" and c.durable]
+        self._durable = [
+            collection.name
+            for collection in program.collections
+            if collection.kind == "channel" and collection.durable
+        ]
         self.too_large: list[str] = []
         """Tables that have grown too large since `since_last_tick` was last called."""
 
@@ -60,9 +64,9 @@ def columns(members: Sequence[tuple[str, ir.Program]]) -> Columns:
     """Return the names of the columns of each node's tables and outputs."""
     return {
         node: {
-            one.name: [column.name for column in one.columns]
-            for one in program.collections
-            if one.kind in ("table", "output")
+            collection.name: [column.name for column in collection.columns]
+            for collection in program.collections
+            if collection.kind in ("table", "output")
         }
         for node, program in members
     }
@@ -70,7 +74,12 @@ def columns(members: Sequence[tuple[str, ir.Program]]) -> Columns:
 
 def inputs(members: Sequence[tuple[str, ir.Program]]) -> tuple[str, ...]:
     """Return the inputs of all nodes, except for inputs that the runtime fills."""
-    names = {c.name for _, program in members for c in program.collections if c.kind == "input"}
+    names = {
+        collection.name
+        for _, program in members
+        for collection in program.collections
+        if collection.kind == "input"
+    }
     return tuple(sorted(name for name in names if name.rpartition(".")[2] not in INPUTS))
 
 
@@ -78,9 +87,17 @@ def inner(members: Sequence[tuple[str, ir.Program]]) -> tuple[str, ...]:
     """Return the tables, outputs and channels that the user has not written."""
     programs = {id(program): program for _, program in members}.values()
     shown = (
-        (p, c) for p in programs for c in p.collections if c.kind in ("table", "output", "channel")
+        (program, collection)
+        for program in programs
+        for collection in program.collections
+        if collection.kind in ("table", "output", "channel")
     )
-    names = (n for p, c in shown if is_inner(c, p) for n in (c.name, c.wire or c.name))
+    names = (
+        name
+        for program, collection in shown
+        if is_inner(collection, program)
+        for name in (collection.name, collection.wire or collection.name)
+    )
     return tuple(sorted({*names}))
 
 
@@ -96,11 +113,19 @@ def replicas(members: Sequence[tuple[str, ir.Program]]) -> Iterator[Replicas]:
     for node, program in members:  # two roles may run one program; west-0 is a node of west
         roles.setdefault((program.name, node.rpartition("-")[0]), []).append(node)
     for (name, _), nodes in roles.items():
-        own = [c for c in programs[name].collections if "." not in c.name]
-        names = {a.collection for a in programs[name].assumptions if a.kind == "converged"}
+        own = [
+            collection for collection in programs[name].collections if "." not in collection.name
+        ]
+        names = {
+            assumption.collection
+            for assumption in programs[name].assumptions
+            if assumption.kind == "converged"
+        }
         stated = bool(names)
-        is_client = len(programs) > 1 and any(c.kind == "input" for c in own)
+        is_client = len(programs) > 1 and any(collection.kind == "input" for collection in own)
         if not stated and not is_client:
-            names = {c.name for c in own if c.kind in ("table", "output")}
+            names = {
+                collection.name for collection in own if collection.kind in ("table", "output")
+            }
         if len(nodes) > 1:
-            yield from (Replicas(one, tuple(nodes), stated) for one in sorted(names))
+            yield from (Replicas(collection, tuple(nodes), stated) for collection in sorted(names))

@@ -148,7 +148,11 @@ def plain_value(value: object) -> object:
 
 
 def _plain_rows(rows: Rows) -> dict[str, list[Any]]:
-    return {name: [plain_value(row) for row in some] for name, some in rows.items() if some}
+    return {
+        name: [plain_value(row) for row in table_rows]
+        for name, table_rows in rows.items()
+        if table_rows
+    }
 
 
 def to_line(record: Record) -> str:
@@ -160,8 +164,12 @@ def to_line(record: Record) -> str:
         out |= {"seed": record.seed, "cluster": record.cluster}
         if record.replicas:
             out["replicas"] = [
-                {"collection": one.collection, "nodes": list(one.nodes), "stated": one.stated}
-                for one in record.replicas
+                {
+                    "collection": replicas.collection,
+                    "nodes": list(replicas.nodes),
+                    "stated": replicas.stated,
+                }
+                for replicas in record.replicas
             ]
         if record.columns:
             out["columns"] = record.columns
@@ -214,8 +222,8 @@ def from_line(line: str | bytes) -> Record:
                 data["seed"],
                 data["cluster"],
                 tuple(
-                    Replicas(one["collection"], tuple(one["nodes"]), one["stated"])
-                    for one in data.get("replicas", ())
+                    Replicas(entry["collection"], tuple(entry["nodes"]), entry["stated"])
+                    for entry in data.get("replicas", ())
                 ),
                 data.get("columns", {}),
                 tuple(data.get("inputs", ())),
