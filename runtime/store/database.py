@@ -129,13 +129,15 @@ def insert_rows(
     """
     width = len(rows[0]) if rows else 1
     most = max(PARAMETERS // width, 1)
-    one = f"({', '.join('?' * width)})"
+    row_placeholders = f"({', '.join('?' * width)})"
     values = [*chain.from_iterable(rows)]
     for size in (most, min(SOME, most), 1):  # SQLite must prepare a statement for each size
         step = size * width
         if whole := len(values) - len(values) % step:
             groups = (values[at : at + step] for at in range(0, whole, step))
-            db.executemany(f"{verb} INTO {table} VALUES {', '.join([one] * size)}", groups)
+            db.executemany(
+                f"{verb} INTO {table} VALUES {', '.join([row_placeholders] * size)}", groups
+            )
             values = values[whole:]
 
 
@@ -182,13 +184,25 @@ class Database:
     def _describe(
         self, address: str, program: ir.Program, values: Values, own: Sequence[ir.Collection]
     ) -> None:
-        durable = [c for c in program.collections if c.kind == "table" and c.durable]
-        names = sql_names([c.name for c in (*durable, *own)])
-        self.tables = {c.name: stored_table(c, names[c.name], values) for c in (*durable, *own)}
-        self._own = {names[c.name]: self.tables[c.name].schema for c in own}
+        durable = [
+            collection
+            for collection in program.collections
+            if collection.kind == "table" and collection.durable
+        ]
+        names = sql_names([collection.name for collection in (*durable, *own)])
+        self.tables = {
+            collection.name: stored_table(collection, names[collection.name], values)
+            for collection in (*durable, *own)
+        }
+        self._own = {
+            names[collection.name]: self.tables[collection.name].schema for collection in own
+        }
         self._schemas = {META: _META_SCHEMA}
         self._schemas |= {table.sql_name: table.schema for table in self.tables.values()}
-        schemas = {name: self.tables[name].schema for name in sorted(c.name for c in durable)}
+        schemas = {
+            name: self.tables[name].schema
+            for name in sorted(collection.name for collection in durable)
+        }
         self._meta = {"format": FORMAT, "node": address, "schema": json.dumps(schemas)}
         self._program = (PROGRAM, stored_text(program))
 
@@ -528,7 +542,7 @@ class Database:
     def count(self) -> int:
         """Return how many rows all tables have."""
         names = (quoted(table.sql_name) for table in self.tables.values())
-        return sum(self._db.execute(f"SELECT count(*) FROM {one}").fetchone()[0] for one in names)
+        return sum(self._db.execute(f"SELECT count(*) FROM {name}").fetchone()[0] for name in names)
 
     # -- notes
 

@@ -126,8 +126,10 @@ def _converted(number: int, stored: Sequence[_Table], program: ir.Program | None
     # A program file that `coordinate -o` printed in a release with format 2 contains its own copy
     # of the old log's rules.  So the rows of that log are not converted.
     paxos = _logs(names, PAXOS)
-    paxos = [p for p in paxos if declared.get((f"{p}promised", "ballot")) != OLD_BALLOT]
-    sequencers = [p for p in _logs(names, SEQUENCER) if (f"{p}log", "command") not in declared]
+    paxos = [path for path in paxos if declared.get((f"{path}promised", "ballot")) != OLD_BALLOT]
+    sequencers = [
+        path for path in _logs(names, SEQUENCER) if (f"{path}log", "command") not in declared
+    ]
     of_sequencers = [f"{path}{name}" for path in sequencers for name in ("log", "unstored")]
     declared |= {(name, "command"): ANY for name in of_sequencers}
     tables: dict[str, ir.Collection] = {}
@@ -143,7 +145,7 @@ def _converted(number: int, stored: Sequence[_Table], program: ir.Program | None
     for path in paxos:
         rows |= _paxos_rows(path, rows)
         for name, *columns in ((f"{path}disk", "disk"), (f"{path}running", "one", "version")):
-            typed = (ir.Column(one, declared.get((name, one), ANY)) for one in columns)
+            typed = (ir.Column(column, declared.get((name, column), ANY)) for column in columns)
             tables[name] = ir.Collection(name, "table", tuple(typed), durable=True)
     return OldStore(number, ir.Program("", tuple(tables.values()), ()), rows)
 
@@ -165,7 +167,7 @@ def _declared_types(program: ir.Program | None) -> dict[tuple[str, str], ir.Type
 def _logs(names: set[str], tables: Sequence[str]) -> list[str]:
     """Return the module prefixes under which all of `tables` exist."""
     paths = {name[: name.rfind(".") + 1] for name in names}
-    return sorted(path for path in paths if names.issuperset(path + one for one in tables))
+    return sorted(path for path in paths if names.issuperset(path + table for table in tables))
 
 
 def _paxos_rows(path: str, rows: Mapping[str, Sequence[Any]]) -> dict[str, Sequence[Row]]:

@@ -200,7 +200,11 @@ class _Switch:
         """Return the old program and its rows after the moves.  `before` was hidden until now."""
         old = self._old
         tables = self._tables
-        shapes = {one.name: one for one in old.collections if one.name not in self._taken}
+        shapes = {
+            collection.name: collection
+            for collection in old.collections
+            if collection.name not in self._taken
+        }
         result = {name: rows for name, rows in tables.items() if name not in self._taken}
         for name, (shape, rows) in self._visible.items():
             require(name not in result, "a moved table replaces no other table", name)
@@ -286,7 +290,7 @@ def _converted(layout: Layout, rows: Iterable[Row], values: Values) -> Iterable[
 
     # `converted` matches columns by name, so each column is named after its old place.
     target = layout.target
-    old = [named(one, place) for place, one in enumerate(layout.columns)]
+    old = [named(column, place) for place, column in enumerate(layout.columns)]
     wanted = (
         named(column, f"new {column.name}" if place is None else place)
         for column, place in zip(target.columns, layout.places, strict=True)

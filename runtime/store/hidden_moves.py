@@ -142,7 +142,8 @@ class ChangeColumns:
             and layout.unused == [*range(len(layout.visible), len(layout.columns))]
             and [*layout.places[:key_size]] == [*range(key_size)]
             and stored.columns[:key_size] == target.columns[:key_size]
-            and sum(one.key for one in stored.columns) == sum(one.key for one in target.columns)
+            and sum(column.key for column in stored.columns)
+            == sum(column.key for column in target.columns)
         )
 
 
@@ -193,7 +194,11 @@ def conflicts_of(
 ) -> Iterator[tuple[str, str]]:
     """Yield (table, reason) for hidden data that `new` can neither restore nor keep hidden."""
     for migration in new_migrations(old, new):
-        used = {name for one in migration.collections for name in (stored_name(one.name), one.was)}
+        used = {
+            name
+            for collection in migration.collections
+            for name in (stored_name(collection.name), collection.was)
+        }
         for name in sorted(used & parts.keys()):
             yield name, f"the migration `{migration.name}` uses {name}"
     before = user_tables(old)

@@ -70,10 +70,13 @@ def misread_rows(writer: ir.Program | None, new: ir.Program, tables: Tables) -> 
             f"`{name}` there with one of their tables, and without rules",
         )
     finished = {row[0]: row[1] for row in tables.get(FINISHED, ())}
-    for one in migrations_of(new):
-        is_revived = writer is not None and one.name in retired_names(writer)
-        if is_revived and finished.get(one.name, RETIRED) not in (RETIRED, mark_of(one)):
-            yield has_run(one.name)
+    for migration in migrations_of(new):
+        is_revived = writer is not None and migration.name in retired_names(writer)
+        if is_revived and finished.get(migration.name, RETIRED) not in (
+            RETIRED,
+            mark_of(migration),
+        ):
+            yield has_run(migration.name)
 
 
 def missing_migrations(writer: ir.Program, new: ir.Program, tables: Tables) -> list[str]:

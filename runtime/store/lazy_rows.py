@@ -100,7 +100,7 @@ def mostly_unlike(rows: Iterable[Row], usual: Mapping[int, object]) -> Iterable[
     """
     if isinstance(rows, Rearranged) and isinstance(source := rows.rows, LazyRows) and source.unlike:
         stored = {
-            at: one for column, one in usual.items() if (at := rows.places[column]) is not None
+            at: value for column, value in usual.items() if (at := rows.places[column]) is not None
         }
         if len(stored) == len(usual):
             return replace(rows, rows=source.unlike(stored))
@@ -123,7 +123,9 @@ def from_memory(
     The evaluator frees all rows that the result does not need, and takes no more ticks.
     """
     evaluator.keep_only({*shapes})
-    held = {name: stored[name].also_in(evaluator, one) for name, one in shapes.items()}
+    held = {
+        name: stored[name].also_in(evaluator, collection) for name, collection in shapes.items()
+    }
     with collector_paused():
         tables = convert({**stored, **held})
     sources = []
@@ -132,8 +134,8 @@ def from_memory(
             if source is not None and source.evaluator is evaluator:
                 _check_hand_over(name, part, source, shapes)
                 sources.append(source)
-    hidden = {one.revealing.collection for one in sources if one.revealing}
-    evaluator.keep_only(hidden | {one.collection for one in sources if one.collection})
+    hidden = {source.revealing.collection for source in sources if source.revealing}
+    evaluator.keep_only(hidden | {source.collection for source in sources if source.collection})
     return tables
 
 
@@ -166,7 +168,7 @@ def rearranged(rows: Iterable[Row], places: Sequence[int | None], constants: Row
         (None, constant) if place is None else (rows.places[place], rows.constants[place])
         for place, constant in zip(places, constants, strict=True)
     ]
-    return Rearranged(rows.rows, [place for place, _ in cells], tuple(one for _, one in cells))
+    return Rearranged(rows.rows, [place for place, _ in cells], tuple(value for _, value in cells))
 
 
 def selected(

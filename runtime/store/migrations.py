@@ -90,12 +90,12 @@ def migrated(
         _refuse(rounded_rows(old, new, tables))
         return old, dict(tables)
     finished = {row[0]: row[1] for row in tables.get(FINISHED, ())}
-    marks = {one.name: mark_of(one) for one in wanted}
+    marks = {migration.name: mark_of(migration) for migration in wanted}
     for name, mark in marks.items():
         if finished.get(name, mark) not in (mark, RETIRED):
             raise UpgradeRefused(has_run(name))
     state = _Migrating(old, new, tables, externals, is_backup)
-    state.run([one for one in wanted if one.name not in finished])
+    state.run([migration for migration in wanted if migration.name not in finished])
     if old.service and not state.changed.isdisjoint(old.service.feed):
         # The feed has no changes for these rows, so all cursors must end.
         state.rows[FEED_ORIGIN] = []
@@ -118,14 +118,20 @@ def edited_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
     """
 
     def tables(migration: ir.Migration) -> set[object]:
-        return {(one.name, one.columns) for one in migration.collections if one.kind == "table"}
+        return {
+            (collection.name, collection.columns)
+            for collection in migration.collections
+            if collection.kind == "table"
+        }
 
-    known = {one.name: one for one in migrations_of(old)}
+    known = {migration.name: migration for migration in migrations_of(old)}
     for after in migrations_of(new):
         if after.name not in known:
             continue
         before = known[after.name]
-        was, declared = ({one.name: one for one in old_tables(m)} for m in (before, after))
+        was, declared = (
+            {table.name: table for table in old_tables(migration)} for migration in (before, after)
+        )
         if (
             was.keys() != declared.keys()
             or any(any(misfits(was[name], declared[name])) for name in was)
@@ -142,11 +148,17 @@ def misleading_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
     """
 
     def tables(migration: ir.Migration) -> set[str]:
-        return {stored_name(one.name) for one in migration.collections if one.kind == "table"}
+        return {
+            stored_name(collection.name)
+            for collection in migration.collections
+            if collection.kind == "table"
+        }
 
-    ran = [one.name for one in migrations_of(old)]
-    order = [*ran, *(one.name for one in new_migrations(old, new))]
-    for first, second in combinations((m for m in migrations_of(new) if m.name in order), 2):
+    ran = [migration.name for migration in migrations_of(old)]
+    order = [*ran, *(migration.name for migration in new_migrations(old, new))]
+    for first, second in combinations(
+        (migration for migration in migrations_of(new) if migration.name in order), 2
+    ):
         if order.index(first.name) > order.index(second.name) and tables(first) & tables(second):
             yield Message(
                 f"the migration `{first.name}` follows `{second.name}`, but a restore would run it "
@@ -157,7 +169,7 @@ def misleading_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
     for migration in migrations_of(new):
         if migration.name not in ran:
             continue
-        for name in sorted(added & {stored_name(one.name) for one in old_tables(migration)}):
+        for name in sorted(added & {stored_name(table.name) for table in old_tables(migration)}):
             yield Message(
                 f"the migration `{migration.name}` declares an earlier table {name}, whose rows a "
                 "restore would put into the new one",
@@ -203,7 +215,7 @@ def decided_attempt(tables: Tables, version: str) -> object:
 
 
 def _names(program: ir.Program) -> set[str]:
-    return {one.name for one in program.collections}
+    return {collection.name for collection in program.collections}
 
 
 class _Migrating:
@@ -233,9 +245,16 @@ class _Migrating:
         for place, migration in enumerate(migrations):
             _refuse(taken_names(self.shapes, self._new))
             self._find_tables(migration)
-            later = (table for one in migrations[place + 1 :] for table in old_tables(one))
-            wanted = {self._stored(one) for one in later}
-            wanted |= {old_name(one, self.shapes) for one in durable_tables(self._new).values()}
+            later = (
+                table
+                for later_migration in migrations[place + 1 :]
+                for table in old_tables(later_migration)
+            )
+            wanted = {self._stored(collection) for collection in later}
+            wanted |= {
+                old_name(collection, self.shapes)
+                for collection in durable_tables(self._new).values()
+            }
             self._step(migration, wanted)
         _refuse(taken_names(self.shapes, self._new))
         return self
@@ -248,14 +267,22 @@ class _Migrating:
             return old
         if service and service.source:
             # The check that rows stay in their groups must not see the changed tables' old columns.
-            stay = (one for one in service.source.collections if one.name not in self.changed)
+            stay = (
+                collection
+                for collection in service.source.collections
+                if collection.name not in self.changed
+            )
             service = replace(service, source=replace(service.source, collections=tuple(stay)))
-        others = (one for one in old.collections if one.name not in durable_tables(old))
+        others = (
+            collection
+            for collection in old.collections
+            if collection.name not in durable_tables(old)
+        )
         return replace(old, collections=(*self.shapes.values(), *others), service=service)
 
     def _find_tables(self, migration: ir.Migration) -> None:
         """Rename the old tables of a migration, and add the tables that an old backup lacks."""
-        with_facts = {one.collection for one in self._new.facts}
+        with_facts = {facts.collection for facts in self._new.facts}
         for table in old_tables(migration):
             name = stored_name(table.name)
             stored = self._stored(table)
@@ -268,11 +295,14 @@ class _Migrating:
 
     def _step(self, migration: ir.Migration, wanted: set[str]) -> None:
         assert self._new.service is not None
-        declared = {stored_name(one.name): one for one in old_tables(migration)}
+        declared = {stored_name(table.name): table for table in old_tables(migration)}
         heads = {written_table(self._new.service, rule.head) for rule in migration.rules}
-        tables = [one for one in migration.collections if one.kind == "table"]
-        written = [one for one in tables if one.name in heads]
-        given = {one.name: self._declared(migration, one) for one in declared.values()}
+        tables = [collection for collection in migration.collections if collection.kind == "table"]
+        written = [table for table in tables if table.name in heads]
+        given = {
+            collection.name: self._declared(migration, collection)
+            for collection in declared.values()
+        }
         for table in tables:
             if table in written:
                 is_replaced = not declared.keys().isdisjoint((stored_name(table.name), table.was))
@@ -280,7 +310,7 @@ class _Migrating:
             elif table.name not in given:
                 given[table.name] = self._kept(table)
         derived = self._derived(migration, written, given) if self._has_rows else {}
-        gone = declared.keys() - wanted | {self._stored(one) for one in written}
+        gone = declared.keys() - wanted | {self._stored(collection) for collection in written}
         for name in gone:
             self.shapes.pop(name, None)
             self.rows.pop(name, None)
@@ -288,7 +318,7 @@ class _Migrating:
             name = stored_name(table.name)
             self.shapes[name] = replace(table, name=name, durable=True)
             self.rows[name] = derived.get(table.name, [])
-        self.changed |= gone | {stored_name(one.name) for one in written}
+        self.changed |= gone | {stored_name(collection.name) for collection in written}
 
     def _stored(self, table: ir.Collection) -> str:
         """Return the name under which a table of a migration has its rows now."""
@@ -359,8 +389,8 @@ class _Migrating:
             evaluator.tick()
         except TickFailed as failure:
             raise UpgradeRefused(f"the migration `{migration.name}` fails: {failure}") from None
-        evaluator.keep_only({one.name for one in written})
-        return {one.name: LazyRows.of(evaluator, one) for one in written}
+        evaluator.keep_only({collection.name for collection in written})
+        return {collection.name: LazyRows.of(evaluator, collection) for collection in written}
 
 
 def _as_program(
@@ -370,9 +400,9 @@ def _as_program(
     assert new.service is not None and new.service.source is not None
     service = Written(new.service.source)
     collections = {
-        one.name: replace(one, durable=one.kind == "table")
-        for one in migration.collections
-        if written_table(new.service, one.name) == one.name
+        collection.name: replace(collection, durable=collection.kind == "table")
+        for collection in migration.collections
+        if written_table(new.service, collection.name) == collection.name
     }
     rules = [replace(rule, op="<=") for rule in migration.rules if rule.head in collections]
     for table in written:
@@ -383,12 +413,18 @@ def _as_program(
         if table.name not in service.counters:
             rules.append(copy)
             continue
-        adds = [r for r in migration.rules if written_table(new.service, r.head) == table.name]
+        adds = [
+            rule for rule in migration.rules if written_table(new.service, rule.head) == table.name
+        ]
         amounts, summing = _sums(table, [copy, *adds])
         collections[amounts.name] = amounts
         rules += summing
     read = {atom.collection for rule in rules for atom in atoms_of(rule)}
-    facts = (f for f in new.facts if f.collection in read and f.collection not in service.tables)
+    facts = (
+        table_facts
+        for table_facts in new.facts
+        if table_facts.collection in read and table_facts.collection not in service.tables
+    )
     return ir.Program(
         migration.name,
         tuple(collections.values()),
@@ -405,7 +441,7 @@ def _sums(
     """Return a scratch for the amounts that each rule adds, and rules that sum them up."""
     columns = (ir.Column("rule__", ir.Plain("int")), *counter.columns)
     amounts = ir.Collection(
-        _AMOUNTS + counter.name, "scratch", tuple(replace(one, key=False) for one in columns)
+        _AMOUNTS + counter.name, "scratch", tuple(replace(column, key=False) for column in columns)
     )
 
     def summed(args: Sequence[ir.HeadArg]) -> tuple[ir.HeadArg, ...]:

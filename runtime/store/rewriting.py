@@ -90,7 +90,7 @@ class RewritableDatabase(Database):
         """
         differs = " OR ".join(f"c{place} IS NOT ?" for place in usual)
         query = f'{_as_old(table)} SELECT * FROM "-old" WHERE {differs}'
-        values = [table.columns[place].to_sql(one) for place, one in usual.items()]
+        values = [table.columns[place].to_sql(value) for place, value in usual.items()]
 
         def steps() -> Iterator[list[Row]]:
             try:
@@ -179,7 +179,7 @@ class RewritableDatabase(Database):
         }
         # A copy gets a new digest, so first check that its source still has the digest that was
         # committed.
-        for table, digest in self._digested([one for _, one in copies.values()]):
+        for table, digest in self._digested([stored_table for _, stored_table in copies.values()]):
             self._compare(table, digest, old_digests[table.name])
         # Until the end, the new tables have other names, because the old ones are still read.
         for place, (name, table) in enumerate(changing.items()):
@@ -256,8 +256,8 @@ def _is_written_alike(rows: Rearranged, source: StoredTable, table: StoredTable)
     """Return whether each value is the same SQL value in both tables."""
     pairs = zip(rows.places, table.columns, strict=True)
     return all(
-        one is source.columns[place] or (one.shape and source.columns[place].shape)
-        for place, one in pairs
+        column is source.columns[place] or (column.shape and source.columns[place].shape)
+        for place, column in pairs
         if place is not None
     )
 

@@ -31,13 +31,21 @@ class UpgradeRefused(StoreError):
 
 def durable_tables(program: ir.Program) -> dict[str, ir.Collection]:
     """Return the tables that a store of a program has."""
-    return {c.name: c for c in program.collections if c.kind == "table" and c.durable}
+    return {
+        collection.name: collection
+        for collection in program.collections
+        if collection.kind == "table" and collection.durable
+    }
 
 
 def user_tables(program: ir.Program) -> dict[str, ir.Collection]:
     """Return the tables of a service, except for the tables of its protocol."""
     stored = durable_tables(program)
-    return {name: one for name, one in stored.items() if not name.startswith(f"{SERVING}.")}
+    return {
+        name: collection
+        for name, collection in stored.items()
+        if not name.startswith(f"{SERVING}.")
+    }
 
 
 def first_lines(problems: Iterable[str]) -> Iterator[str]:
@@ -52,7 +60,9 @@ def first_rows(program: ir.Program, table: ir.Collection, values: Values) -> lis
         values.operations(column.type).merge if isinstance(column.type, ir.Lattice) else None
         for column in table.columns
     ]
-    given = [f.rows for f in program.facts if f.collection == table.name and f.at is None]
+    given = [
+        facts.rows for facts in program.facts if facts.collection == table.name and facts.at is None
+    ]
     rows: dict[object, Row] = {}
     for row in chain.from_iterable(given):
         cells = zip(merges, rows.get(key(row), row), row, strict=True)
@@ -88,7 +98,7 @@ def _sources(old: ir.Collection, new: ir.Collection) -> list[ir.Column | None]:
 
 def source_places(old: ir.Collection, new: ir.Collection) -> list[int | None]:
     """Return for each new column the position of the old column that fills it, or None."""
-    return [None if one is None else old.columns.index(one) for one in _sources(old, new)]
+    return [None if column is None else old.columns.index(column) for column in _sources(old, new)]
 
 
 def keeps_key(old: ir.Collection, new: ir.Collection) -> bool:
@@ -135,10 +145,10 @@ def misfits(old: ir.Collection | None, new: ir.Collection) -> Iterator[str]:
             )
         elif source is not None:
             yield from (problem + migrate for problem in misread(source.type, column.type))
-    for column_1_ in old.columns:
-        if column_1_ in sources:
+    for column in old.columns:
+        if column in sources:
             continue
-        name = column_1_.name
+        name = column.name
         yield Message(
             f"the column `{name}` of {new.name} is gone",
             f"keep it, or export the data and import it without the column{migrate}",

@@ -181,8 +181,8 @@ class Store:
         if journals.contents:
             omitted = [content.omitted.rows] if content and content.omitted else []
             net = NetChanges(self._database.tables, journals.find)
-            for one in (*omitted, *journals.contents):
-                net.add(one)
+            for commit_content in (*omitted, *journals.contents):
+                net.add(commit_content)
             for _ in self._database.write(net, self._last):
                 pass
         shrinking.shrink_at_once(self._database.connection, self.path)
@@ -238,7 +238,9 @@ class Store:
     def tables(self) -> dict[str, list[Row]] | None:
         """Return the result of `rows` as lists."""
         rows = self.rows()
-        return None if rows is None else {name: list(each) for name, each in rows.items()}
+        return (
+            None if rows is None else {name: list(table_rows) for name, table_rows in rows.items()}
+        )
 
     def lazy_rows(self) -> dict[str, LazyRows]:
         """Return the rows of each table, which are read only when somebody wants them."""
@@ -461,8 +463,8 @@ class Store:
         if self._is_rewriting and self._is_erasing:
             self._must_rewrite = True
             self._database.connection.interrupt()
-        journals = sorted((self._journal, self._other), key=lambda one: one.path)
-        sizes = [*(one.size for one in journals), self.marker_path.stat().st_size]
+        journals = sorted((self._journal, self._other), key=lambda journal: journal.path)
+        sizes = [*(journal.size for journal in journals), self.marker_path.stat().st_size]
         self._was_copied = True
         return self._database.open_copy(sizes, COPY_PATIENCE)
 

@@ -113,12 +113,12 @@ class StoredTable:
 
         columns = [
             (
-                one.sql_type == "REAL",
-                one.as_written is _as_bool,
-                None if one.from_sql in (_unchanged, _as_bool) else partial(read, one),
-                one.shape,
+                column.sql_type == "REAL",
+                column.as_written is _as_bool,
+                None if column.from_sql in (_unchanged, _as_bool) else partial(read, column),
+                column.shape,
             )
-            for one in self.columns
+            for column in self.columns
         ]
         return _engine.Pages(tree, self.salt, columns, progress)
 
@@ -187,7 +187,9 @@ def stored_table(collection: ir.Collection, sql_name: str, values: Values | None
         _column(column.type, values, place in keys)
         for place, column in enumerate(collection.columns)
     )
-    names = [quoted(name) for name in sql_names([c.name for c in collection.columns]).values()]
+    names = [
+        quoted(name) for name in sql_names([column.name for column in collection.columns]).values()
+    ]
     parts = [
         f"{name} {column.sql_type}".rstrip() for name, column in zip(names, columns, strict=True)
     ]
@@ -195,7 +197,9 @@ def stored_table(collection: ir.Collection, sql_name: str, values: Values | None
         parts.append(f"PRIMARY KEY ({', '.join(names[place] for place in keys)})")
     # SQLite limits the depth of an expression to 1,000.
     groups = (names[start : start + 100] for start in range(0, len(names), 100))
-    matches = " AND ".join(f"({' AND '.join(f'{name} IS ?' for name in one)})" for one in groups)
+    matches = " AND ".join(
+        f"({' AND '.join(f'{name} IS ?' for name in group)})" for group in groups
+    )
     table = quoted(sql_name)
     # With a rowid, SQLite keeps rows and primary key in two trees.  One tree means fewer pages to
     # write at every commit, and no index that could contradict the rows.
@@ -217,7 +221,7 @@ def stored_table(collection: ir.Collection, sql_name: str, values: Values | None
 def key_places(collection: ir.Collection) -> list[int]:
     """Return the places of the columns that tell the rows of a collection apart."""
     keys = [place for place, column in enumerate(collection.columns) if column.key]
-    if not keys and not any(isinstance(c.type, ir.Lattice) for c in collection.columns):
+    if not keys and not any(isinstance(column.type, ir.Lattice) for column in collection.columns):
         return list(range(len(collection.columns)))
     return keys
 
@@ -275,9 +279,9 @@ def _shape(type_: ir.Type) -> object:
 
 
 _SHAPES: dict[str, type | None] = {"Address": str, "Any": None}
-_SHAPES |= {one.__name__: one for one in (int, float, str, bytes, bool)}
+_SHAPES |= {class_.__name__: class_ for class_ in (int, float, str, bytes, bool)}
 _EXACT = [ir.Plain(name) for name in ("int", "float", "str", "Address", "bytes", "bool")]
-_EXACT += [ir.Plain(one.name) for one in TABLE]
+_EXACT += [ir.Plain(scalar.name) for scalar in TABLE]
 """The types for which Python's `==` tells all different values apart."""
 
 
@@ -307,8 +311,10 @@ _PLAIN: dict[str, SqlColumn] = {
     "bytes": SqlColumn("BLOB", _unchanged, _unchanged, _unchanged),
     "bool": SqlColumn("INTEGER", _unchanged, _as_bool, _as_bool),
     **{
-        one.name: SqlColumn("TEXT", _unless_none(one.text), _unless_none(one.read), _unchanged)
-        for one in TABLE
+        scalar.name: SqlColumn(
+            "TEXT", _unless_none(scalar.text), _unless_none(scalar.read), _unchanged
+        )
+        for scalar in TABLE
     },
 }
 

@@ -77,7 +77,7 @@ def export_rows(
         store = Store(path, path.stem, program, values_of(program), own)
         tables = store.tables() or {}
         store.close()
-    has_key = any(one.name == SECRET_KEY for one in program.collections)
+    has_key = any(collection.name == SECRET_KEY for collection in program.collections)
     for table in _tables(program, own):
         if table.name == SECRET_KEY:
             continue
@@ -101,7 +101,7 @@ def _feed_digest(program: ir.Program, tables: Tables) -> str:
     texts = (
         json.dumps([name, encode_value(row)]) for name in names for row in tables.get(name, ())
     )
-    total = sum(int.from_bytes(blake2b(one.encode(), digest_size=16).digest()) for one in texts)
+    total = sum(int.from_bytes(blake2b(text.encode(), digest_size=16).digest()) for text in texts)
     return f"{total:x}"
 
 
@@ -127,7 +127,9 @@ def import_rows(
             cure="to delete all its rows, add `--allow-empty`",
         )
     finished = {name for name, _ in rows.get(FINISHED, ())}
-    lacking = [one.name for one in migrations_of(program) if one.name not in finished]
+    lacking = [
+        migration.name for migration in migrations_of(program) if migration.name not in finished
+    ]
     if lacking and any(rows.values()):
         raise BadRows(
             f"these rows have not been through the migration `{lacking[0]}`, and an export "
@@ -168,9 +170,12 @@ def _check_hidden(program: ir.Program, rows: Tables) -> None:
 
     Only an upgrade through the log brings hidden data back, and an import does not.
     """
-    declared = {one.name: {c.name for c in one.columns} for one in _tables(program, ())}
+    declared = {
+        collection.name: {column.name for column in collection.columns}
+        for collection in _tables(program, ())
+    }
     for name, part in hidden_parts(rows).items():
-        names = {one.name for one in part.shape.columns}
+        names = {column.name for column in part.shape.columns}
         if name in declared and (part.is_table or names & declared[name]):
             raise BadRows(
                 f"a rollback has hidden {part} in these rows, and this version would not get it",
@@ -180,7 +185,7 @@ def _check_hidden(program: ir.Program, rows: Tables) -> None:
 
 def _check_rights(program: ir.Program, rows: Mapping[str, Sequence[Any]]) -> None:
     """Raise BadRows if replicas may take more from a counter than it has."""
-    versions = (row for one in program.facts if one.collection == VERSION for row in one.rows)
+    versions = (row for facts in program.facts if facts.collection == VERSION for row in facts.rows)
     edits = "".join(f"/{id_}" for _, id_ in rows.get(LAST_EDIT, ()))
     generation = {f"{version}{edits}" for (version,) in versions}
     held = Counter[Any]()
@@ -221,7 +226,11 @@ def values_of(program: ir.Program) -> Values:
 
 
 def _tables(program: ir.Program, own: Sequence[ir.Collection]) -> Iterator[ir.Collection]:
-    yield from (c for c in program.collections if c.kind == "table" and c.durable)
+    yield from (
+        collection
+        for collection in program.collections
+        if collection.kind == "table" and collection.durable
+    )
     yield from own
 
 

@@ -283,7 +283,9 @@ def _layout(program: ir.Program) -> list[object]:
     Former names count too, because two columns may swap their names.
     """
     tables = durable_tables(program).values()
-    return [(one.name, one.columns, [c.was for c in one.columns]) for one in tables]
+    return [
+        (table.name, table.columns, [column.was for column in table.columns]) for table in tables
+    ]
 
 
 def upgraded(
@@ -418,7 +420,11 @@ def unfit_rows(old: ir.Program, new: ir.Program, tables: Tables) -> Iterator[str
     if (forgotten := [*forgotten_keys(old, new)]) and _has_keys(tables):
         yield from forgotten
     # Tables that a migration declares are left out here, because its trial checks them.
-    declared = {stored_name(t.name) for one in new_migrations(old, new) for t in old_tables(one)}
+    declared = {
+        stored_name(table.name)
+        for migration in new_migrations(old, new)
+        for table in old_tables(migration)
+    }
     yield from rounded_rows(old, new, {name: tables[name] for name in tables.keys() - declared})
 
 

@@ -43,13 +43,15 @@ def has_run(old: ir.Program, new: ir.Program, tables: Tables) -> bool:
 
 def is_rollback(old: ir.Program, new: ir.Program, tables: Tables) -> bool:
     """Return whether going from `old` to `new` is an allowed rollback."""
-    can_hide = any(one.name == HIDDEN_ROWS for one in new.collections)
+    can_hide = any(collection.name == HIDDEN_ROWS for collection in new.collections)
     return can_hide and has_run(old, new, tables) and not any(obstacles(new, old))
 
 
 def with_tables_of(earlier: ir.Program, later: ir.Program) -> ir.Program:
     """Return the program `later`, with the user's tables and calls of `earlier` instead."""
-    others = (one for one in later.collections if one.name not in user_tables(later))
+    others = (
+        collection for collection in later.collections if collection.name not in user_tables(later)
+    )
     collections = (*user_tables(earlier).values(), *others)
     return replace(later, collections=collections, service=earlier.service)
 
@@ -60,7 +62,9 @@ def obstacles(earlier: ir.Program, later: ir.Program) -> Iterator[str]:
         yield "only a service hides what an earlier version does not know"
         return
     migrations = [*new_migrations(earlier, later), *new_migrations(later, earlier)]
-    yield from (f"only one version has the migration `{one.name}`" for one in migrations)
+    yield from (
+        f"only one version has the migration `{migration.name}`" for migration in migrations
+    )
     if not migrations:
         yield from _of_tables(earlier, later, services)
     yield from _of_references(*services)
@@ -91,7 +95,7 @@ def _of_columns(
     places = source_places(old, new)
     tables = [*zip((old, new), services, strict=True)]
     pairs = zip(places, new.columns, strict=True)
-    kept = [(old.columns[place], one) for place, one in pairs if place is not None]
+    kept = [(old.columns[place], column) for place, column in pairs if place is not None]
     yield from _retyped(kept, "column", new.name)
     was, now = (service.key_size(table.name) for table, service in tables)
     has_key = any(table.columns[0].key or service.merges(table.name) for table, service in tables)
@@ -122,13 +126,13 @@ def _of_references(before: Written, after: Written) -> Iterator[str]:
     """
 
     def references(service: Written) -> Iterator[tuple[str, object]]:
-        for name_1_ in service.invariants:
-            for rule in service.views.get(name_1_, ()):
-                atoms = sorted(atoms_of(rule), key=lambda one: one.negated)
-                if [one.negated for one in atoms] == [False, True] and atoms[
+        for invariant in service.invariants:
+            for rule in service.views.get(invariant, ()):
+                atoms = sorted(atoms_of(rule), key=lambda atom: atom.negated)
+                if [atom.negated for atom in atoms] == [False, True] and atoms[
                     0
                 ].collection in service.tables:
-                    child, parent = (service.collections[one.collection] for one in atoms)
+                    child, parent = (service.collections[atom.collection] for atom in atoms)
                     old = before.collections.get(old_name(child, before.tables), child)
                     pairs = zip(
                         former_names(old.columns, child.columns), atoms[0].args, strict=True
@@ -149,13 +153,13 @@ def _of_calls(before: Written, after: Written) -> Iterator[str]:
             continue
         if before.operations[name].kind not in ("operation", "task"):
             continue
-        old, new = (Parameters.of(one, name).columns for one in (before, after))
-        if former_names(old, new)[: len(old)] != [one.name for one in old]:
+        old, new = (Parameters.of(service, name).columns for service in (before, after))
+        if former_names(old, new)[: len(old)] != [column.name for column in old]:
             yield f"{name} has lost a parameter"
             continue
         yield from _retyped([*zip(old, new, strict=False)], "parameter", name)
-        for one in new[len(old) :]:
-            if not one.default:
-                yield f"the new parameter `{one.name}` of {name} has no default"
+        for column in new[len(old) :]:
+            if not column.default:
+                yield f"the new parameter `{column.name}` of {name} has no default"
         answers = zip(answer_columns(before, name), answer_columns(after, name), strict=False)
         yield from _retyped([*answers], "answer column", name)

@@ -56,7 +56,7 @@ def has_same_windows(old: ir.Program, new: ir.Program) -> bool:
 
 def _bounds(program: ir.Program) -> set[tuple[str, object]]:
     """Return the path and the meaning of each rule that computes a bound."""
-    names = {one.name for one in program.collections}
+    names = {collection.name for collection in program.collections}
     heads = {
         f"{path}.{bound}"
         for path in inserted_paths(program)
@@ -67,11 +67,14 @@ def _bounds(program: ir.Program) -> set[tuple[str, object]]:
         heads |= {f"{ORDER}.{name}" for name in ("frontier", "submit")}
         heads |= {name for name in names if name.startswith(NEXT)}
     # In `Closing`, one rule for the bound only makes it depend on `windows`.
-    rules = (one for one in program.rules if one.head in heads)
+    rules = (rule for rule in program.rules if rule.head in heads)
     return {
-        (path_in(rule.head), (rule.args, tuple(_meaning(program, one) for one in rule.body)))
+        (
+            path_in(rule.head),
+            (rule.args, tuple(_meaning(program, literal) for literal in rule.body)),
+        )
         for rule in rules
-        if not any(one.collection == f"{path_in(rule.head)}.windows" for one in atoms_of(rule))
+        if not any(atom.collection == f"{path_in(rule.head)}.windows" for atom in atoms_of(rule))
     }
 
 
@@ -81,14 +84,17 @@ def _meaning(program: ir.Program, literal: ir.Literal) -> object:
         return literal
     name = literal.collection
     if name.partition(".")[2].startswith(CHOICES) and is_inserted(program, name):
-        name = next(atoms_of(one)[0].collection for one in program.rules if one.head == name)
+        name = next(atoms_of(rule)[0].collection for rule in program.rules if rule.head == name)
     if is_inserted(program, name) or _is_channel(program, name):
         return literal
     return tuple(arg for arg in literal.args if arg != ir.Wild()), _definition(program, name)
 
 
 def _is_channel(program: ir.Program, name: str) -> bool:
-    return any(one.name == name and one.kind == "channel" for one in program.collections)
+    return any(
+        collection.name == name and collection.kind == "channel"
+        for collection in program.collections
+    )
 
 
 def _definition(program: ir.Program, constant: str) -> frozenset[object]:
@@ -96,23 +102,23 @@ def _definition(program: ir.Program, constant: str) -> frozenset[object]:
     names = [constant]
     found = set[object]()
     for name in names:
-        facts = (one for one in program.facts if one.collection == name)
-        found |= {(name, row) for one in facts for row in one.rows}
+        facts = (table_facts for table_facts in program.facts if table_facts.collection == name)
+        found |= {(name, row) for table_facts in facts for row in table_facts.rows}
         for rule in program.rules:
             if rule.head != name:
                 continue
             found.add((name, rule.args, rule.body))
-            names += {one.collection for one in atoms_of(rule)}.difference(names)
+            names += {atom.collection for atom in atoms_of(rule)}.difference(names)
     return frozenset(found)
 
 
 def _with_lost_rows(old: ir.Program, new: ir.Program) -> Iterator[str]:
     """Yield the path of each rule that reads a table in a new way, and may miss rows there."""
     before = _reads(old)
-    tables = {one.name for one in old.collections if one.durable}
+    tables = {collection.name for collection in old.collections if collection.durable}
     whole = tables - reclaimed_tables(old)
     for path, table, _, is_endless in _reads(new) - before:
-        was_read = any(one[:2] == (path, table) for one in before)
+        was_read = any(row[:2] == (path, table) for row in before)
         # A store of release 0.7 does not list its reads.  None of them was endless.
         if (was_read or table not in whole) and (before or is_endless):
             yield str(path)
@@ -121,5 +127,7 @@ def _with_lost_rows(old: ir.Program, new: ir.Program) -> Iterator[str]:
 def _reads(program: ir.Program) -> set[tuple[object, ...]]:
     """Return the rows of `reads` in `Spans`, each after the path of its rule."""
     names = {f"{path}.reads": path for path in inserted_paths(program)}
-    facts = (one for one in program.facts if one.collection in names)
-    return {(names[one.collection], *row) for one in facts for row in one.rows}
+    facts = (table_facts for table_facts in program.facts if table_facts.collection in names)
+    return {
+        (names[table_facts.collection], *row) for table_facts in facts for row in table_facts.rows
+    }
