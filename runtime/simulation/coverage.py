@@ -116,7 +116,9 @@ def coverage(
         properties = (*properties, *claims.invariants)
         judge = _Judge(claims.source.program, cluster.judge.fired())
         names = (name for name in claims.invariants if not judge.has_tested(name))
-        broken = " and ".join(f"`{one}`" for one in claims.assumptions if judge.has_derived(one))
+        broken = " and ".join(
+            f"`{assumption}`" for assumption in claims.assumptions if judge.has_derived(assumption)
+        )
         excluded = f"; runs were not judged after they violated the assumption {broken}"
         untested += (
             UntestedProperty(name, judge.why_untested(name) + excluded * bool(broken))
@@ -125,10 +127,10 @@ def coverage(
     if POST in properties and not kept_promise:
         untested.append(UntestedProperty(POST, f"it never had a row that `{PRE}` had, too"))
     if compared is not None:
-        for one in replicated(cluster):
-            name = f"converged({one.collection})"
+        for replicated_table in replicated(cluster):
+            name = f"converged({replicated_table.collection})"
             properties = (*properties, name)
-            if one.collection not in compared:
+            if replicated_table.collection not in compared:
                 why = "no two nodes had it at rest, with rows in it"
                 untested.append(UntestedProperty(name, why))
     return Coverage(properties, tuple(untested), tuple(idle_rules(_programs(cluster), fired)))
@@ -187,8 +189,10 @@ def idle_rules(programs: Sequence[ir.Program], fired: Fired) -> Iterator[IdleRul
 def _places(program: ir.Program) -> dict[str, Place]:
     """Return the place of each collection; a channel has the same place for all roles."""
     return {
-        c.name: ("", c.wire or c.name) if c.kind == "channel" else (program.name, c.name)
-        for c in program.collections
+        collection.name: ("", collection.wire or collection.name)
+        if collection.kind == "channel"
+        else (program.name, collection.name)
+        for collection in program.collections
     }
 
 
@@ -203,9 +207,17 @@ def _filled(programs: Sequence[ir.Program], fired: Fired) -> tuple[set[Place], s
             (filled if has_fired else may_fill).add(places[rule.head])
         filled |= {places[facts.collection] for facts in program.facts}
         given = ("input", "periodic", "roster")
-        filled |= {places[c.name] for c in program.collections if c.kind in given}
+        filled |= {
+            places[collection.name]
+            for collection in program.collections
+            if collection.kind in given
+        }
     for program in programs:  # other channels get their rows from outside
-        channels = {_places(program)[c.name] for c in program.collections if c.kind == "channel"}
+        channels = {
+            _places(program)[collection.name]
+            for collection in program.collections
+            if collection.kind == "channel"
+        }
         filled |= channels - may_fill
     return filled, may_fill
 
@@ -216,7 +228,9 @@ def _filled(programs: Sequence[ir.Program], fired: Fired) -> tuple[set[Place], s
 def _untested_invariants(cluster: SimulatedCluster, fired: Fired) -> Iterator[UntestedProperty]:
     """Yield the invariants whose premises never held at any node."""
     judges = [_Judge(program, fired) for program in _programs(cluster)]
-    for name in dict.fromkeys(c.name for _, c in cluster.collections("invariant")):
+    for name in dict.fromkeys(
+        collection.name for _, collection in cluster.collections("invariant")
+    ):
         if not any(judge.has_tested(name) for judge in judges):
             reasons = [why for judge in judges if (why := judge.why_untested(name))]
             yield UntestedProperty(name, [*reasons, "no rule derives it"][0], bool(reasons))

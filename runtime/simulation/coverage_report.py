@@ -16,7 +16,9 @@ def coverage_data(tried: Coverage) -> dict[str, Any]:
     """Return the entries of a report for `--format json`."""
     return {
         "properties": list(tried.properties),
-        "untested": [{"property": one.collection, "why": one.why} for one in tried.untested],
+        "untested": [
+            {"property": untested.collection, "why": untested.why} for untested in tried.untested
+        ],
         "idle_rules": idle_data(tried.idle),
     }
 
@@ -25,14 +27,14 @@ def idle_data(idle: Sequence[IdleRule]) -> list[dict[str, Any]]:
     """Return the rules that never fired, for `--format json`."""
     return [
         {
-            "program": one.program,
-            "rule": one.rule.name,
-            "place": where(one.rule.span),
-            "missing": list(one.missing),
-            "follows": one.follows,
-            "inserted": one.inserted,
+            "program": idle_rule.program,
+            "rule": idle_rule.rule.name,
+            "place": where(idle_rule.rule.span),
+            "missing": list(idle_rule.missing),
+            "follows": idle_rule.follows,
+            "inserted": idle_rule.inserted,
         }
-        for one in idle
+        for idle_rule in idle
     ]
 
 
@@ -40,11 +42,11 @@ def coverage_lines(tried: Coverage) -> Iterator[str]:
     """Yield what a report says about coverage, as text."""
     for untested in tried.untested:
         yield f"  NOT TESTED: {untested}"
-    if underived := [one.collection for one in tried.untested if not one.derived]:
+    if underived := [untested.collection for untested in tried.untested if not untested.derived]:
         yield f"  help: write the rule that says when {' and '.join(underived)} is violated"
-    if any(one.called for one in tried.untested):
+    if any(untested.called for untested in tried.untested):
         yield "  help: try more --rows, or make the calls that it needs in a test with `@simulate`"
-    elif any(one.derived for one in tried.untested):
+    elif any(untested.derived for untested in tried.untested):
         yield "  help: insert other rows with --feed, or try more --rows"
     yield from idle_lines(tried.idle)
 
@@ -62,11 +64,11 @@ def idle_lines(idle: Sequence[IdleRule]) -> Iterator[str]:
     Rules of embedded protocols are left out.  So are rules that are idle only because other rules
     are idle.
     """
-    own = [one for one in idle if not one.inserted]
-    shown = ([one for one in own if not one.follows] or own)[:SHOWN]
+    own = [idle_rule for idle_rule in idle if not idle_rule.inserted]
+    shown = ([idle_rule for idle_rule in own if not idle_rule.follows] or own)[:SHOWN]
     if own:
         yield f"  {counted(len(own), 'rule')} never fired:"
-        yield from (f"    {_idle_text(one)}" for one in shown)
+        yield from (f"    {_idle_text(idle_rule)}" for idle_rule in shown)
     if len(own) > len(shown):
         yield f"    and {len(own) - len(shown)} more: see --format json"
 

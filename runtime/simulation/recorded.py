@@ -38,17 +38,19 @@ def read_trace(file: Path) -> list[Record]:
 
 def is_of_library(records: Sequence[Record]) -> bool:
     """Return whether a trace's target is in `bloomish.programs`, so it loads no foreign code."""
-    first = next((one.target for one in records if isinstance(one, RunRecord)), "")
+    first = next((record.target for record in records if isinstance(record, RunRecord)), "")
     text = (_SPEC.fullmatch(first) or ("", ""))[1]
     return bool(re.fullmatch(r"bloomish\.programs(\.(?![pP][yY]\b)\w+)+(:\w+)?", text))
 
 
 def recorded_run(records: Sequence[Record], program: str | None = None) -> Run:
     """Load the program that a trace names, or else `program`; raise BloomishError."""
-    first = next((one for one in records if isinstance(one, RunRecord)), None)
+    first = next((record for record in records if isinstance(record, RunRecord)), None)
     if first is None and program is None:
         raise BloomishError("the trace does not name its program", cure="add `--program TARGET`")
-    ticking = (one.node for one in records if not isinstance(one, RunRecord) and one.node)
+    ticking = (
+        record.node for record in records if not isinstance(record, RunRecord) and record.node
+    )
     first = first or RunRecord("", tuple(dict.fromkeys(ticking)), "processes")
     written = _SPEC.fullmatch(first.target)
     assert written is not None
@@ -83,5 +85,7 @@ def simulated_run(target: str, seed: int) -> Run:
 
 def run_of(cluster: SimulatedCluster, records: Sequence[Record], seed: int) -> Run:
     """Return the `Run` that the trace `records` of a cluster describe."""
-    programs = {one.node: Compiled(one.program, one.externals) for one in cluster.members}
+    programs = {
+        member.node: Compiled(member.program, member.externals) for member in cluster.members
+    }
     return Run(records, programs, cluster.rosters, seed)

@@ -51,7 +51,11 @@ def busy_rules(cluster: SimulatedCluster, restless: Iterable[tuple[str, str]]) -
         for rule in program.rules:
             head = _place(program, rule.head)
             if head in changing and not _is_copy(rule):
-                read = {_place(program, p.collection) for p in rule.body if isinstance(p, ir.Atom)}
+                read = {
+                    _place(program, literal.collection)
+                    for literal in rule.body
+                    if isinstance(literal, ir.Atom)
+                }
                 reads[head] += sorted(read & changing)
                 rules[head].append(rule)
     busy: list[str] = []
@@ -73,7 +77,9 @@ def _text(rule: ir.Rule) -> str:
 
 def _place(program: ir.Program, name: str) -> str:
     """Identify a collection in the cluster; a channel is the same for all roles."""
-    collection = next(c for c in program.collections if c.name == name)
+    collection = next(
+        declaration for declaration in program.collections if declaration.name == name
+    )
     wire = collection.wire or name
     return f"channel {wire}" if collection.kind == "channel" else f"{program.name}.{name}"
 

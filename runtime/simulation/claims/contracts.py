@@ -40,7 +40,7 @@ PLAIN: Pools = {
     "str": ("", "a", "b", "ab", "é"),
     "Address": ("", "a-0", "a-1", "b-0"),
     "bytes": (b"", b"a", b"\xff"),
-    **{one.name: tuple(map(one.example, range(1, 4))) for one in TABLE},
+    **{scalar.name: tuple(map(scalar.example, range(1, 4))) for scalar in TABLE},
 }
 
 
@@ -56,9 +56,9 @@ def check_contracts(claims: CompiledClaims) -> None:
     fresh = evaluator.snapshot()
     values = Values(program.lattices, claims.source.externals.lattices)
     shown = {name: called for name, called in guidance.calls.items() if name in needed}
-    spans = {one.name: one.span for one in program.collections}
+    spans = {collection.name: collection.span for collection in program.collections}
     untested = set(shown)
-    pools = _pools([one for one in shown.values() if not one.examples])
+    pools = _pools([called for called in shown.values() if not called.examples])
     for seed in range(ROUNDS):
         made = {name: _calls(called, values, pools, seed) for name, called in shown.items()}
         untested -= {name for name, rows in made.items() if rows}
@@ -72,8 +72,8 @@ def check_contracts(claims: CompiledClaims) -> None:
             fix = "a contract must have a value for all calls that return"
             raise ProgramError(failure.span, what, fix, code="CLA07") from None
         for name in filter(evaluator.contents, guidance.contracts):
-            read = [one for one in _behind(program, [name]) if one in made]
-            texts = (_text(shown[one], row) for one in read for row in made[one])
+            read = [source for source in _behind(program, [name]) if source in made]
+            texts = (_text(shown[source], row) for source in read for row in made[source])
             what = f"the contract `{name}` is violated by the calls: {'; '.join(texts) or 'none'}"
             raise ProgramError(spans[name], what, "correct it, or the function", code="CLA07")
     for name in sorted(untested):
@@ -86,14 +86,19 @@ def _behind(program: ir.Program, names: Sequence[str]) -> list[str]:
     """Return these collections, and all from which they are derived."""
     found = list(names)
     for head in found:
-        read = (atom.collection for r in program.rules if r.head == head for atom in atoms_of(r))
+        read = (
+            atom.collection
+            for rule in program.rules
+            if rule.head == head
+            for atom in atoms_of(rule)
+        )
         found += [name for name in dict.fromkeys(read) if name not in found]
     return found
 
 
 def _text(called: Called, row: Row) -> str:
     texts = map(value_text, row)
-    *arguments, result = (one if len(one) <= SHOWN else f"{one[:SHOWN]}..." for one in texts)
+    *arguments, result = (text if len(text) <= SHOWN else f"{text[:SHOWN]}..." for text in texts)
     return f"{called.declared.name}({', '.join(arguments)}) = {result}"
 
 
@@ -104,15 +109,15 @@ def _pools(shown: Sequence[Called]) -> Pools:
     """
     codes = [called.python.__code__ for called in shown]
     named = [
-        called.python.__globals__.get(n)
+        called.python.__globals__.get(name)
         for called in shown
-        for n in called.python.__code__.co_names
+        for name in called.python.__code__.co_names
     ]
     for code in codes:
         named += code.co_consts
-        codes += [one for one in code.co_consts if isinstance(one, CodeType)]
-    ints = [one + step for one in named if type(one) is int for step in (-1, 0, 1)]
-    texts = [one for one in named if type(one) is str and len(one) < 20]
+        codes += [constant for constant in code.co_consts if isinstance(constant, CodeType)]
+    ints = [value + step for value in named if type(value) is int for step in (-1, 0, 1)]
+    texts = [value for value in named if type(value) is str and len(value) < 20]
     return {**PLAIN, "int": (*PLAIN["int"], *ints), "str": (*PLAIN["str"], *texts)}
 
 
@@ -128,7 +133,7 @@ def _calls(called: Called, values: Values, pools: Pools, seed: int) -> list[Row]
     for _ in range(min(seed, max(1, seed * 10 // ROUNDS - 4))):
         try:
             drawn = (
-                (_value(one, chance, values, pools) for one in declared.params)
+                (_value(param_type, chance, values, pools) for param_type in declared.params)
                 if called.examples is None
                 else called.examples(chance)
             )

@@ -38,17 +38,28 @@ class Verdict(NamedTuple):
 def loadable(source: Compiled) -> Compiled:
     """Return the program with all its tables made durable, so that their rows can be loaded."""
     collections = source.program.collections
-    durable = tuple(replace(one, durable=one.durable or one.kind == "table") for one in collections)
+    durable = tuple(
+        replace(collection, durable=collection.durable or collection.kind == "table")
+        for collection in collections
+    )
     return replace(source, program=replace(source.program, collections=durable))
 
 
 def first_rows(source: Compiled, table: str) -> Rows:
     """Return the rows with which a table begins: its facts, merged."""
     program = source.program
-    collection = next(one for one in program.collections if one.name == table)
+    collection = next(
+        declaration for declaration in program.collections if declaration.name == table
+    )
     schema = CollectionSchema(collection, Values(program.lattices, source.externals.lattices))
-    facts = (one for one in program.facts if one.collection == table and one.at is None)
-    return frozenset(Relation(schema, (schema.row(row) for one in facts for row in one.rows)))
+    facts = (
+        table_facts
+        for table_facts in program.facts
+        if table_facts.collection == table and table_facts.at is None
+    )
+    return frozenset(
+        Relation(schema, (schema.row(row) for table_facts in facts for row in table_facts.rows))
+    )
 
 
 class Judge:
@@ -63,9 +74,11 @@ class Judge:
         self.claims = claims
         self._programs = programs
         self._rosters = rosters
-        self._observed = {one.name: one for one in claims.observed}
+        self._observed = {observed.name: observed for observed in claims.observed}
         program = claims.source.program
-        self._own = [one.name for one in program.collections if one.kind == "table"]
+        self._own = [
+            collection.name for collection in program.collections if collection.kind == "table"
+        ]
         probed = loadable(replace(claims.source, program=with_probes(program)))
         self._evaluator = ObservingEvaluator(probed, (), "", rosters)
         self._fresh = self._evaluator.snapshot()
@@ -85,7 +98,10 @@ class Judge:
                 for role in observed.sources:
                     for node in self._rosters[role]:
                         rows[observed.name] |= _at(node, self._first_rows(observed, role))
-        return (*rows.items(), *((one, first_rows(self.claims.source, one)) for one in self._own))
+        return (
+            *rows.items(),
+            *((table, first_rows(self.claims.source, table)) for table in self._own),
+        )
 
     def _first_rows(self, observed: Observed, role: str) -> Rows:
         if observed.view == "staged":
@@ -116,7 +132,11 @@ class Judge:
         lost disk had.
         """
         role = next(role for role, nodes in self._rosters.items() if crash.node in nodes)
-        durable = {one.name for one in self._programs[role].program.collections if one.durable}
+        durable = {
+            collection.name
+            for collection in self._programs[role].program.collections
+            if collection.durable
+        }
         for observed in self._observed.values():
             name = observed.sources.get(role)
             if name and observed.kind == "table" and (crash.disk_lost or name not in durable):

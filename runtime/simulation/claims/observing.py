@@ -49,9 +49,9 @@ class ObservingEvaluator(ReferenceEvaluator):
     ) -> None:
         super().__init__(source.program, source.externals, node=node, rosters=rosters, seed=seed)
         self._observed = [
-            (one, name)
-            for one in observed
-            for role, name in one.sources.items()
+            (collection, name)
+            for collection in observed
+            for role, name in collection.sources.items()
             if node in rosters[role]
         ]
         self._leaving: list[tuple[str, Row]] = []
@@ -59,7 +59,10 @@ class ObservingEvaluator(ReferenceEvaluator):
 
     def tick(self, now: float = 0.0) -> Tick:
         tick = super().tick(now)
-        rows = tuple((one.name, frozenset(self._rows(one, name))) for one, name in self._observed)
+        rows = tuple(
+            (observed.name, frozenset(self._rows(observed, name)))
+            for observed, name in self._observed
+        )
         self.ticks.append(Ticked(self.node, rows))
         return tick
 

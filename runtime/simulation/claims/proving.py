@@ -70,9 +70,11 @@ def _ticked(
 
     def tables(view: str) -> Tables:
         return {
-            one.sources[role]: [row[1:] for row in candidate.state[one.name] if row[0] == node]
-            for one in observed
-            if one.kind == "table" and role in one.sources and one.view == view
+            collection.sources[role]: [
+                row[1:] for row in candidate.state[collection.name] if row[0] == node
+            ]
+            for collection in observed
+            if collection.kind == "table" and role in collection.sources and collection.view == view
         }
 
     evaluator.load({**candidate.local, **tables("")})

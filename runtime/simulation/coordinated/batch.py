@@ -94,11 +94,13 @@ class Batch:
         self._externals = before.externals
         self._coordinated = after.deployment
         self.declared = {
-            role: {one.name: one for one in program.collections}
+            role: {collection.name: collection for collection in program.collections}
             for role, program in self.before.items()
         }
         self._at_once: dict[_Form, dict[str, ir.Program]] = {}
-        self._rules = [(role, rule) for role, one in self.before.items() for rule in one.rules]
+        self._rules = [
+            (role, rule) for role, program in self.before.items() for rule in program.rules
+        ]
         self._edges = [
             (self.place(role, atom.collection), self.place(role, rule.head))
             for role, rule in self._rules
@@ -128,7 +130,9 @@ class Batch:
         """The window of each waiting rule that the plan has not rewritten."""
         from bloomish.analysis.streams.batch import waits_in  # late: most runs need no window
 
-        waits = {(x.stated.role, x.stated.rule.name): x for x in waits_in(self._coordinated)}
+        waits = {
+            (wait.stated.role, wait.stated.rule.name): wait for wait in waits_in(self._coordinated)
+        }
         return {
             (role, rule): wait.window
             for role, rule in self._rules
@@ -141,7 +145,11 @@ class Batch:
     def _sorted(self) -> dict[str, SortedRun]:
         """The roles that have a queue in the order of time."""
         return {
-            role: SortedRun(self.before[role], after, {x for r, x in self._waiting if r == role})
+            role: SortedRun(
+                self.before[role],
+                after,
+                {rule_name for rule_role, rule_name in self._waiting if rule_role == role},
+            )
             for role, after in self.after.items()
             if ORDER in inserted_paths(after)
         }
@@ -161,7 +169,7 @@ class Batch:
         All their rows are final.
         """
         waits = [
-            (self.place(role, one.head), self._is_final(role, one)) for role, one in self._rules
+            (self.place(role, rule.head), self._is_final(role, rule)) for role, rule in self._rules
         ]
         return {head for head, _ in waits} - {head for head, does in waits if not does}
 
@@ -176,19 +184,29 @@ class Batch:
     @cached_property
     def reclaimed(self) -> set[Place]:
         """The tables from which inserted rules delete."""
-        return {(role, name) for role, one in self.after.items() for name in reclaimed_tables(one)}
+        return {
+            (role, name)
+            for role, program in self.after.items()
+            for name in reclaimed_tables(program)
+        }
 
     @cached_property
     def unknown(self) -> set[Place]:
         """The collections that depend on ticks, clocks or randomness.  No batch predicts them."""
-        heads = [self.place(role, r.head) for role, r in self._rules if self._is_timed(role, r)]
-        return _reached([*heads, *self._places(lambda one: one.kind == "periodic")], self._edges)
+        heads = [
+            self.place(role, rule.head) for role, rule in self._rules if self._is_timed(role, rule)
+        ]
+        return _reached(
+            [*heads, *self._places(lambda collection: collection.kind == "periodic")], self._edges
+        )
 
     def _is_timed(self, role: str, rule: ir.Rule) -> bool:
         if self._is_sorted(role, rule):
             return is_volatile(rule)
         # If the key of a table has become an invariant, no row of that table replaces another.
-        only_adds = any((x.name, x.op) == (rule.name, "<=") for x in self.after[role].rules)
+        only_adds = any(
+            (other.name, other.op) == (rule.name, "<=") for other in self.after[role].rules
+        )
         replaces = rule.op == "<+-" and (role, rule.name) not in self._waiting and not only_adds
         is_delayed = rule.op in ("<+", "<+-") and self.declared[role][rule.head].kind != "table"
         head = self.place(role, rule.head)
@@ -206,12 +224,12 @@ class Batch:
     def fragile(self) -> set[Place]:
         """The collections from which a crash or a lost message may take rows."""
         kept = {
-            self.place(role, one.name)
+            self.place(role, collection.name)
             for role, program in self.after.items()
-            for one in program.collections
-            if one.durable and one.name in self.declared[role]
+            for collection in program.collections
+            if collection.durable and collection.name in self.declared[role]
         }
-        stores = self._places(lambda one: one.kind in ("table", "channel"))
+        stores = self._places(lambda collection: collection.kind in ("table", "channel"))
         return _reached(stores - kept - self.promised, self._edges)
 
     @cached_property
@@ -220,8 +238,12 @@ class Batch:
         return {self.place(role, rule.head) for role, rule in self._rules if rule.op == "<~"}
 
     def _places(self, test: Callable[[ir.Collection], bool]) -> set[Place]:
-        own = ((role, one) for role, known in self.declared.items() for one in known.values())
-        return {self.place(role, one.name) for role, one in own if test(one)}
+        own = (
+            (role, collection)
+            for role, known in self.declared.items()
+            for collection in known.values()
+        )
+        return {self.place(role, collection.name) for role, collection in own if test(collection)}
 
     # ------------------------------------------------------------------ the batch
 
@@ -233,14 +255,14 @@ class Batch:
         An early attempt may have two rows for one key.  So the key of each collection is removed,
         unless the collection has a lattice column.
         """
-        collections = {one.name: _unkeyed(one) for one in program.collections}
+        collections = {collection.name: _unkeyed(collection) for collection in program.collections}
         results = self._sorted[role].results if role in self._sorted else set()
         rules = []
 
         def take_in(table: str) -> None:
             if (stored := STORED + table) not in collections:
                 columns = collections[table].columns
-                row = tuple(ir.Var(f"cell_{n}") for n in range(len(columns)))
+                row = tuple(ir.Var(f"cell_{number}") for number in range(len(columns)))
                 collections[stored] = ir.Collection(stored, "input", columns)
                 rules.append(ir.Rule(stored, table, row, "<=", (ir.Atom(stored, row),)))
 
@@ -269,7 +291,7 @@ class Batch:
             program,
             collections=(*collections.values(),),
             rules=(*rules,),
-            facts=tuple(one for one in program.facts if one.collection not in results),
+            facts=tuple(facts for facts in program.facts if facts.collection not in results),
             guards=(),
         )
 
@@ -294,10 +316,12 @@ class Batch:
                 role = fault.role
                 before = form
                 names = {(role, rule.name) for rule in fault.rules} - form.lenient
-                if names and not any(is_ephemeral(self.before[role], x) for x in fault.rules):
+                if names and not any(is_ephemeral(self.before[role], rule) for rule in fault.rules):
                     form = form._replace(lenient=form.lenient | names, has_windows=True)
                 else:
-                    heads = _reached((self.place(role, x.head) for x in fault.rules), self._edges)
+                    heads = _reached(
+                        (self.place(role, rule.head) for rule in fault.rules), self._edges
+                    )
                     form = form._replace(left_out=form.left_out | heads)
                 if form == before:
                     return None
@@ -310,9 +334,14 @@ class Batch:
         form: _Form,
     ) -> Outcome | None:
         if (programs := self._at_once.get(form)) is None:
-            programs = {r: self._in_one_tick(r, one, form) for r, one in self.before.items()}
+            programs = {
+                role: self._in_one_tick(role, program, form)
+                for role, program in self.before.items()
+            }
             self._at_once[form] = programs
-        nodes = {n: make(n, programs[r], self._externals[r]) for n, r in roles.items()}
+        nodes = {
+            node: make(node, programs[role], self._externals[role]) for node, role in roles.items()
+        }
         fresh = {node: evaluator.snapshot() for node, evaluator in nodes.items()}
         carried: Rows = {}
         for _ in range(ATTEMPTS):
@@ -335,7 +364,7 @@ class Batch:
                     evaluator.tick()
                 except TickFailed as failure:
                     names = failure.rule.replace(LENIENT, "").split(", ")
-                    rules = [one for one in self.before[role].rules if one.name in names]
+                    rules = [rule for rule in self.before[role].rules if rule.name in names]
                     raise _Fails(role, rules) from failure
                 for target, row in self._leaving(node, evaluator, roles, sends):
                     carried[target].add(row)
@@ -352,7 +381,11 @@ class Batch:
             for name in self.declared[roles[node]]
             if self.place(roles[node], name) not in form.left_out
         }
-        failing = (self.place(r, x.head) for r, x in self._rules if (r, x.name) in form.lenient)
+        failing = (
+            self.place(role, rule.head)
+            for role, rule in self._rules
+            if (role, rule.name) in form.lenient
+        )
         window_rules = self._windows if form.has_windows else ()
         windowed = [
             Windowed(node, PREFIX + name, head, evaluator.contents(WINDOWED + name))
@@ -374,20 +407,24 @@ class Batch:
 
         `sends` has what the rules behind a queue have sent.
         """
-        for one in evaluator.program.collections:
-            if one.name.startswith(STAGED):
-                stored = (node, STORED + one.name.removeprefix(STAGED))
-                yield from ((stored, row) for row in evaluator.contents(one.name))
+        for collection in evaluator.program.collections:
+            if collection.name.startswith(STAGED):
+                stored = (node, STORED + collection.name.removeprefix(STAGED))
+                yield from ((stored, row) for row in evaluator.contents(collection.name))
         for receiver, wire, row in (*evaluator.sends(), *sends):
             known: Iterable[ir.Collection] = self.declared.get(roles.get(receiver, ""), {}).values()
-            names = (one.name for one in known if one.kind == "channel" and wire_of(one) == wire)
+            names = (
+                collection.name
+                for collection in known
+                if collection.kind == "channel" and wire_of(collection) == wire
+            )
             yield from (((receiver, name), row) for name in names)
 
 
 def _unkeyed(collection: ir.Collection) -> ir.Collection:
     if has_lattice(collection):
         return collection
-    columns = tuple(ir.Column(one.name, one.type) for one in collection.columns)
+    columns = tuple(ir.Column(column.name, column.type) for column in collection.columns)
     return replace(collection, columns=columns)
 
 

@@ -128,7 +128,7 @@ class Ledger:
                         order = sender.node.name, "" if channel.fifo else wire
                         streams[order].append((sent.tick, entry.tick, entry.message))
         for stream in streams.values():
-            for first, second in pairwise(sorted(stream, key=lambda one: one[:2])):
+            for first, second in pairwise(sorted(stream, key=lambda entry: entry[:2])):
                 if first[1] > second[1] and second[2].wire not in self._unknown:
                     text = f"it has overtaken {first[2]} on a FIFO channel"
                     yield self._objection("out of order:", second[2], text)
@@ -150,7 +150,7 @@ class Ledger:
                     is_known = len(senders) == self._ever["sent"][message]
                     is_known &= message.wire not in self._unknown
                     is_known &= role.read[message.wire].name in role.meeting_the_time
-                    sent = (one.time for _, one in senders if is_known)
+                    sent = (sender.time for _, sender in senders if is_known)
                     if not min(sent, default=0.0) <= entry.time <= entry.clock:
                         text = f"its agreed time is {entry.time - entry.clock:+.6f} s off the clock"
                         yield self._objection("false plan:", message, text)
@@ -167,7 +167,9 @@ class Ledger:
             role = found[0].role
             name = found[1].name
             sent = len(senders)
-            is_of_replicas = name in role.voted_on and any(s.role.shared_logs for s, _ in senders)
+            is_of_replicas = name in role.voted_on and any(
+                shadow.role.shared_logs for shadow, _ in senders
+            )
             if name in role.heard or is_of_replicas:  # all replicas together send each message once
                 sent = max(Counter(sender for sender, _ in senders).values())
             if name not in role.never_lost:
@@ -200,7 +202,7 @@ class Ledger:
                     text = f"it was never taken, unlike {other}, and nothing was aborted"
                     return self._objection("torn transaction:", message, text)
             return self._objection("lost:", message, "its transaction has never ended")
-        times = sum(one is sender for one, _ in self._senders[message])
+        times = sum(shadow is sender for shadow, _ in self._senders[message])
         taken = self._counts["taken"][message]
         text = f"the original {sender.node.name} sends it {_times(times)}"
         if sent.what == "skipped":
@@ -229,17 +231,23 @@ class Ledger:
             wire_of(channel)
             for channel, rule in role.sending()
             if not any(
-                is_positive(one) and role.declared[one.collection].kind in SOURCES
-                for one in rule.body
+                is_positive(literal) and role.declared[literal.collection].kind in SOURCES
+                for literal in rule.body
             )
         }
         if not aborted:
             return
         for parts in self._parts(sender).values():
-            parts = [p for p in parts if len(self._senders[p]) == 1 and p.wire not in indirect]
-            rest = [one for one in parts if taken[one] and not aborted[one]]
+            parts = [
+                message
+                for message in parts
+                if len(self._senders[message]) == 1 and message.wire not in indirect
+            ]
+            rest = [message for message in parts if taken[message] and not aborted[message]]
             # If a part was both taken and aborted, the abort was that of another transaction.
-            if rest and (failed := [one for one in parts if aborted[one] and not taken[one]]):
+            if rest and (
+                failed := [message for message in parts if aborted[message] and not taken[message]]
+            ):
                 text = f"it was committed, although {failed[0]} was aborted"
                 yield self._objection("torn transaction:", rest[0], text)
 

@@ -31,7 +31,7 @@ def load_judged(spec: TargetSpec, nodes: Sequence[str] = (), several: int = 1) -
     For `nodes` and `several`, see `cluster_of_target`.
     """
     plain = load(spec.text) if spec.coordinate else None
-    if plain is None or any(one.program.service for one in plain.programs):
+    if plain is None or any(compiled.program.service for compiled in plain.programs):
         return cluster_of_target(load_target(spec), nodes, several)
     found = cache(lambda: runnable(plain, spec))
     file = file_for(plain, spec, "paxos")
@@ -49,8 +49,13 @@ def coordinated_and_judged(target: Checkable, spec: TargetSpec) -> SimulatedClus
 def verdicts_of(found: Coordinated) -> Verdicts:
     """Return the verdicts of `check` on a coordinated program."""
     return [
-        (one.role, one.collection.removeprefix(f"{one.role}."), one.word, one.own)
-        for one in found.after.verdicts
+        (
+            verdict.role,
+            verdict.collection.removeprefix(f"{verdict.role}."),
+            verdict.word,
+            verdict.own,
+        )
+        for verdict in found.after.verdicts
     ]
 
 

@@ -44,7 +44,7 @@ class Meaning:
     """Follows all messages of a run through the original nodes."""
 
     def __init__(self, shadows: Mapping[str, Shadow]) -> None:
-        self._shadows = {name: one for name, one in shadows.items() if one.follows}
+        self._shadows = {name: shadow for name, shadow in shadows.items() if shadow.follows}
         self.objections: list[Objection] = []
         self._sent: dict[Message, dict[object, Sending]] = defaultdict(dict)
         self._taken = Counter[Message]()
@@ -56,22 +56,24 @@ class Meaning:
             for is_undone, own in enumerate((shadow.journal.steps, shadow.journal.undone_steps))
             for step in own
         ]
-        unknown = (one for one in shadows.values() if not one.follows or one.role.before.guards)
-        self._unknown = {wire for one in unknown for wire in one.role.wires}
-        self._unknown |= {wire for one in shadows.values() for wire in one.role.unseen_wires}
-        self._voted = {wire for one in shadows.values() for wire in one.role.voted_wires}
-        for step, shadow, is_undone in sorted(steps, key=lambda one: one[0].number):
+        unknown = (
+            shadow for shadow in shadows.values() if not shadow.follows or shadow.role.before.guards
+        )
+        self._unknown = {wire for shadow in unknown for wire in shadow.role.wires}
+        self._unknown |= {wire for shadow in shadows.values() for wire in shadow.role.unseen_wires}
+        self._voted = {wire for shadow in shadows.values() for wire in shadow.role.voted_wires}
+        for step, shadow, is_undone in sorted(steps, key=lambda step: step[0].number):
             self._follow(shadow, step, bool(is_undone))
 
     def _follow(self, shadow: Shadow, step: Step, is_undone: bool) -> None:
-        sendings = {one: self._take(one, is_undone) for one in step.taken}
-        surplus = {one for one, sending in sendings.items() if sending is None}
-        known = {one: sending for one, sending in sendings.items() if sending is not None}
+        sendings = {message: self._take(message, is_undone) for message in step.taken}
+        surplus = {message for message, sending in sendings.items() if sending is None}
+        known = {message: sending for message, sending in sendings.items() if sending is not None}
         overwriting: set[Message] = set()
         for write in step.writes:
             causes = _causes(shadow, write.tap.rule.name, write.key, step.taken)
             cell = shadow.node.name, write.tap.table.name, write.key
-            self._causes[cell] |= {(one.wire, one.values) for one in causes}
+            self._causes[cell] |= {(message.wire, message.values) for message in causes}
             if write.tap.rule.op == "<+-" and len(causes) == 1:
                 overwriting.update(causes)
             if not (is_undone or shadow.role.before.guards):
@@ -94,7 +96,7 @@ class Meaning:
             is_repeated = (
                 message.wire in shadow.role.repeating
                 or not causes
-                or any(known[one].is_repeated for one in causes if one in known)
+                or any(known[cause].is_repeated for cause in causes if cause in known)
             )
             is_own = len(causes) != 1 or message.wire in shadow.role.signed
             # Two rows of one tick start two transactions, even if these have an equal part.
@@ -107,7 +109,7 @@ class Meaning:
         sendings = [*self._sent.get(message, {}).values()]
         if not sendings or message.wire in self._unknown:
             return Sending(())  # from outside the cluster
-        if any(one.is_repeated for one in sendings):
+        if any(sending.is_repeated for sending in sendings):
             return Sending((), is_repeated=True)
         number = self._taken[message]
         self._taken[message] += not is_undone
@@ -117,7 +119,7 @@ class Meaning:
         return (
             sendings[0]
             if len(sendings) == 1
-            else Sending(tuple(Hop(one.node, None) for one in sendings[number].hops))
+            else Sending(tuple(Hop(hop.node, None) for hop in sendings[number].hops))
         )
 
     def _judge(
@@ -153,29 +155,38 @@ class Meaning:
         `kind` is "copies" for the tables that are stated so.  It is "" for the tables without a
         line, and then only keys count that the same messages have written.
         """
-        for one, other in combinations(self._shadows.values(), 2):
-            role = one.role
+        for shadow, other in combinations(self._shadows.values(), 2):
+            role = shadow.role
             if role is not other.role:
                 continue
             for table in role.tables:
                 is_whole = (
-                    table in role.stored or one.node.incarnation == other.node.incarnation == 1
+                    table in role.stored or shadow.node.incarnation == other.node.incarnation == 1
                 )
                 if role.intent_of(table) == kind and is_whole:
-                    yield from self._different(one, other, table, needs_same_causes=not kind)
+                    yield from self._different(shadow, other, table, needs_same_causes=not kind)
 
-    def _is_elsewhere(self, one: Shadow, other: Shadow, table: str, key: Row) -> bool:
+    def _is_elsewhere(self, shadow: Shadow, other: Shadow, table: str, key: Row) -> bool:
         """Return whether a node has a key only as a fact, because its writes go to other nodes.
 
         A timer may change or delete that fact, too.
         """
-        declared = one.role.declared[table]
-        facts = one.role.before.facts
-        stated = {key_of(declared, row) for f in facts if f.collection == table for row in f.rows}
-        timers = {wire for wire, read in one.role.read.items() if read.kind == "periodic"}
+        declared = shadow.role.declared[table]
+        facts = shadow.role.before.facts
+        stated = {
+            key_of(declared, row)
+            for table_facts in facts
+            if table_facts.collection == table
+            for row in table_facts.rows
+        }
+        timers = {wire for wire, read in shadow.role.read.items() if read.kind == "periodic"}
         by_node = {
-            node: {c for c in self._causes.get((node, table, key), ()) if c[0] not in timers}
-            for node in (one.node.name, other.node.name)
+            node: {
+                cause
+                for cause in self._causes.get((node, table, key), ())
+                if cause[0] not in timers
+            }
+            for node in (shadow.node.name, other.node.name)
         }
         causes = set[tuple[str, Row]]().union(*by_node.values())
         unwritten = (node for node, own in by_node.items() if not own)
@@ -183,14 +194,14 @@ class Meaning:
         return key in stated and not all(sent)
 
     def _different(
-        self, one: Shadow, other: Shadow, table: str, needs_same_causes: bool
+        self, shadow: Shadow, other: Shadow, table: str, needs_same_causes: bool
     ) -> Iterator[Objection]:
-        first, second = one.node.name, other.node.name
-        mine, theirs = _by_key(one, table), _by_key(other, table)
+        first, second = shadow.node.name, other.node.name
+        mine, theirs = _by_key(shadow, table), _by_key(other, table)
         for key in (*mine, *theirs):
             causes = [self._causes.get((node, table, key)) for node in (first, second)]
             is_at_both = None not in causes or (key in mine and key in theirs)
-            is_shared = is_at_both and not self._is_elsewhere(one, other, table, key)
+            is_shared = is_at_both and not self._is_elsewhere(shadow, other, table, key)
             if needs_same_causes:
                 is_shared = bool(causes[0]) and causes[0] == causes[1]
             if is_shared and mine.get(key) != theirs.get(key):
@@ -212,16 +223,18 @@ def _causes(shadow: Shadow, effect: str, values: Row, taken: Iterable[Message]) 
 
     Of several candidates, those count that share the most values with the row.
     """
-    candidates = [one for one in taken if one.wire in shadow.role.triggers(effect)]
-    shared = [sum(value in one.values for value in values) for one in candidates]
-    return [one for one, count in zip(candidates, shared, strict=True) if count == max(shared)]
+    candidates = [message for message in taken if message.wire in shadow.role.triggers(effect)]
+    shared = [sum(value in message.values for value in values) for message in candidates]
+    return [
+        message for message, count in zip(candidates, shared, strict=True) if count == max(shared)
+    ]
 
 
 def _has_ordered(earlier: Sending, later: Sending) -> str:
     """Return a node on the common way of two messages that has taken `earlier` first, or ""."""
     if [hop.node for hop in earlier.hops] != [hop.node for hop in later.hops]:
         return ""
-    for one, other in zip(earlier.hops, later.hops, strict=True):
-        if one.time is not None and other.time is not None:
-            return one.node if one.time < other.time else ""
+    for earlier_hop, later_hop in zip(earlier.hops, later.hops, strict=True):
+        if earlier_hop.time is not None and later_hop.time is not None:
+            return earlier_hop.node if earlier_hop.time < later_hop.time else ""
     return ""

@@ -104,11 +104,15 @@ class ChangedRole:
         self.triggers = cache(self._triggers)
         self.externals = externals
         self.externals_after = externals_after
-        self.declared = {one.name: one for one in before.collections}
-        self.declared_after = self.declared | {one.name: one for one in after.collections}
+        self.declared = {collection.name: collection for collection in before.collections}
+        self.declared_after = self.declared | {
+            collection.name: collection for collection in after.collections
+        }
         """The collections after the insertion, plus the original channels that it has removed."""
-        self.promises = {name: one for name, one in promises.items() if name in self.declared}
-        self._guards = [one for one in after.guards if one not in before.guards]
+        self.promises = {
+            name: promise for name, promise in promises.items() if name in self.declared
+        }
+        self._guards = [guard for guard in after.guards if guard not in before.guards]
         self.has_own_log = bool(log_prefixes(before) or senders(before))
         """Whether the original program embeds a log. A bare evaluator cannot run such a program."""
 
@@ -118,7 +122,9 @@ class ChangedRole:
         """Return the prefixes of the inserted modules that have collections with these names."""
         prefixes = {f"{guard.scope}." for guard in self._guards}
         known = self.declared_after
-        return sorted(one for one in prefixes if all(one + name in known for name in names))
+        return sorted(
+            prefix for prefix in prefixes if all(prefix + name in known for name in names)
+        )
 
     @cached_property
     def logs(self) -> list[str]:
@@ -128,7 +134,9 @@ class ChangedRole:
     @cached_property
     def shared_logs(self) -> list[str]:
         """The logs that all nodes of the role share, because these nodes know each other."""
-        rosters = [name for name, one in self.declared_after.items() if one.kind == "roster"]
+        rosters = [
+            name for name, collection in self.declared_after.items() if collection.kind == "roster"
+        ]
         return [log for log in self.logs if any(name.startswith(log) for name in rosters)]
 
     @cached_property
@@ -158,7 +166,7 @@ class ChangedRole:
         A broadcast loses its roster atom when it is redirected to a log.
         """
         kinds = self.declared_after
-        return [one for one in atoms_of(rule) if kinds[one.collection].kind != "roster"]
+        return [atom for atom in atoms_of(rule) if kinds[atom.collection].kind != "roster"]
 
     def _is_made_of(self, old: ir.Rule, new: ir.Rule) -> bool:
         olds = self._atoms(old)
@@ -167,8 +175,8 @@ class ChangedRole:
             new.span.text in ("", old.span.text)
             and len(olds) <= len(news)
             and all(
-                one.collection == other.collection or other.collection not in self.declared
-                for one, other in zip(olds, news, strict=False)
+                atom.collection == other.collection or other.collection not in self.declared
+                for atom, other in zip(olds, news, strict=False)
             )
         )
 
@@ -177,8 +185,8 @@ class ChangedRole:
         """Map each channel, input and timer to the collections that replace it in the rules."""
         found = {name: set[str]() for rule in self.before.rules for name in _reads(rule)}
         for old, new in self._pairs:
-            for one, other in zip(self._atoms(old), self._atoms(new), strict=False):
-                found[one.collection].add(other.collection)
+            for atom, other in zip(self._atoms(old), self._atoms(new), strict=False):
+                found[atom.collection].add(other.collection)
         return {
             name: others - {name}
             for name, others in found.items()
@@ -201,9 +209,9 @@ class ChangedRole:
             unread = {f"{log}ordered_{name.replace('.', '_')}" for log in self.logs}
             others = others | (unread & self.declared_after.keys())
             alike = (
-                one.name
-                for one in map(self.declared_after.__getitem__, sorted(others))
-                if one.kind == "scratch" and len(one.columns) == width
+                collection.name
+                for collection in map(self.declared_after.__getitem__, sorted(others))
+                if collection.kind == "scratch" and len(collection.columns) == width
             )
             if name not in self.sealed:
                 found[name] = next(alike, name)
@@ -218,7 +226,7 @@ class ChangedRole:
 
     def through(self, modules: Iterable[str]) -> set[str]:
         """Return the collections whose rows some of these modules deliver."""
-        delivered = _downstream(self.after, {one + DELIVER for one in modules}, "<=")
+        delivered = _downstream(self.after, {prefix + DELIVER for prefix in modules}, "<=")
         return {name for name in self.redirected if self.stand_ins[name] in delivered}
 
     @cached_property
@@ -265,14 +273,18 @@ class ChangedRole:
     @cached_property
     def gates(self) -> Mapping[str, str]:
         """The inserted tables that decide which commands count, in the form of `stand_ins`."""
-        read = (one.name for one in self.decoder.collections if one.kind == "input")
+        read = (
+            collection.name for collection in self.decoder.collections if collection.kind == "input"
+        )
         return {name: name for name in read if self.declared_after[name].kind == "table"}
 
     @cached_property
     def never_lost(self) -> Set[str]:
         """The channels that are durable, or whose senders submit their rows as transactions."""
         travelling = set[str]().union(*map(_reads, self.after.rules))
-        channels = (name for name, one in self.declared.items() if one.kind == "channel")
+        channels = (
+            name for name, collection in self.declared.items() if collection.kind == "channel"
+        )
         return {name for name in channels if self.is_durable(name)} | (self.voted_on - travelling)
 
     # ------------------------------------------------------------------ seals
@@ -289,14 +301,16 @@ class ChangedRole:
         return {
             name
             for name, others in self._read_instead.items()
-            if any(one.startswith(modules) for one in others)
+            if any(other.startswith(modules) for other in others)
         }
 
     @cached_property
     def ends(self) -> Mapping[str, str]:
         """Maps the name of each end-of-input collection to itself, in the form of `stand_ins`."""
         return {
-            one.collection: one.collection for one in self.after.assumptions if one.kind == "ends"
+            assumption.collection: assumption.collection
+            for assumption in self.after.assumptions
+            if assumption.kind == "ends"
         }
 
     @cached_property
@@ -339,10 +353,12 @@ class ChangedRole:
         """The collections whose rows are joined with the agreed time within the same tick."""
         timed = _downstream(self.before, {old.head for old, _ in self._agreed}, "<=")
         agreed = {old.name for old, _ in self._agreed}
-        meeting = (one for one in self.before.rules if one.name in agreed or _reads(one) & timed)
+        meeting = (
+            rule for rule in self.before.rules if rule.name in agreed or _reads(rule) & timed
+        )
         read = {name for rule in meeting for name in _reads(rule)}
-        at_once = (one for one in self.before.rules if one.op == "<=")
-        feeding = (one for one in at_once if _downstream(self.before, {one.head}, "<=") & read)
+        at_once = (rule for rule in self.before.rules if rule.op == "<=")
+        feeding = (rule for rule in at_once if _downstream(self.before, {rule.head}, "<=") & read)
         return read.union(*map(_reads, feeding))
 
     @cached_property
@@ -352,8 +368,10 @@ class ChangedRole:
         rules = self.before.rules
         heads = {rule.head for rule in rules if mentions(rule, ir.Random, ir.TickNumber)}
         if agreed:  # a tick has only one time
-            heads |= {one.head for one in rules if is_volatile(one) and one.name not in agreed}
-        timers = {name for name, one in self.declared.items() if one.kind == "periodic"}
+            heads |= {rule.head for rule in rules if is_volatile(rule) and rule.name not in agreed}
+        timers = {
+            name for name, collection in self.declared.items() if collection.kind == "periodic"
+        }
         timed = {
             rule.head
             for rule in rules
@@ -379,8 +397,8 @@ class ChangedRole:
         original allows that outcome, because its node might only have paused.
         """
         collections = (
-            replace(one, durable=True) if name in self.stored else one
-            for name, one in self.declared.items()
+            replace(collection, durable=True) if name in self.stored else collection
+            for name, collection in self.declared.items()
         )
         rules = (rule for rule in self.before.rules if rule.head not in self.left_out)
         return replace(self.before, collections=tuple(collections), rules=tuple(rules))
@@ -395,18 +413,24 @@ class ChangedRole:
 
     def intent_of(self, table: str) -> str:
         """Return "copies" or "varies", or "" if the author has not said which a table is."""
-        lines = (one for one in self.before.intents if one.kind in ("copies", "varies"))
-        return next((one.kind for one in lines if table in one.collections), "")
+        lines = (intent for intent in self.before.intents if intent.kind in ("copies", "varies"))
+        return next((intent.kind for intent in lines if table in intent.collections), "")
 
     def _triggers(self, effect: str) -> set[str]:
         """Return the wire names of the arrivals that can fire a rule, or send on a channel."""
         events = ephemeral_collections(self.before)
-        rules = [r for r in self.before.rules if effect in (r.name, wire_of(self.declared[r.head]))]
+        rules = [
+            rule
+            for rule in self.before.rules
+            if effect in (rule.name, wire_of(self.declared[rule.head]))
+        ]
         found: set[str] = set()
         for rule in rules:  # the list grows while it is read
             for name in (_reads(rule) & events) - found:
                 found.add(name)
-                rules += (r for r in self.before.rules if r.head == name and r.op == "<=")
+                rules += (
+                    other for other in self.before.rules if other.head == name and other.op == "<="
+                )
         return {wire_of(self.declared[name]) for name in found}
 
     @cached_property
@@ -418,7 +442,9 @@ class ChangedRole:
     def unseen_wires(self) -> Set[str]:
         """The same, for the channels whose rows the original does not send one for one."""
         channels = (
-            one for one, _ in self.sending() if one.name in self.left_out or has_lattice(one)
+            collection
+            for collection, _ in self.sending()
+            if collection.name in self.left_out or has_lattice(collection)
         )
         return set(map(wire_of, channels))
 
@@ -426,7 +452,9 @@ class ChangedRole:
     def signed(self) -> Set[str]:
         """The same, for the channels whose rows carry the address of their sender."""
         signs = (
-            one for one, rule in self.sending() if any(mentions(x, ir.Here) for x in rule.args[1:])
+            collection
+            for collection, rule in self.sending()
+            if any(mentions(arg, ir.Here) for arg in rule.args[1:])
         )
         return set(map(wire_of, signs))
 
@@ -434,7 +462,9 @@ class ChangedRole:
     def at_once(self) -> ir.Program:
         """The original program, with only the rules that are needed to compute sealed results."""
         needed = _upstream(self.before, self.behind_seals - self.unrepeatable)
-        return replace(self.before, rules=tuple(r for r in self.before.rules if r.head in needed))
+        return replace(
+            self.before, rules=tuple(rule for rule in self.before.rules if rule.head in needed)
+        )
 
     @cached_property
     def decoder(self) -> ir.Program:
@@ -449,18 +479,18 @@ class ChangedRole:
         needed = _upstream(replace(self.after, rules=tuple(rules)), stand_ins)
         rules = [rule for rule in rules if rule.head in needed]
         collections = tuple(
-            one
-            if one.name in between or one.kind in ("roster", "const")
-            else ir.Collection(one.name, "input", one.columns)
-            for one in self.after.collections
-            if one.name in needed | delivered or one.kind == "roster"
+            collection
+            if collection.name in between or collection.kind in ("roster", "const")
+            else ir.Collection(collection.name, "input", collection.columns)
+            for collection in self.after.collections
+            if collection.name in needed | delivered or collection.kind == "roster"
         )
-        kept = {one.name for one in collections if one.kind == "const"}
+        kept = {collection.name for collection in collections if collection.kind == "const"}
         return replace(
             self.after,
             collections=collections,
             rules=tuple(rules),
-            facts=tuple(one for one in self.after.facts if one.collection in kept),
+            facts=tuple(facts for facts in self.after.facts if facts.collection in kept),
             guards=(),
             assumptions=(),
         )
@@ -475,7 +505,7 @@ class ChangedRole:
 
     @cached_property
     def tables(self) -> Sequence[str]:
-        return [name for name, one in self.declared.items() if one.kind == "table"]
+        return [name for name, collection in self.declared.items() if collection.kind == "table"]
 
     @cached_property
     def events(self) -> Set[str]:
@@ -486,7 +516,9 @@ class ChangedRole:
     @cached_property
     def states(self) -> Sequence[str]:
         """The tables and the live views."""
-        outputs = (name for name, one in self.declared.items() if one.kind == "output")
+        outputs = (
+            name for name, collection in self.declared.items() if collection.kind == "output"
+        )
         return [*self.tables, *(name for name in outputs if name not in self.events)]
 
     @cached_property
@@ -495,12 +527,14 @@ class ChangedRole:
 
     def sending(self) -> Iterator[tuple[ir.Collection, ir.Rule]]:
         """Yield each rule that sends, with its channel."""
-        return ((self.declared[r.head], r) for r in self.before.rules if r.op == "<~")
+        return ((self.declared[rule.head], rule) for rule in self.before.rules if rule.op == "<~")
 
     @cached_property
     def repeating(self) -> Set[str]:
         """The wire names of the channels on which one cause may send the same row many times."""
-        timed = _downstream(self.before, {r.head for r in self.before.rules if is_volatile(r)})
+        timed = _downstream(
+            self.before, {rule.head for rule in self.before.rules if is_volatile(rule)}
+        )
         return {
             wire_of(channel)
             for channel, rule in self.sending()
@@ -522,7 +556,9 @@ def _downstream(program: ir.Program, heads: Set[str], op: str = "") -> set[str]:
 
     With `op`, follow only the rules that have this operator.
     """
-    channels = {one.name for one in program.collections if one.kind == "channel"}
+    channels = {
+        collection.name for collection in program.collections if collection.kind == "channel"
+    }
     readers: dict[str, set[str]] = defaultdict(set)
     for rule in program.rules:
         if op in ("", rule.op):
@@ -533,7 +569,9 @@ def _downstream(program: ir.Program, heads: Set[str], op: str = "") -> set[str]:
 
 def _upstream(program: ir.Program, heads: Set[str]) -> set[str]:
     """Return `heads`, and all collections that they depend on at this node, except channels."""
-    channels = {one.name for one in program.collections if one.kind == "channel"}
+    channels = {
+        collection.name for collection in program.collections if collection.kind == "channel"
+    }
     reads: dict[str, set[str]] = defaultdict(set)
     for rule in program.rules:
         reads[rule.head] |= _reads(rule) - channels

@@ -41,7 +41,7 @@ def unequal_replicas(
     lost no message, and no node has crashed.
     """
     role = shadows[0].role
-    if any(one.node.ever_suspended or one.node.rejected_rows.total for one in shadows):
+    if any(shadow.node.ever_suspended or shadow.node.rejected_rows.total for shadow in shadows):
         return  # no verdict covers rules that fail
     for name, promise in role.promises.items():
         if (
@@ -55,7 +55,7 @@ def unequal_replicas(
             continue
         is_event = name in role.events
         survives = not is_event and sources.intersection(role.tables) <= role.stored
-        nodes = [one.node for one in shadows if survives or one.node.incarnation == 1]
+        nodes = [shadow.node for shadow in shadows if survives or shadow.node.incarnation == 1]
         rows = {
             node.name: shown(node.name, name) if is_event else node.evaluator.contents(name)
             for node in nodes

@@ -26,7 +26,7 @@ class SealedResults:
 
     def __init__(self, shadows: Mapping[str, Shadow]) -> None:
         self._shadows = shadows
-        self._behind = [one for one in shadows.values() if one.role.behind_seals]
+        self._behind = [shadow for shadow in shadows.values() if shadow.role.behind_seals]
         self._rows: dict[str, dict[str, list[Row]]] = {}
         self.sent: set[Message] | None = None
         """None if the results cannot be known."""
@@ -37,7 +37,11 @@ class SealedResults:
                 self._rows.clear()
 
     def _can_be_known(self) -> bool:
-        sealed = {wire_of(s.role.declared[name]) for s in self._behind for name in s.role.sealed}
+        sealed = {
+            wire_of(shadow.role.declared[name])
+            for shadow in self._behind
+            for name in shadow.role.sealed
+        }
         return not any(
             not shadow.follows
             or shadow.node.rejected_rows.total
@@ -56,13 +60,27 @@ class SealedResults:
         Return that set, or None if it still changes after `STEPS` passes.
         """
         shadows = self._shadows.values()
-        first = {e.message for one in shadows for e in one.journal.entries if e.what == "sent"}
-        first |= {e.message for one in shadows for e in one.journal.entries if e.what == "skipped"}
+        first = {
+            entry.message
+            for shadow in shadows
+            for entry in shadow.journal.entries
+            if entry.what == "sent"
+        }
+        first |= {
+            entry.message
+            for shadow in shadows
+            for entry in shadow.journal.entries
+            if entry.what == "skipped"
+        }
         sent: set[Message] = set()
         for _ in range(STEPS):
             before = sent
             known = first | sent
-            sent = {one for shadow in self._behind for one in self._evaluate(shadow, known)}
+            sent = {
+                sent_message
+                for shadow in self._behind
+                for sent_message in self._evaluate(shadow, known)
+            }
             if sent == before:
                 return sent
         self._rows.clear()
@@ -76,8 +94,12 @@ class SealedResults:
             if name in role.stand_ins:
                 evaluator.insert(name, [row])
         for channel in map(role.declared.__getitem__, role.sealed - role.stand_ins.keys()):
-            mine = (one for one in messages if one[:2] == (node, wire_of(channel)))
-            evaluator.insert(channel.name, [(node, *one.values) for one in mine])
+            mine = (
+                sent_message
+                for sent_message in messages
+                if sent_message[:2] == (node, wire_of(channel))
+            )
+            evaluator.insert(channel.name, [(node, *sent_message.values) for sent_message in mine])
         rows = self._rows[node] = defaultdict(list)
         for _ in range(STEPS):
             tick = evaluator.tick()
@@ -117,7 +139,7 @@ class SealedResults:
 
     def _has_ended(self) -> Callable[[ir.Collection, Row], bool]:
         """Return a test of whether all clients have ended the part to which a row belongs."""
-        ends = [parts for one in self._shadows.values() for parts in self._ends(one).values()]
+        ends = [parts for shadow in self._shadows.values() for parts in self._ends(shadow).values()]
         return lambda collection, row: all(
             any(_part(collection, row, [*part]) == part for _, part in parts) for parts in ends
         )
@@ -148,7 +170,7 @@ class SealedResults:
                     invented = only_in(rows, expected[name])
                 elif word in ("monotone", "eventual") and is_whole:
                     invented = [
-                        r for r in only_in(rows, expected[name]) if has_ended(collection, r)
+                        row for row in only_in(rows, expected[name]) if has_ended(collection, row)
                     ]
                 else:
                     continue

@@ -100,11 +100,12 @@ class Shadow:
         self._events = role.events - role.left_out
         self._keeps_inputs = original.has_seals
         self._outside = [
-            one.name
-            for wire, one in role.read.items()
-            if one.kind == "input" or (one.kind == "channel" and wire not in original.wires)
+            collection.name
+            for wire, collection in role.read.items()
+            if collection.kind == "input"
+            or (collection.kind == "channel" and wire not in original.wires)
         ]
-        self._snapshots = [one for one in role.logs if one + INSTALLED in role.declared_after]
+        self._snapshots = [log for log in role.logs if log + INSTALLED in role.declared_after]
 
     # ------------------------------------------------------------------ following the node
 
@@ -169,7 +170,9 @@ class Shadow:
 
     def _note(self, what: Any, messages: Iterable[Message], alone: bool = False) -> None:
         moment = self._ticks, self._time, self._clock
-        self.journal.entries += (Entry(what, one, *moment, alone) for one in messages)
+        self.journal.entries += (
+            Entry(what, sent_message, *moment, alone) for sent_message in messages
+        )
 
     def _messages(self, rows: Rows) -> list[Message]:
         declared = self.role.declared
@@ -197,9 +200,9 @@ class Shadow:
                 text = f"another replica has applied other commands at position {position}"
                 self._object("false plan:", log + DELIVER, None, text)
         delivered = [(log, row) for log in due for row in self._rows(log + DELIVER)]
-        for log_1_ in due:
-            for row_1_ in due[log_1_]:
-                command = (log_1_, row_1_)
+        for due_log in due:
+            for due_row in due[due_log]:
+                command = (due_log, due_row)
                 if command not in delivered:
                     self._check_refusal(self._decoded([command], gates), given, now)
         if len(delivered) > 1 and not self._again:
@@ -236,7 +239,9 @@ class Shadow:
         return self._evaluator.tick(now)
 
     def _was_given(self, messages: Sequence[Message]) -> bool:
-        return any(one.what == "given" and one.message in messages for one in self.journal.entries)
+        return any(
+            entry.what == "given" and entry.message in messages for entry in self.journal.entries
+        )
 
     def _decoded(self, commands: Iterable[tuple[str, Row]], gates: Rows) -> dict[str, list[Row]]:
         """Decode (log, command) pairs into the rows that the user's rules get, by collection."""
@@ -362,14 +367,19 @@ class Shadow:
         self.follows = False
 
     def _check_rejected(self, rejected: Sequence[RejectedRow], given: Rows, now: float) -> None:
-        for one in rejected:
-            if one.collection in self.role.stand_ins:
-                rows = {one.collection: [one.row]}
-                if one.collection in self._outside:
+        for rejected_row in rejected:
+            if rejected_row.collection in self.role.stand_ins:
+                rows = {rejected_row.collection: [rejected_row.row]}
+                if rejected_row.collection in self._outside:
                     self._note("given", self._messages(rows))
-                elif one.collection.endswith(PREPARE):  # the node puts another row in its place
+                elif rejected_row.collection.endswith(
+                    PREPARE
+                ):  # the node puts another row in its place
                     self._note(
-                        "given", self._messages({one.collection: given.get(one.collection, ())})
+                        "given",
+                        self._messages(
+                            {rejected_row.collection: given.get(rejected_row.collection, ())}
+                        ),
                     )
                 self._check_refusal(rows, given, now)
 
@@ -399,7 +409,7 @@ class Shadow:
         apart = self._effect(each, now)
         if together is not None and together != apart:
             names = sorted(name for name, _ in together ^ apart) if apart else [""]
-            texts = [listed(name, one[name]) for one in each for name in one]
+            texts = [listed(name, tables[name]) for tables in each for name in tables]
             text = f"{' and '.join(texts)} shared a tick, and end differently one by one"
             self._object("false plan:", names[0], None, text)
 
@@ -418,7 +428,9 @@ class Shadow:
                     given = {}
                     for name in tick.events.keys() & self._events:
                         found.update((name, order_key(row)) for row in tick.events[name])
-                    sends = (one for one in evaluator.sends() if one[1] not in self.role.repeating)
+                    sends = (
+                        send for send in evaluator.sends() if send[1] not in self.role.repeating
+                    )
                     found.update((wire, order_key(row)) for _, wire, row in sends)
                     if not tick.again:
                         break

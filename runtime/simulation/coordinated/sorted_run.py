@@ -29,7 +29,7 @@ class SortedRun:
     """The part of a role that follows from the rows of its queue.  `waiting` names other rules."""
 
     def __init__(self, before: ir.Program, after: ir.Program, waiting: Set[str]) -> None:
-        self._declared = {one.name: one for one in before.collections}
+        self._declared = {collection.name: collection for collection in before.collections}
         self._entries: dict[str, tuple[int, object]] = {}
         """For each entry: its time column, and its rank at equal times."""
         self.timers: set[str] = set()
@@ -52,11 +52,15 @@ class SortedRun:
         """The tables, the channels and the outputs of events that these rows lead to."""
         needed = [*self.results]
         for name in needed:
-            read = (one.collection for x in rules if x.head == name for one in atoms_of(x))
-            needed += {x for x in read if self._declared[x].kind != "channel"}.difference(needed)
+            read = (
+                atom.collection for rule in rules if rule.head == name for atom in atoms_of(rule)
+            )
+            needed += {
+                read_name for read_name in read if self._declared[read_name].kind != "channel"
+            }.difference(needed)
         own = tuple(rule for rule in rules if rule.head in needed)
         self.program = replace(before, rules=own, guards=())
-        self.rules = {x.name for x in own if x in behind or not is_ephemeral(before, x)}
+        self.rules = {rule.name for rule in own if rule in behind or not is_ephemeral(before, rule)}
         """The rules whose effects are the same in all runs, whatever their operators."""
 
     def _behind(self, rules: Sequence[ir.Rule]) -> list[ir.Rule]:
@@ -65,7 +69,7 @@ class SortedRun:
         found = list[ir.Rule]()
         for name in names:
             for rule in rules:
-                if rule not in found and any(one.collection == name for one in atoms_of(rule)):
+                if rule not in found and any(atom.collection == name for atom in atoms_of(rule)):
                     found.append(rule)
                     is_new = rule.head not in names and self._declared[rule.head].kind != "channel"
                     names += [rule.head] if is_new else []
@@ -95,11 +99,11 @@ class SortedRun:
                     hold(timers[wire], row) if wire in timers else sends.add((receiver, wire, row))
 
         arrivals = [(name, row) for name in given.keys() & self._declared for row in given[name]]
-        take(one for one in arrivals if one[0] not in self._entries)
-        for one_1_ in arrivals:
-            if one_1_[0] not in self._entries:
+        take(arrival for arrival in arrivals if arrival[0] not in self._entries)
+        for arrival in arrivals:
+            if arrival[0] not in self._entries:
                 continue
-            name, row = one_1_
+            name, row = arrival
             hold(name, row)
         for _ in range(MOST_ROWS):
             if not queue:

@@ -73,7 +73,7 @@ def _lines(role: ChangedRole, original: Original) -> str:
         names = sorted(role.voted_wires)
     else:
         kinds = ("copies", "varies")
-        names = [one for one in role.tables if not role.intent_of(one)]
+        names = [name for name in role.tables if not role.intent_of(name)]
         if len(names) < len(role.tables):
             return ""
     return " or ".join(f'`assume("{kind}", {", ".join(names)})`' for kind in kinds)
@@ -85,9 +85,9 @@ def _changed(
     """Return the tables and outputs of `up` that new inputs change while others are down."""
     world = World(cluster, planned=[NodeFault("crash", node, CRASH) for node in down])
     inserts = random_inserts(cluster.plain or cluster, 0, 2 * ROWS, SECOND)
-    for number, one in enumerate(inserts):
+    for number, insert in enumerate(inserts):
         start = SECOND if number % 2 else CRASH + SECOND
-        world.at(start + one.time, world.insert, one.node, one.collection, one.rows)
+        world.at(start + insert.time, world.insert, insert.node, insert.collection, insert.rows)
     world.run(CRASH + SECOND // 2)
     before = _state(world, original)
     world.run(END)
@@ -103,8 +103,8 @@ def restless(world: World, original: Original, inserts: Sequence[Insert]) -> lis
         return []
     assert world.cluster.plain is not None
     plain = World(world.cluster.plain, world.seed)
-    for one in inserts:
-        plain.at(one.time, plain.insert, one.node, one.collection, one.rows)
+    for insert in inserts:
+        plain.at(insert.time, plain.insert, insert.node, insert.collection, insert.rows)
     plain.run(world.now, ticks=world.ticks)
     return [] if _unrest(plain, original, LOOK) else [found]
 
@@ -133,6 +133,11 @@ def _state(world: World, original: Original) -> State:
         for node in world.cluster.rosters[name]:
             if not world.nodes[node].up:
                 continue
-            state |= {(node, one): world.rows(node, one) for one in role.states}
-            state |= {(node, one): len(world.outputs(node, one)) for one in sorted(role.events)}
+            state |= {
+                (node, collection): world.rows(node, collection) for collection in role.states
+            }
+            state |= {
+                (node, collection): len(world.outputs(node, collection))
+                for collection in sorted(role.events)
+            }
     return state

@@ -41,11 +41,11 @@ class _Follower:
     def __init__(self, node: str, role: str, batch: Batch) -> None:
         self.node = node
         after = batch.after[role]
-        names = {one.name for one in after.collections}
+        names = {collection.name for collection in after.collections}
         self.taken: dict[str, set[Row]] = {
-            one.name: set()
-            for one in batch.before[role].collections
-            if one.kind in ("input", "channel") and one.name in names
+            collection.name: set()
+            for collection in batch.before[role].collections
+            if collection.kind in ("input", "channel") and collection.name in names
         }
         """For each input and channel: the rows that the node's rules should have received."""
         self._late = {name: f"{LATE}.{flat(name)}" for name in self.taken}
@@ -64,9 +64,11 @@ class _Follower:
 
     def ticked(self, evaluator: Evaluator, rejected: Sequence[RejectedRow]) -> Iterator[Objection]:
         """Follow a tick, and yield what is wrong with it."""
-        for one in rejected:
-            if one.collection in self._late and not self._is_late(one.collection, one.row):
-                self.taken[one.collection].add(one.row)
+        for rejected_row in rejected:
+            if rejected_row.collection in self._late and not self._is_late(
+                rejected_row.collection, rejected_row.row
+            ):
+                self.taken[rejected_row.collection].add(rejected_row.row)
         for name in filter(evaluator.count, self.taken):
             rows = evaluator.contents(name)
             late = {row for row in rows if self._is_late(name, row)}
@@ -77,7 +79,9 @@ class _Follower:
                 yield Objection("false plan:", self.node, name, row, text)
         for name in filter(evaluator.count, self._ends):
             watermark = self._ends[name][0].watermark
-            times: list[Any] = [r[watermark.place] for r in evaluator.contents(name) if watermark]
+            times: list[Any] = [
+                row[watermark.place] for row in evaluator.contents(name) if watermark
+            ]
             times += [self._passed[name]] if name in self._passed else []
             self._passed[name] = max(times, default=0)
         for path in self._waits:
@@ -135,7 +139,7 @@ class WindowJudge:
         self._batch = batch
         self._make = make
         self._roles = {node: role for role in batch.before for node in world.cluster.rosters[role]}
-        self._followers = {n: _Follower(n, role, batch) for n, role in self._roles.items()}
+        self._followers = {node: _Follower(node, role, batch) for node, role in self._roles.items()}
         self._known: tuple[tuple[Rows, bool], Outcome | None] | None = None
         """The last inputs for which the batch was run, and its result."""
         self.was_compared = False
@@ -170,13 +174,15 @@ class WindowJudge:
 
     def _closed(self, expected: Outcome, node: str, place: Place) -> Iterator[Row]:
         """Yield the rows of the batch for a collection whose windows the nodes have closed."""
-        for one in expected.windowed:
-            if one.head != place:
+        for windowed in expected.windowed:
+            if windowed.head != place:
                 continue
-            if one.node == node or place in self._batch.sent:
-                maker = self._world.nodes[one.node].evaluator
-                bounds: list[Any] = maker.contents(f"{one.path}.passed")
-                yield from (row[1:] for _, bound in bounds for row in one.rows if row[0] < bound)
+            if windowed.node == node or place in self._batch.sent:
+                maker = self._world.nodes[windowed.node].evaluator
+                bounds: list[Any] = maker.contents(f"{windowed.path}.passed")
+                yield from (
+                    row[1:] for _, bound in bounds for row in windowed.rows if row[0] < bound
+                )
 
     def _objections(self) -> Iterator[Objection]:
         world = self._world
@@ -185,13 +191,13 @@ class WindowJudge:
         for _, name in sorted(batch.final & batch.unknown):
             text = "its rule waits, but the order of ticks, a clock or chance decides its rows"
             yield Objection("false plan:", "", name, None, text)
-        times = [time for one in followers for time in one.times()]
-        is_whole = all(one.up and not one.stopped for one in world.nodes.values())
-        has_ended = is_whole and all(one.has_ended(times) for one in followers)
+        times = [time for follower in followers for time in follower.times()]
+        is_whole = all(node.up and not node.stopped for node in world.nodes.values())
+        has_ended = is_whole and all(follower.has_ended(times) for follower in followers)
         if (expected := self._expected(has_ended)) is None:
             return
-        is_calm = not world.lost and all(one.incarnation == 1 for one in world.nodes.values())
-        has_seals = any(one.has_other_ends for one in followers)
+        is_calm = not world.lost and all(node.incarnation == 1 for node in world.nodes.values())
+        has_seals = any(follower.has_other_ends for follower in followers)
         for (node, name), rows in expected.rows.items():
             role = self._roles[node]
             place = batch.place(role, name)

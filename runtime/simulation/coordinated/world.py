@@ -82,7 +82,9 @@ class JudgedWorld(ServiceWorld):
         if collection in declared:
             self._inserts.append(Insert(self.now, node, collection, tuple(rows)))
         if collection in declared and (channel := declared[collection]).kind == "channel":
-            self._inserted |= {(wire_of(channel), arrived(node, channel, r).values) for r in rows}
+            self._inserted |= {
+                (wire_of(channel), arrived(node, channel, row).values) for row in rows
+            }
 
     def _ticked(self, node: SimulatedNode, tick: Tick, rejected: Sequence[RejectedRow]) -> None:
         super()._ticked(node, tick, rejected)
@@ -108,7 +110,7 @@ class JudgedWorld(ServiceWorld):
 
     def _object(self, objections: list[Objection]) -> None:
         """Record the objections as violations, and empty the list."""
-        found = [Violation(*one[:4], self.now, one.text) for one in objections]
+        found = [Violation(*objection[:4], self.now, objection.text) for objection in objections]
         objections.clear()
         self.violations += found
         self.record_violations(found)
@@ -126,7 +128,7 @@ class JudgedWorld(ServiceWorld):
         if not self.shadows:
             return
         nodes = self.nodes.values()
-        is_whole = not self._has_lost_disk and all(n.up and not n.stopped for n in nodes)
+        is_whole = not self._has_lost_disk and all(node.up and not node.stopped for node in nodes)
         lasting = self._lasting() if is_whole else []
         for shadow in self.shadows.values():
             shadow.finish()
@@ -154,8 +156,8 @@ class JudgedWorld(ServiceWorld):
             if self.now - start <= PATIENCE // 2:
                 lasting = found
             else:
-                keys = {one[:4] for one in lasting}
-                lasting = [one for one in found if one[:4] in keys]
+                keys = {objection[:4] for objection in lasting}
+                lasting = [objection for objection in found if objection[:4] in keys]
             if self.now - start >= PATIENCE:
                 return lasting
             self.run(self.now + pause, last_tick - self.ticks)
@@ -164,7 +166,7 @@ class JudgedWorld(ServiceWorld):
         return []
 
     def _compared(self) -> Iterator[Shadow]:
-        return (one for one in self.shadows.values() if not one.role.has_own_log)
+        return (shadow for shadow in self.shadows.values() if not shadow.role.has_own_log)
 
     def _open(self) -> Iterator[Objection]:
         """Yield what would be wrong if the run ended now."""

@@ -36,12 +36,16 @@ class Write(NamedTuple):
     def is_blind(self) -> bool:
         """Whether the row replaces the old one without a look at it."""
         rule = self.tap.rule
-        return rule.op == "<+-" and all(one.collection != rule.head for one in atoms_of(rule))
+        return rule.op == "<+-" and all(atom.collection != rule.head for atom in atoms_of(rule))
 
 
 def taps_of(program: ir.Program) -> list[Tap]:
     """Return a tap for each rule that writes a table without lattices for an event."""
-    tables = {one.name: one for one in program.collections if one.kind == "table"}
+    tables = {
+        collection.name: collection
+        for collection in program.collections
+        if collection.kind == "table"
+    }
     return [
         Tap(f"-tap.{rule.name}", rule, table)
         for rule in program.rules
@@ -54,7 +58,9 @@ def taps_of(program: ir.Program) -> list[Tap]:
 def tapped(program: ir.Program, taps: Sequence[Tap]) -> ir.Program:
     """Return a program with its taps."""
     views = (
-        ir.Collection(name, "scratch", tuple(replace(one, key=False) for one in table.columns))
+        ir.Collection(
+            name, "scratch", tuple(replace(column, key=False) for column in table.columns)
+        )
         for name, _, table in taps
     )
     rules = (replace(rule, name=name, head=name, op="<=") for name, rule, _ in taps)

@@ -94,7 +94,7 @@ class Explainer:
         if self._is_split:
             split = replace(explained(written), warnings=self._warnings, costs=costs)
             return _with_wrong_results(split, written)
-        found = {name: self._plain(one) for name, one in written.operations.items()}
+        found = {name: self._plain(operation) for name, operation in written.operations.items()}
         names = [name for name in self._ordered() if not written.operations[name].ordered]
         for name in counted("classing", names):
             # Decide first, outside the budget, so that a cached plan does not change what the
@@ -113,7 +113,9 @@ class Explainer:
 
     def whole(self, only: Container[str] | None = None) -> Explained:
         """Return the whole report.  With `only`, fixes are sought just for these operations."""
-        found = {o.operation.name: o for o in self._classes.operations}
+        found = {
+            explanation.operation.name: explanation for explanation in self._classes.operations
+        }
         budget = self._budget(EXAMPLE_STEPS)
         names = [name for name in self._ordered() if only is None or name in only]
         stamped = [name for name in names if self._with_stamp(found[name])]
@@ -124,7 +126,7 @@ class Explainer:
         for done, name in enumerate(counted("seeking a fix for", names)):
             found[name] = self._with_fixes(found[name], partial(budget.share, len(names) - done))
         for name in counted(
-            "trying again for", [n for n in names if found[n].advice == UNFINISHED]
+            "trying again for", [name for name in names if found[name].advice == UNFINISHED]
         ):
             if budget.steps > 0:  # the other searches have left some steps
                 found[name] = self._with_fixes(found[name], partial(budget.share, 1))
@@ -133,9 +135,13 @@ class Explainer:
     def _ordered(self) -> list[str]:
         """Return the ordered operations that a change of the service might make free."""
         operations = self.prover.written.operations
-        ordered = (name for name, one in self.plan.decisions.items() if one.word == "ordered")
+        ordered = (
+            name
+            for name, operation_decision in self.plan.decisions.items()
+            if operation_decision.word == "ordered"
+        )
         return [
-            one for one in ordered if operations[one].kind == "operation" and not self._is_split
+            name for name in ordered if operations[name].kind == "operation" and not self._is_split
         ]
 
     def _budget(self, steps: int) -> Budget:
@@ -290,9 +296,15 @@ def _with_witness(
     return _with_cause(replace(found, reason=reason, witness=witness), prover, question)
 
 
-def _with_cause(one: Explanation, prover: Prover, question: PairQuestion) -> Explanation:
-    cause = cause_of(prover.footprints, question, one.witness.refusal if one.witness else None)
-    unknown = () if one.witness else cause.unknown
+def _with_cause(explanation: Explanation, prover: Prover, question: PairQuestion) -> Explanation:
+    cause = cause_of(
+        prover.footprints, question, explanation.witness.refusal if explanation.witness else None
+    )
+    unknown = () if explanation.witness else cause.unknown
     return replace(
-        one, other=question.other, rules=cause.rules, invariants=cause.invariants, unknown=unknown
+        explanation,
+        other=question.other,
+        rules=cause.rules,
+        invariants=cause.invariants,
+        unknown=unknown,
     )

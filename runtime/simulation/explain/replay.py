@@ -51,18 +51,21 @@ class Replay:
         f = self._call(example.f)
         start = machine.state(example.state)
         outcomes = (
-            machine.run(one, f, start)
-            for one in (start, machine.run(start, self._call(example.g)).state)
+            machine.run(state, f, start)
+            for state in (start, machine.run(start, self._call(example.g)).state)
         )
-        return next((one.reason for one in outcomes if one.kind == "refused"), "")
+        return next((outcome.reason for outcome in outcomes if outcome.kind == "refused"), "")
 
-    def _call(self, one: Invocation) -> Call:
+    def _call(self, invocation: Invocation) -> Call:
         return Call(
-            one.operation, self.machine.schemas[one.operation].row(one.args), one.id, one.now
+            invocation.operation,
+            self.machine.schemas[invocation.operation].row(invocation.args),
+            invocation.id,
+            invocation.now,
         )
 
-    def _story(self, example: Example, alone: Outcome, later: Outcome, other: Call) -> str:
-        f, g = (self.call_text(example, one) for one in (example.f, example.g))
+    def _story(self, example: Example, alone: Outcome, later: Outcome, second: Call) -> str:
+        f, g = (self.call_text(example, invocation) for invocation in (example.f, example.g))
         if self.condition == "independent" and (alone.kind, later.kind) != ("ok", "ok"):
             enabled = later.kind == "ok"
             return f"{f} {_no(alone)}, but succeeds after the late {g}" if enabled else ""
@@ -71,21 +74,23 @@ class Replay:
         if later.kind != "ok":
             return f"{g} and {f} each succeed, but after the first, the second {_no(later)}"
         if alone.rows != later.rows:
-            before, after = (self._answer(example.f.operation, one) for one in (alone, later))
+            before, after = (
+                self._answer(example.f.operation, outcome) for outcome in (alone, later)
+            )
             return f"{f} answers {before}, but after {g} it answers {after}"
-        mine, then = ([*self._writes(one)] for one in (alone, later))
+        mine, then = ([*self._writes(outcome)] for outcome in (alone, later))
         if set(mine) != set(then):
             before, after = _only(mine, then), _only(then, mine)
             if not before:
                 return f"{f} {after} only if it comes after {g}"
             return f"{f} {before}, but after {g} it {after or 'does not'}"
-        both = self.machine.run(alone.state, other)
+        both = self.machine.run(alone.state, second)
         if self.condition != "commuting" or both.kind != "ok" or both.state == later.state:
             return ""
-        one, two = (self.rows(end.state) for end in (both, later))
+        first, two = (self.rows(end.state) for end in (both, later))
         return (
-            f"{f} and then {g} leave {_only(one, two) or 'no such row'}; "
-            f"the other order leaves {_only(two, one) or 'no such row'}"
+            f"{f} and then {g} leave {_only(first, two) or 'no such row'}; "
+            f"the other order leaves {_only(two, first) or 'no such row'}"
         )
 
     def _answer(self, operation: str, outcome: Outcome) -> str:
@@ -111,7 +116,11 @@ class Replay:
 
     def rows(self, state: State) -> list[str]:
         """Return the rows of a state as text."""
-        return [self._row(name, row) for name, one in state.tables.items() for row in one.ordered()]
+        return [
+            self._row(name, row)
+            for name, relation in state.tables.items()
+            for row in relation.ordered()
+        ]
 
     def call_text(self, example: Example, call: Invocation) -> str:
         """Return a call as a user writes it.
@@ -129,7 +138,7 @@ class Replay:
         heads = {
             rule.head.partition(".")[0]
             for rule in own
-            if any(one.collection == f"{operation.name}.id" for one in atoms_of(rule))
+            if any(atom.collection == f"{operation.name}.id" for atom in atoms_of(rule))
         }
         stored = chain.from_iterable(example.state.get(head, ()) for head in heads)
         if heads and any(call.id in row for row in (*stored, example.f.args, example.g.args)):
@@ -145,7 +154,9 @@ class Replay:
 def _cell(value: object, type_: ir.Type) -> str:
     if isinstance(type_, ir.Lattice) and type_.name == "MapUnion" and isinstance(value, tuple):
         return (
-            "{" + ", ".join(f"{value_text(k)}: {_cell(v, type_.args[1])}" for k, v in value) + "}"
+            "{"
+            + ", ".join(f"{value_text(key)}: {_cell(item, type_.args[1])}" for key, item in value)
+            + "}"
         )
     return value_text(value)
 

@@ -66,7 +66,7 @@ def _roomy(example: Example) -> Example:
     The solver may not model a sum or a count.  It may then pick a limit that leaves room for no
     row.
     """
-    ints = sorted(one for one in _values(_flat(example)) if type(one) is int)
+    ints = sorted(value for value in _values(_flat(example)) if type(value) is int)
     for number in ints:  # two passes, so that no new number collides with an old one
         example = _renamed(example, number, complex(number))
     for rank, number in enumerate(ints, ROWS):
@@ -77,8 +77,8 @@ def _roomy(example: Example) -> Example:
 def _numbers(machine: Machine) -> list[int]:
     """Return the ints in the rules, and their neighbours."""
     nodes = (node for rule in machine.program.rules for node in walk(rule))
-    found = (n.value for n in nodes if isinstance(n, ir.Const))
-    return sorted({n + step for n in found if type(n) is int for step in (-1, 0, 1)})
+    found = (arg.value for arg in nodes if isinstance(arg, ir.Const))
+    return sorted({number + step for number in found if type(number) is int for step in (-1, 0, 1)})
 
 
 def _saturated(machine: Machine, state: State, call: Call) -> Iterator[Example]:
@@ -86,23 +86,26 @@ def _saturated(machine: Machine, state: State, call: Call) -> Iterator[Example]:
 
     Yield the last two calls as an example.
     """
-    limit = max((n for n in _numbers(machine) if n <= REPEATS), default=0) + 3
+    limit = max((number for number in _numbers(machine) if number <= REPEATS), default=0) + 3
     start = rows_of(state)
     for place, value in enumerate(call.args):
         rows = start
         before = start
         last = None
-        for n in range(limit if type(value) in (str, int) else 0):
-            new = f"{value}{n}" if isinstance(value, str) else 1000 + n
+        for number in range(limit if type(value) in (str, int) else 0):
+            new = f"{value}{number}" if isinstance(value, str) else 1000 + number
             args = (*call.args[:place], new, *call.args[place + 1 :])
-            this = Invocation(call.operation, args, f"{call.id}.{n}", call.time)
+            this = Invocation(call.operation, args, f"{call.id}.{number}", call.time)
             # Copy the rows of the old value, such as its account, for the new value.
             rows, before = (
                 {
-                    t: (*one[t], *(_with(r, value, new) for r in start[t] if value in r))
-                    for t in start
+                    table: (
+                        *tables[table],
+                        *(_with(row, value, new) for row in start[table] if value in row),
+                    )
+                    for table in start
                 }
-                for one in (rows, before)
+                for tables in (rows, before)
             )
             try:
                 outcome = machine.run(machine.state(rows), replace(call, args=args, id=this.id))
@@ -123,14 +126,14 @@ def _invented(machine: Machine, f: str, g: str) -> Iterator[Example]:
         rows = rows_of(state)
         taken = inventor.call(state, step)
         for _ in range(PAIRS):
-            one, other = (_call_of(inventor, machine, name, state, step) for name in (f, g))
-            if one is None or other is None:
+            call, other = (_call_of(inventor, machine, name, state, step) for name in (f, g))
+            if call is None or other is None:
                 continue
             # Two calls compete only if they have arguments in common.  So also try the pair with
             # the arguments of a call that has succeeded, and with the arguments of the second call.
             for model in (None, taken, other):
                 first, second = (
-                    _like(machine, one, model, "id1"),
+                    _like(machine, call, model, "id1"),
                     _like(machine, other, model, "id2"),
                 )
                 yield Example(rows, first, second)
@@ -169,8 +172,8 @@ def _call_of(
 
 def _shrunk(example: Example, test: Test, numbers: list[int], naming: _Naming) -> Example:
     """Return an example with fewer rows and plainer values that still passes the test."""
-    for name, rows_1_ in example.state.items():
-        if not rows_1_[1:]:
+    for name, table_rows in example.state.items():
+        if not table_rows[1:]:
             continue
         if test(smaller := replace(example, state={**example.state, name: ()})):
             example = smaller
@@ -232,7 +235,10 @@ class _Naming:
                 cells[column] = _free_text(noun, _values(_flat(example)))
                 rows[place] = name, tuple(cells)
                 (_, g), (_, f), *stored = rows
-                state = {t: tuple(one for own, one in stored if own == t) for t in example.state}
+                state = {
+                    table: tuple(stored_row for own, stored_row in stored if own == table)
+                    for table in example.state
+                }
                 renamed = Example(state, replace(example.f, args=f), replace(example.g, args=g))
                 example = renamed if test(renamed) else example
         return example
@@ -250,7 +256,7 @@ def _plainer(value: object, taken: list[Any], numbers: list[int], noun: str) -> 
     """Return the values that are easier to read than this one, the easiest first."""
     plain: list[Any]
     if isinstance(value, str):
-        plain = [_free_text(noun, [one for one in taken if one != value])]
+        plain = [_free_text(noun, [other for other in taken if other != value])]
     elif type(value) in (int, float):
         plain = [*map(type(value), dict.fromkeys((1, 2, 3, 0, -1, *numbers[-8:])))]
     else:
@@ -268,7 +274,7 @@ def _values(whole: Any) -> list[Any]:
     if not isinstance(whole, (tuple, frozenset)):
         return [whole]
     parts = sorted(whole, key=repr) if isinstance(whole, frozenset) else whole
-    return [*{(type(one), one): one for part in parts for one in _values(part)}.values()]
+    return [*{(type(value), value): value for part in parts for value in _values(part)}.values()]
 
 
 def _with(whole: Any, old: object, new: object) -> Any:

@@ -47,13 +47,13 @@ class Parts:
         for service in self.services:
             for broken in broken_laws(service.program, service.externals):
                 raise broken.error()
-        for one in self.services:
-            diagnostics = self.diagnostics.get(one.program.name, ())
-            yield Explainer(one, thorough, (*diagnostics, *_warnings(one)))
+        for service in self.services:
+            diagnostics = self.diagnostics.get(service.program.name, ())
+            yield Explainer(service, thorough, (*diagnostics, *_warnings(service)))
 
     def explained(self, thorough: bool = False) -> list[Explained]:
         """Return the whole report on each service."""
-        return [one.whole() for one in self.explainers(thorough)]
+        return [explainer.whole() for explainer in self.explainers(thorough)]
 
 
 def _warnings(service: Compiled) -> tuple[str, ...]:
@@ -65,17 +65,26 @@ def parts_of(target: Checkable) -> Parts | None:
     found = loaded(target)
     if not any(is_source(program) for program, _ in found.programs):
         return None
-    programs = [Compiled(p, e or find_externals(p) or Externals()) for p, e in found.programs]
-    services = {one.program.name: one for one in programs if is_source(one.program)}
+    programs = [
+        Compiled(program, externals or find_externals(program) or Externals())
+        for program, externals in found.programs
+    ]
+    services = {
+        compiled.program.name: compiled for compiled in programs if is_source(compiled.program)
+    }
     others = None
-    if isinstance(found.data, ir.Deployment) and not all(is_source(p.program) for p in programs):
+    if isinstance(found.data, ir.Deployment) and not all(
+        is_source(compiled.program) for compiled in programs
+    ):
         kept = [
-            (r, p)
-            for r, p in zip(found.data.roles, programs, strict=True)
-            if not is_source(r.program)
+            (role, compiled)
+            for role, compiled in zip(found.data.roles, programs, strict=True)
+            if not is_source(role.program)
         ]
         deployment = replace(found.data, roles=tuple(role for role, _ in kept))
-        cluster = CompiledCluster(deployment, {role.name: one.externals for role, one in kept})
+        cluster = CompiledCluster(
+            deployment, {role.name: compiled.externals for role, compiled in kept}
+        )
         diagnostics = {
             name: warnings for name, warnings in found.diagnostics.items() if name not in services
         }

@@ -45,8 +45,12 @@ class Tour:
     def __init__(self, machine: Machine, nouns: Nouns) -> None:
         self._machine = machine
         self._nouns = nouns
-        self._carriers = {one.name: one.carrier for one in machine.program.lattices}
-        self._names = [one.name for one in machine.operations.values() if one.kind == "operation"]
+        self._carriers = {lattice.name: lattice.carrier for lattice in machine.program.lattices}
+        self._names = [
+            operation.name
+            for operation in machine.operations.values()
+            if operation.kind == "operation"
+        ]
         self._read = set[str]().union(*map(machine.tables_read, self._names))
         self._successes = cache(self._successes_in)
         self._stored = cache(self._stored_in)
@@ -59,10 +63,10 @@ class Tour:
             if name in (f, g):
                 firsts = self._successes(state, f, turn)
                 seconds = self._successes(state, g, turn) if firsts else []
-                for (one, _), (other, _) in product(firsts, seconds):
+                for (call, _), (other, _) in product(firsts, seconds):
                     yield Example(
                         rows_of(state),
-                        Invocation(f, one.args, "id1", one.time),
+                        Invocation(f, call.args, "id1", call.time),
                         Invocation(g, other.args, "id2", other.time),
                     )
 
@@ -117,7 +121,7 @@ class Tour:
         place = self._machine.program, self._machine.schemas[name].collection, column
         stored = self._stored(state).get(self._nouns.group(*place), [])
         known = self._constants.of(*place)
-        constants = [*known.named, *(one for one in known.values if not isinstance(one, str))]
+        constants = [*known.named, *(value for value in known.values if not isinstance(value, str))]
         if chance.random() > SHARE_OF_CONSTANTS:
             constants.clear()
         new = near_values(("somebody",), constants, chance, (1, 2), self._nouns.of(*place))

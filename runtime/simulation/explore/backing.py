@@ -44,20 +44,23 @@ class Backed:
         return (
             not self.point
             and found is not None
-            and not any(one.collection.startswith((REJECTED, FAILING)) for one in found.differences)
+            and not any(
+                difference.collection.startswith((REJECTED, FAILING))
+                for difference in found.differences
+            )
         )
 
 
 def backed(report: Report, races: Sequence[Race], target: Target, states: int) -> list[Backed]:
     """Explore up to `states` states for each point of order, and for all other verdicts."""
-    return [_or_race(one, races) for one in _explored(report, _clusters(target), states)]
+    return [_or_race(evidence, races) for evidence in _explored(report, _clusters(target), states)]
 
 
-def _or_race(one: Backed, races: Sequence[Race]) -> Backed:
+def _or_race(evidence: Backed, races: Sequence[Race]) -> Backed:
     """If the explorer has found no witness for a point, use a race from the report instead."""
-    known = (race.witness for race in races if one.point in race.points)
-    witness = one.searched.witness or next(known, None)
-    return replace(one, searched=replace(one.searched, witness=witness))
+    known = (race.witness for race in races if evidence.point in race.points)
+    witness = evidence.searched.witness or next(known, None)
+    return replace(evidence, searched=replace(evidence.searched, witness=witness))
 
 
 def _clusters(loaded: Target) -> list[SimulatedCluster]:
@@ -72,17 +75,17 @@ def _clusters(loaded: Target) -> list[SimulatedCluster]:
 def _explored(report: Report, where: Sequence[SimulatedCluster], states: int) -> list[Backed]:
     found = []
     for point in report.points:
-        names = tuple(_name(v) for v in report.verdicts if _flagged(v, point.id))
+        names = tuple(_name(verdict) for verdict in report.verdicts if _flagged(verdict, point.id))
         limits = ExplorationLimits(states=states)
         if point.kind == PointKind.SENT_ONCE.value:
             limits = replace(limits, duplicates=0, losses=1)
         searched = _search(where, names, limits)
         found.append(Backed(point.id, point.text, names, searched))
-    sure = [v for v in report.verdicts if v.word not in BY_DESIGN]
-    rest = tuple(_name(v) for v in sure)
+    sure = [verdict for verdict in report.verdicts if verdict.word not in BY_DESIGN]
+    rest = tuple(_name(verdict) for verdict in sure)
     if rest:
         searched = _search(where, rest, ExplorationLimits(states=states, reduce=False))
-        words = ", ".join(sorted({v.word for v in sure}))
+        words = ", ".join(sorted({verdict.word for verdict in sure}))
         found.append(Backed("", words, rest, searched))
     return found
 
@@ -104,7 +107,11 @@ def _search(
         searched = find_witness(cluster, names, limits)
         if searched.witness is not None:
             found = searched.witness
-            node = next(one.node for one in found.differences if one.collection in names)
+            node = next(
+                difference.node
+                for difference in found.differences
+                if difference.collection in names
+            )
             return replace(searched, witness=found.at(node))
     assert searched is not None
     return searched

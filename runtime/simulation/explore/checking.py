@@ -156,7 +156,9 @@ def quick_check(
         return report, []
     # An invariant that merging may break is in danger even if no verdict is flagged.
     has_protocol = any(program.guards for program, _ in source.programs)
-    is_doubtful = not has_protocol and not all(one.confluent for one in report.invariants)
+    is_doubtful = not has_protocol and not all(
+        invariant.confluent for invariant in report.invariants
+    )
     return _with_runs(
         report, target, seeks_harms=bool(report.status) or is_doubtful, with_convergent=True
     )
@@ -177,11 +179,13 @@ def _with_runs(
     report, races = _with_races(report, clusters if seeks_harms else [], failures)
     planned = _plan(promising, clusters, failures)
     found = planned.run(STATES // 2 if report.status else STATES)
-    verdicts = tuple(_witnessed(one, found.get(one.collection)) for one in report.verdicts)
+    verdicts = tuple(
+        _witnessed(verdict, found.get(verdict.collection)) for verdict in report.verdicts
+    )
     timed = (
         _convergent_races(verdicts, clusters[-1], failures) if clusters and with_convergent else ()
     )
-    harms = sorted((*report.harms, *failures.harms), key=lambda one: HARMS.index(one.kind))
+    harms = sorted((*report.harms, *failures.harms), key=lambda harm: HARMS.index(harm.kind))
     too_large = tuple(sorted(planned.too_large))
     report = replace(report, verdicts=verdicts, too_large=too_large, harms=tuple(harms))
     return replace(report, convergent_races=timed), races
@@ -194,30 +198,38 @@ def _convergent_races(
 
     Such a verdict allows that runs differ.  An author expects that of messages, but seldom of time.
     """
-    if not (convergent := [one for one in verdicts if one.word == "convergent"]):
+    if not (convergent := [verdict for verdict in verdicts if verdict.word == "convergent"]):
         return ()
     dependencies = Dependencies(cluster)
     timed = [
-        one
-        for one in convergent
-        if _acts_on_time(only(cluster, _needed(one, cluster, dependencies)))
+        verdict
+        for verdict in convergent
+        if _acts_on_time(only(cluster, _needed(verdict, cluster, dependencies)))
     ]
     experiments = _plan(timed, [cluster], failures).experiments if timed else []
-    races = (race for one in experiments for race in one.timeouts([], DELAY_TICKS, DELAYED))
-    return tuple(one for one in map(_as_text, races) if one.reading.cause == "timeout")
+    races = (
+        race for experiment in experiments for race in experiment.timeouts([], DELAY_TICKS, DELAYED)
+    )
+    return tuple(
+        counterexample
+        for counterexample in map(_as_text, races)
+        if counterexample.reading.cause == "timeout"
+    )
 
 
 def _acts_on_time(cluster: SimulatedCluster) -> bool:
     """Return whether a rule tests the time, or uses a timer for more than to send rows again."""
     for member in cluster.members:
         program = member.program
-        timers = {one.name for one in program.collections if one.kind == "periodic"}
+        timers = {
+            collection.name for collection in program.collections if collection.kind == "periodic"
+        }
         for rule in program.rules:
             atoms = [*atoms_of(rule)]
             is_resent = rule.op == "<~" and not mentions(rule, ir.Aggregate)
             is_resent &= not any(atom.negated for atom in atoms)
             tests_time = any(mentions(literal, ir.Now) for literal in rule.body)
-            if tests_time or (not is_resent and timers & {a.collection for a in atoms}):
+            if tests_time or (not is_resent and timers & {atom.collection for atom in atoms}):
                 return True
     return False
 
@@ -231,7 +243,7 @@ def with_races(report: Report, target: Checkable) -> Report:
 def _with_races(
     report: Report, clusters: Sequence[SimulatedCluster], failures: Failures
 ) -> tuple[Report, list[Race]]:
-    flagged = [one for one in report.verdicts if one.word == FLAGGED]
+    flagged = [verdict for verdict in report.verdicts if verdict.word == FLAGGED]
     harms, known = _harms(report, flagged, clusters[-1], failures) if clusters else ([], [])
     plan = _plan(flagged, clusters, failures)
     races = plan.races(known, min(MOST_TICKS, FIRST_TICKS + RACE_TICKS * len(report.modes)))
@@ -244,12 +256,12 @@ def _with_races(
         if point.id in of_point
     }
     verdicts = tuple(
-        _witnessed(_with_causes(one, race, report), _as_text(race))
-        if one.word == FLAGGED and (race := of_verdict.get(one.collection))
-        else replace(one, advice=one.proof if one.word == FLAGGED else one.advice)
-        for one in report.verdicts
+        _witnessed(_with_causes(verdict, race, report), _as_text(race))
+        if verdict.word == FLAGGED and (race := of_verdict.get(verdict.collection))
+        else replace(verdict, advice=verdict.proof if verdict.word == FLAGGED else verdict.advice)
+        for verdict in report.verdicts
     )
-    searched = frozenset(name for one in plan.experiments for name in one.wanted)
+    searched = frozenset(name for experiment in plan.experiments for name in experiment.wanted)
     report = replace(report, verdicts=verdicts, searched=searched, harms=tuple(harms))
     return report.with_points(points), races
 
@@ -262,28 +274,34 @@ def _harms(
     What needs no timer is searched by itself, because runs without timers are much shorter.
     """
     dependencies = Dependencies(cluster)
-    timers = {(member.node, one.name) for member, one in cluster.collections("periodic")}
-    stated = [(member.node, one.name) for member, one in cluster.collections("invariant")]
+    timers = {
+        (member.node, collection.name) for member, collection in cluster.collections("periodic")
+    }
+    stated = [
+        (member.node, collection.name) for member, collection in cluster.collections("invariant")
+    ]
     for member in cluster.members:
         copies = (line for line in member.program.intents if line.kind == "copies")
         stated += ((member.node, name) for line in copies for name in line.collections)
-    needs = [(one, _needed(one, cluster, dependencies)) for one in flagged]
-    others = [dependencies.causes([one]) for one in stated]
+    needs = [(verdict, _needed(verdict, cluster, dependencies)) for verdict in flagged]
+    others = [dependencies.causes([place]) for place in stated]
     harms: dict[object, Harm] = {}
     races: list[Race] = []
     for is_timed, ticks in ((False, HARM_TICKS), (True, TIMED_HARM_TICKS)):
-        own = [(one, some) for one, some in needs if bool(some & timers) == is_timed]
-        more = (some for some in others if bool(some & timers) == is_timed)
-        needed = frozenset[NodeCollection]().union(*(some for _, some in own), *more)
+        own = [(verdict, needed) for verdict, needed in needs if bool(needed & timers) == is_timed]
+        more = (needed for needed in others if bool(needed & timers) == is_timed)
+        needed = frozenset[NodeCollection]().union(
+            *(other_needed for _, other_needed in own), *more
+        )
         if needed and dependencies.rules(needed) <= RULES:
             if can_keep_promises(part := only(cluster, needed)):
-                goals = [(one, _wanted(one, cluster)) for one, _ in own]
+                goals = [(verdict, _wanted(verdict, cluster)) for verdict, _ in own]
                 search = RaceSearch(cluster, part, goals, failures, calm)
                 found, shown = HarmSearch(search, report.unguarded).run(ticks)
                 races += shown
                 for harm in found:
                     harms.setdefault((harm.kind, harm.points or harm.subject), harm)
-    return sorted(harms.values(), key=lambda one: HARMS.index(one.kind)), races
+    return sorted(harms.values(), key=lambda harm: HARMS.index(harm.kind)), races
 
 
 def _needed(
@@ -292,7 +310,9 @@ def _needed(
     """Return the collections on which a verdict depends."""
     # A key conflict elsewhere can reject a message that the collection needs.
     blamed = (head for point in verdict.points for head in heads_of(point, cluster))
-    return dependencies.causes([*_wanted(verdict, cluster), *((n, c.name) for n, c in blamed)])
+    return dependencies.causes(
+        [*_wanted(verdict, cluster), *((node, collection.name) for node, collection in blamed)]
+    )
 
 
 def _with_causes(verdict: Verdict, race: Race, report: Report) -> Verdict:
@@ -300,7 +320,9 @@ def _with_causes(verdict: Verdict, race: Race, report: Report) -> Verdict:
 
     These are key races that have rejected a row in one of the two runs.
     """
-    new = (one for one in report.points if one.id in race.points and one not in verdict.points)
+    new = (
+        point for point in report.points if point.id in race.points and point not in verdict.points
+    )
     flags = (Flag(point, (*point.entry, Hop(verdict.collection))) for point in new)
     return replace(verdict, flags=(*verdict.flags, *flags))
 
@@ -353,7 +375,10 @@ class Experiment:
                 if covered(space, outcome) and keeps_assumptions(space, outcome)
             ]
             # Schedules in which no row is rejected are easier to understand, so they come first.
-            for outcomes in ([one for one in found if not has_key_conflict(one)], found):
+            for outcomes in (
+                [outcome for outcome in found if not has_key_conflict(outcome)],
+                found,
+            ):
                 for name in sorted(still_open - refuted.keys()):
                     tried = replace(ends, outcomes=outcomes)
                     refutation = self._refutation(space, tried, inserts, name)
@@ -377,7 +402,7 @@ class Experiment:
         longest = max(numbers_in(timed), default=0) or max(numbers_in(rules), default=0) or 10
         verdicts = [(self.verdicts[name], self.wanted[name]) for name in left]
         search = RaceSearch(
-            self.whole, self.cluster, verdicts, self.failures, lambda n: n * longest / 10
+            self.whole, self.cluster, verdicts, self.failures, lambda tenths: tenths * longest / 10
         )
         return search.timeouts(ticks, styles)
 
@@ -391,11 +416,20 @@ class Experiment:
             groups = by_fifo_order(space, ends.outcomes) if is_ordered else [ends.outcomes]
             for group in groups:
                 if (witness := witness_among(space, group, inserts, wanted)) is not None:
-                    differing = (d for d in witness.differences if (d.node, d.collection) in wanted)
+                    differing = (
+                        difference
+                        for difference in witness.differences
+                        if (difference.node, difference.collection) in wanted
+                    )
                     first = next(differing)
                     return _two_schedules(replace(witness.at(first.node), differences=(first,)))
         if verdict.word in AGREEMENT and not verdict.own and self._tells_replicas(wanted):
-            nodes = tuple(node for node in self.cluster.nodes for one, _ in wanted if one == node)
+            nodes = tuple(
+                node
+                for node in self.cluster.nodes
+                for wanted_node, _ in wanted
+                if wanted_node == node
+            )
             collection = next(iter(wanted))[1]
             compared = compare_replicas(space, ends, [Replicated(collection, nodes)])
             for difference, outcome in compared.apart:
@@ -430,7 +464,9 @@ class Plan:
         """Return the races of flagged verdicts: first those without faults, then those with."""
         found = [*known]
         for number, experiment in enumerate(self.experiments):
-            verdicts = [(experiment.verdicts[name], one) for name, one in experiment.wanted.items()]
+            verdicts = [
+                (experiment.verdicts[name], places) for name, places in experiment.wanted.items()
+            ]
             search = RaceSearch(experiment.whole, experiment.cluster, verdicts, experiment.failures)
             share = ticks // (len(self.experiments) - number)
             found += search.races(found, share)
@@ -450,7 +486,9 @@ def _plan(
     for cluster in clusters:
         left = RULES
         dependencies = Dependencies(cluster)
-        inputs = {(member.node, c.name) for member, c in external_collections(cluster)}
+        inputs = {
+            (member.node, collection.name) for member, collection in external_collections(cluster)
+        }
         groups: dict[frozenset[NodeCollection], dict[str, frozenset[NodeCollection]]] = {}
         needed: dict[frozenset[NodeCollection], frozenset[NodeCollection]] = {}
         for verdict in verdicts:
@@ -471,7 +509,7 @@ def _plan(
                         cluster,
                         part,
                         groups[key],
-                        {one.collection: one for one in verdicts},
+                        {verdict.collection: verdict for verdict in verdicts},
                         failures,
                     )
                 )
@@ -482,8 +520,15 @@ def _wanted(verdict: Verdict, cluster: SimulatedCluster) -> frozenset[NodeCollec
     """Return the collections that a verdict is about: one for each node of its role."""
     name = verdict.collection.removeprefix(f"{verdict.role}.")
     if verdict.kind == "channel" and verdict.word == FLAGGED:
-        channels = (c for _, c in cluster.collections("channel"))
-        return receivers({c.wire or c.name for c in channels if name in (c.name, c.wire)}, cluster)
+        channels = (collection for _, collection in cluster.collections("channel"))
+        return receivers(
+            {
+                channel.wire or channel.name
+                for channel in channels
+                if name in (channel.name, channel.wire)
+            },
+            cluster,
+        )
     return frozenset(
         (member.node, name)
         for member in cluster.members
@@ -516,7 +561,9 @@ def _target(target: Checkable) -> Target | None:
         for program, externals in found.programs:
             if externals is None and (program.functions or program.lattices):
                 return None
-        programs = tuple(Compiled(p, externals or Externals()) for p, externals in found.programs)
+        programs = tuple(
+            Compiled(program, externals or Externals()) for program, externals in found.programs
+        )
         cluster = deployed_of(target) if isinstance(found.data, ir.Deployment) else None
         target = Target(TargetSpec(found.data.name), programs, cluster)
     runs = target.cluster is not None or (
@@ -546,7 +593,7 @@ def _two_schedules(witness: Witness) -> Counterexample:
 
 def _end(run: WitnessSchedule, node: str, own: str, others: str) -> str:
     """Describe how a run ends.  Only this run has the rows `own`; only the other has `others`."""
-    ends = [f"{one} stops at a key conflict" for one in run.stopped]
+    ends = [f"{reason} stops at a key conflict" for reason in run.stopped]
     if node not in run.stopped:
         ends.append(f"{node} has {own}" if own else f"{node} lacks {others}")
     return ", and ".join(ends)

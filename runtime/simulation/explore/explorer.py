@@ -108,7 +108,9 @@ class Explorer:
         self._trusted = limits.trusted if can_trust else frozenset()
 
         numbers = {node: index for index, node in enumerate(cluster.nodes)}
-        inputs = {(member.node, c.name) for member, c in cluster.collections("input")}
+        inputs = {
+            (member.node, collection.name) for member, collection in cluster.collections("input")
+        }
         end_marks = {
             (member.node, ending.collection.name)
             for member in cluster.members
@@ -294,8 +296,8 @@ class Explorer:
         messages = [self.messages[number] for number in messages_of(batches)]
         columns = self.space.nodes[batches[0].receiver].columns
         keys = {
-            (one.collection, order_key(one.row[: _key_length(columns[one.collection])]))
-            for one in messages
+            (message.collection, order_key(message.row[: _key_length(columns[message.collection])]))
+            for message in messages
         }
         return len(keys) < len(messages)
 
@@ -356,9 +358,13 @@ class Explorer:
         if repeated not in self._repeated_to:
             # A trusted message (see `trust.py`) was already sent once.  A repetition of it changes
             # nothing.
-            wanted = [one for one in repeated if one in self.timers or not self._trusts(one)]
+            wanted = [
+                number for number in repeated if number in self.timers or not self._trusts(number)
+            ]
             self._repeated_to[repeated] = [
-                frozenset(one for one in wanted if self.messages[one].receiver == node.index)
+                frozenset(
+                    number for number in wanted if self.messages[number].receiver == node.index
+                )
                 for node in self.space.nodes
             ]
         return self._repeated_to[repeated]
@@ -368,7 +374,9 @@ class Explorer:
         flying = state.flying & self._mask(node)
         if flying not in self._arrivals:
             held_back = self._held_back(state, node)
-            self._arrivals[flying] = tuple(one for one in _bits(flying) if one not in held_back)
+            self._arrivals[flying] = tuple(
+                number for number in _bits(flying) if number not in held_back
+            )
         return self._arrivals[flying]
 
     def _held_back(self, state: GlobalState, node: int) -> tuple[int, ...]:
@@ -418,7 +426,9 @@ class Explorer:
                 active.add(other)
                 causes += (*_single(messages), *self._held_back(state, other))
                 if state.queues:
-                    causes += messages_of(one for one in state.queues if one.receiver == other)
+                    causes += messages_of(
+                        batch for batch in state.queues if batch.receiver == other
+                    )
             if self._local(state, other).again:
                 active.add(other)
                 causes.append(idle_tick(other))
@@ -550,14 +560,14 @@ def _single(parcels: Parcels) -> Sequence[int]:
     """Return the messages that are in no batch."""
     if not parcels or isinstance(parcels[-1], int):  # batches come last
         return cast("tuple[int, ...]", parcels)
-    return [one for one in parcels if isinstance(one, int)]
+    return [parcel for parcel in parcels if isinstance(parcel, int)]
 
 
 def taking(node: int, parcels: Parcels) -> ExplorerMove:
     """Return the move in which a node takes these messages and batches."""
     if isinstance(parcels[-1], int):  # batches come last
         return ExplorerMove(node, cast("tuple[int, ...]", parcels))
-    batches = tuple(one for one in parcels if isinstance(one, Batch))
+    batches = tuple(parcel for parcel in parcels if isinstance(parcel, Batch))
     taken = tuple(sorted((*_single(parcels), *messages_of(batches))))
     return ExplorerMove(node, taken, batches=batches)
 

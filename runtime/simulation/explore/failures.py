@@ -59,7 +59,7 @@ def _harm(
     rule = failure.rule
 
     def fails(runs: Sequence[Replayed]) -> bool:
-        return any(one.rule == rule for _, one in runs[0].failures)
+        return any(other.rule == rule for _, other in runs[0].failures)
 
     nodes = space.nodes, space.registry
     (schedule,) = fewest(nodes, inserts, [schedule_of(space, space.path(state))], fails)
@@ -69,7 +69,9 @@ def _harm(
         run = replay(nodes, inserts, schedule)
     if run is None or not fails([run]):
         return None
-    node, failure = next(one for one in run.failures if one[1].rule == rule)
+    node, failure = next(
+        node_failure for node_failure in run.failures if node_failure[1].rule == rule
+    )
     why = Message.of(failure.message)
     kind: HarmKind = "endless tick" if is_endless(failure) else "failing tick"
     outcome = "stops" if node in run.stopped else "rejects the row"

@@ -53,7 +53,7 @@ def fewest(
                 shortest = shorter
                 runs = new
                 is_shrinking = True
-    return [_with_true_repeats(one) for one in shortest]
+    return [_with_true_repeats(schedule) for schedule in shortest]
 
 
 def _is_part(shorter: Replayed, whole: Replayed) -> bool:
@@ -67,17 +67,17 @@ def _cuts(
 ) -> Iterator[Callable[[WitnessSchedule], WitnessSchedule]]:
     """Yield what may go: each message, the last ones first, and then single ticks."""
     ticks = [tick for schedule in schedules for tick in schedule.ticks]
-    units = dict.fromkeys(unit(tick.node, *one) for tick in ticks for one in tick.taken)
+    units = dict.fromkeys(unit(tick.node, *message) for tick in ticks for message in tick.taken)
     yield from (partial(_without_rows, unit, gone) for gone in reversed(units))
     # A report shows idle ticks only if a node was in a hurry.
-    spare = (one for one in reversed(ticks) if not one.crash and (one.taken or has_hurry))
+    spare = (tick for tick in reversed(ticks) if not tick.crash and (tick.taken or has_hurry))
     yield from (partial(_without_repeat, timers, gone) for gone in spare)
 
 
 def _without_rows(unit: Unit, gone: Hashable, schedule: WitnessSchedule) -> WitnessSchedule:
     ticks = []
     for tick in schedule.ticks:
-        taken = tuple(one for one in tick.taken if unit(tick.node, *one) != gone)
+        taken = tuple(message for message in tick.taken if unit(tick.node, *message) != gone)
         if len(taken) == len(tick.taken):
             ticks.append(tick)
         elif taken:
@@ -92,7 +92,7 @@ def _without_repeat(
 
     def arrivals(tick: WitnessTick) -> set[Hashable]:
         named = ((name, () if (tick.node, name) in timers else row) for name, row in tick.taken)
-        return {(tick.lost, each_message(tick.node, *one)) for one in named}
+        return {(tick.lost, each_message(tick.node, *message)) for message in named}
 
     others = tuple(tick for tick in schedule.ticks if tick is not gone)
     is_repeat = arrivals(gone) <= set[Hashable]().union(*map(arrivals, others))
@@ -103,7 +103,7 @@ def _with_true_repeats(schedule: WitnessSchedule) -> WitnessSchedule:
     """Let a tick say that a row will arrive again only if a later tick has that row."""
     ticks: list[WitnessTick] = []
     for tick in reversed(schedule.ticks):
-        later = [row for one in ticks if one.node == tick.node for row in one.taken]
+        later = [row for other in ticks if other.node == tick.node for row in other.taken]
         again = (row for row in tick.again if row in tick.taken and row in later)
         ticks.append(replace(tick, again=tuple(again)))
     return replace(schedule, ticks=tuple(reversed(ticks)))

@@ -99,22 +99,28 @@ class HarmSearch:
         self._cluster = search.part
         self._points = points
         declared = {
-            (member.node, one.name): one
+            (member.node, collection.name): collection
             for member in self._cluster.members
-            for one in member.program.collections
+            for collection in member.program.collections
         }
         self._declared = declared
-        self._tables = {k for k, c in declared.items() if c.kind == "table"}
-        heads = {(node, head.name) for one in points for node, head in heads_of(one, self._cluster)}
+        self._tables = {
+            place for place, collection in declared.items() if collection.kind == "table"
+        }
+        heads = {
+            (node, head.name) for point in points for node, head in heads_of(point, self._cluster)
+        }
         stated = [place for place in declared if self._is_stated("copies", *place)]
         compared = (heads & self._tables) | search.judged
-        shown = (one for one in declared if one in compared and declared[one].kind != "channel")
+        shown = (
+            place for place in declared if place in compared and declared[place].kind != "channel"
+        )
         ranked = sorted(shown, key=lambda place: place not in self._tables)
         self._view = View([*dict.fromkeys((*stated, *ranked))])
         self._stated_copies = [
-            (one, other)
-            for one, other in combinations(stated, 2)
-            if one[1] == other[1] and self._program(one[0]) == self._program(other[0])
+            (first, second)
+            for first, second in combinations(stated, 2)
+            if first[1] == second[1] and self._program(first[0]) == self._program(second[0])
         ]
         self._dependencies = Dependencies(self._cluster)
         self._readers = cache(self._points_reading)
@@ -131,22 +137,24 @@ class HarmSearch:
                 break
             seen = self._sought(scenario)
             restless = restless + 1 if seen is None else 0
-            for one in seen or ():
-                found.setdefault((one.key, (one.weakness, _names(one.sighting.parts[:2]))), one)
+            for anomaly in seen or ():
+                found.setdefault(
+                    (anomaly.key, (anomaly.weakness, _names(anomaly.sighting.parts[:2]))), anomaly
+                )
         best: dict[Key, Found] = {}
-        for one in sorted(found.values(), key=_rank):
-            if one.key not in best and self._counts(one, best):
-                best[one.key] = self._shrunk(one)
+        for anomaly in sorted(found.values(), key=_rank):
+            if anomaly.key not in best and self._counts(anomaly, best):
+                best[anomaly.key] = self._shrunk(anomaly)
         harms: list[Harm] = []
         races: list[Race] = []
-        for one in best.values():
-            if harm := self._harm(one):
+        for anomaly in best.values():
+            if harm := self._harm(anomaly):
                 harms.append(harm)
                 if harm.counterexample.shares_an_id:
                     continue
-                ends = [one.serial.end, one.sighting.runs[0].end]
-                runs = Runs(Trial(one.walker.rows), one.walker, one.walker.rows, ends)
-                races += self._search.shown_by(runs, one.points, races)
+                ends = [anomaly.serial.end, anomaly.sighting.runs[0].end]
+                runs = Runs(Trial(anomaly.walker.rows), anomaly.walker, anomaly.walker.rows, ends)
+                races += self._search.shown_by(runs, anomaly.points, races)
         return harms, races
 
     def _counts(self, found: Found, better: dict[Key, Found]) -> bool:
@@ -158,8 +166,8 @@ class HarmSearch:
             later = found.walker.later(sighting.runs[0].end.state)
             held = self._view.held(later or ())
             return held.get(sighting.places[0]) != held.get(sighting.places[1])
-        worse = (one for key, one in better.items() if key[0] in HARMS[:2])
-        is_known = any(one.points[:1] == found.points[:1] for one in worse)
+        worse = (anomaly for key, anomaly in better.items() if key[0] in HARMS[:2])
+        is_known = any(anomaly.points[:1] == found.points[:1] for anomaly in worse)
         return sighting.kind != "interference" or not is_known
 
     # ------------------------------------------------------------- one scenario
@@ -178,10 +186,15 @@ class HarmSearch:
                 self._view.hide_noise(serial.end.content, late.end.content)
             seen = (self._of_two if tested > 1 else self._of_one)(walker, serial)
             found = [
-                Found(one, scenario, walker, serial, self._causes(one, serial)) for one in seen
+                Found(sighting, scenario, walker, serial, self._causes(sighting, serial))
+                for sighting in seen
             ]
             # `Key` in an input promises one value for each key, but many authors do not mean that.
-            found = [one for one in found if is_honest or (one.points and one.is_interference)]
+            found = [
+                anomaly
+                for anomaly in found
+                if is_honest or (anomaly.points and anomaly.is_interference)
+            ]
         search.count(walker, walker.rows)
         return [] if found is None and any(node.failed for node in walker.space.nodes) else found
 
@@ -200,7 +213,7 @@ class HarmSearch:
         seen = sightings.copies_in(self._view, serial)
         return [
             *self._stated_copies,
-            *(one for one in seen if not self._is_stated("varies", *one[0])),
+            *(key for key in seen if not self._is_stated("varies", *key[0])),
         ]
 
     def _of_two(self, walker: ScriptWalker, serial: Played) -> Iterator[Sighting]:
@@ -213,8 +226,17 @@ class HarmSearch:
             return
         if any(sightings.differing_copies(view, serial, copies)):
             copies = copies[len(self._stated_copies) :]
-        is_mixed = len({one.message.collection for one in serial.deliveries if not one.depth}) > 1
-        may_stall = is_mixed and any(one.depth >= ANSWER for one in serial.deliveries)
+        is_mixed = (
+            len(
+                {
+                    delivery.message.collection
+                    for delivery in serial.deliveries
+                    if not delivery.depth
+                }
+            )
+            > 1
+        )
+        may_stall = is_mixed and any(delivery.depth >= ANSWER for delivery in serial.deliveries)
         scripts = (*AT_ONCE, *[Script("stalled")] * may_stall)
         for run in filter(None, (self._played(walker, script) for script in scripts)):
             seen = [
@@ -232,9 +254,13 @@ class HarmSearch:
         yield from sightings.differing_copies(view, serial, self._stated_copies)
         yield from self._torn(walker, serial)
         parts = self._parts(serial)
-        arrived = {one.message.collection: self._place(one) for one in serial.deliveries}
+        arrived = {
+            delivery.message.collection: self._place(delivery) for delivery in serial.deliveries
+        }
         before, after = (view.held(content) for content in serial.rests[-2:])
-        changed = frozenset(one[1] for one in view.compared if before.get(one) != after.get(one))
+        changed = frozenset(
+            place[1] for place in view.compared if before.get(place) != after.get(place)
+        )
         # Faults are tried once for each way that a request can take.
         way = frozenset(arrived), changed, bool(serial.rests[2:])
         if serial.violated or way in self._ways:
@@ -262,32 +288,44 @@ class HarmSearch:
         These are the messages that it sends at once, and all that pass an amount on.
         """
         parts: dict[object, Delivery] = {}
-        for one in run.deliveries:
-            node, name = self._place(one)
+        for delivery in run.deliveries:
+            node, name = self._place(delivery)
             declared = self._declared[node, name]
             program = self._program(node)
             columns = range(len(declared.columns))
-            has_amount = any(self._cluster.nouns.is_amount(program, declared, n) for n in columns)
-            is_part = (one.depth == 1 or has_amount) and self._writers(node, name)
+            has_amount = any(
+                self._cluster.nouns.is_amount(program, declared, column) for column in columns
+            )
+            is_part = (delivery.depth == 1 or has_amount) and self._writers(node, name)
             if is_part or self._is_stated("together", node, name):
-                parts.setdefault((name, order_key(one.message.row[1:])), one)
-        return [one for one in parts.values() if not self._is_stated("apart", *self._place(one))]
+                parts.setdefault((name, order_key(delivery.message.row[1:])), delivery)
+        return [
+            delivery
+            for delivery in parts.values()
+            if not self._is_stated("apart", *self._place(delivery))
+        ]
 
     def _torn(self, walker: ScriptWalker, run: Played) -> Iterator[Sighting]:
         """Yield each pair of parts of which only one takes effect."""
         parts = self._parts(run)
-        changes = [self._change(walker, one) for one in parts] if parts[1:] else []
-        done = [(one, change) for one, change in zip(parts, changes, strict=False) if change]
+        changes = [self._change(walker, delivery) for delivery in parts] if parts[1:] else []
+        done = [
+            (delivery, change) for delivery, change in zip(parts, changes, strict=False) if change
+        ]
         request = run.deliveries[0].message.collection if run.deliveries else ""
         self._whole |= {(request, _names([a, b])) for (a, _), (b, _) in combinations(done, 2)}
         for failed, change in zip(parts, changes, strict=False):
             # A copy that misses a message is another kind of harm.
-            copies = (one for one in run.deliveries if _is_copy(one, failed) and not one.is_lost)
-            if change or any(self._change(walker, one) for one in copies):
+            copies = (
+                delivery
+                for delivery in run.deliveries
+                if _is_copy(delivery, failed) and not delivery.is_lost
+            )
+            if change or any(self._change(walker, delivery) for delivery in copies):
                 continue
             if failed.is_lost or self._may_refuse(*self._place(failed)):
-                for one, before in done:
-                    ranked = (*dict.fromkeys((failed, one, *parts)),)
+                for delivery, before in done:
+                    ranked = (*dict.fromkeys((failed, delivery, *parts)),)
                     yield sightings.torn_request(
                         self._view, run, ranked, self._cluster.nodes, before
                     )
@@ -296,18 +334,22 @@ class HarmSearch:
         """Return the first table that a message changes, with its rows before that."""
         states = (part.before, part.after)
         before, after = (self._view.held(content_of(walker.space, state)) for state in states)
-        tables = (one for one in self._view.compared if one in self._tables)
-        changed = [one for one in tables if before.get(one) != after.get(one)]
-        return {one: before.get(one, frozenset()) for one in changed[:1]}
+        tables = (place for place in self._view.compared if place in self._tables)
+        changed = [place for place in tables if before.get(place) != after.get(place)]
+        return {place: before.get(place, frozenset()) for place in changed[:1]}
 
     def _writers(self, node: str, name: str) -> list[Point]:
         """Return the points of order that write a table of a node when a collection gets a row."""
         points = self._readers(node, name)
-        return [one for one in points if (node, self._rule(node, one).head) in self._tables]
+        return [point for point in points if (node, self._rule(node, point).head) in self._tables]
 
     def _may_refuse(self, node: str, name: str) -> bool:
         """Return whether a message must pass a test before it changes a table."""
-        views = {one.name for one in self._program(node).collections if one.kind == "scratch"}
+        views = {
+            collection.name
+            for collection in self._program(node).collections
+            if collection.kind == "scratch"
+        }
         for point in self._writers(node, name):
             read = feeding(self._program(node), point.rule) & views
             rules = (rule for rule in self._program(node).rules if rule.head in read)
@@ -320,14 +362,20 @@ class HarmSearch:
     def _points_reading(self, node: str, name: str) -> list[Point]:
         """Return the points of order that run at a node in the tick in which a row arrives."""
         program = self._program(node)
-        own = (one for one in self._points if node in dict(heads_of(one, self._cluster)))
-        ordered = (one for one in own if one.kind not in DELIVERY)
-        return [one for one in ordered if name in feeding(program, one.rule, through_tables=False)]
+        own = (point for point in self._points if node in dict(heads_of(point, self._cluster)))
+        ordered = (point for point in own if point.kind not in DELIVERY)
+        return [
+            point for point in ordered if name in feeding(program, point.rule, through_tables=False)
+        ]
 
     def _senders(self, name: str) -> list[Point]:
         """Return the points of order that send on a channel only once."""
-        once = (one for one in self._points if one.kind == PointKind.SENT_ONCE.value)
-        return [p for p in once if any(c.name == name for _, c in heads_of(p, self._cluster))]
+        once = (point for point in self._points if point.kind == PointKind.SENT_ONCE.value)
+        return [
+            point
+            for point in once
+            if any(collection.name == name for _, collection in heads_of(point, self._cluster))
+        ]
 
     def _causes(self, sighting: Sighting, serial: Played) -> tuple[Point, ...]:
         """Return the points of order that have led to a sighting, the likeliest first."""
@@ -345,9 +393,9 @@ class HarmSearch:
             if name == (twice or name)
         }
         differing = {
-            one
+            place
             for other in (serial, *sighting.runs[1:])
-            for one in self._view.differing(run, other)
+            for place in self._view.differing(run, other)
         }
 
         upstream = self._dependencies.causes(sighting.places)
@@ -362,7 +410,7 @@ class HarmSearch:
 
         if run is serial and sighting.kind == "broken invariant":
             return ()
-        ranked = sorted(reading, key=lambda one: distance(*one))
+        ranked = sorted(reading, key=lambda reader: distance(*reader))
         if not ranked:  # the rule that is to blame reads the messages from a table
             later = (
                 (node, point)
@@ -371,7 +419,8 @@ class HarmSearch:
                 if point.kind not in DELIVERY and self._is_fed(node, point.rule, arrived)
             )
             ranked = sorted(
-                (one for one in later if distance(*one)[0] < 2), key=lambda one: distance(*one)
+                (reader for reader in later if distance(*reader)[0] < 2),
+                key=lambda reader: distance(*reader),
             )
         return tuple(point for _, point in ranked[:1])
 
@@ -388,9 +437,11 @@ class HarmSearch:
             setup = found.scenario.setup
             self._ways.clear()
             smaller = found.scenario._replace(setup=(*setup[:place], *setup[place + 1 :]))
-            for one in self._sought(smaller) or ():
-                if (one.key, one.weakness) == (found.key, found.weakness) and self._counts(one, {}):
-                    found = one
+            for anomaly in self._sought(smaller) or ():
+                if (anomaly.key, anomaly.weakness) == (found.key, found.weakness) and self._counts(
+                    anomaly, {}
+                ):
+                    found = anomaly
                     break
         return found
 
@@ -403,7 +454,7 @@ class HarmSearch:
         states = [run.end.state for run in sighting.runs]
         states[0] = states[0] if sighting.until is None else sighting.until
         nodes = {node for node, _ in sighting.places}
-        schedules = [schedule_of(space, space.path(one)).before(nodes, rows) for one in states]
+        schedules = [schedule_of(space, space.path(state)).before(nodes, rows) for state in states]
         full = replays(search.nodes, rows, schedules)
         if full is None or not (end := sighting.describe(full)):
             return None
@@ -417,7 +468,11 @@ class HarmSearch:
             for name in feeding(self._program(node), rule.name)
         }
         messages = space.registry.messages
-        due = {n for n in full[0].heard if (messages[n].receiver, messages[n].collection) in read}
+        due = {
+            number
+            for number in full[0].heard
+            if (messages[number].receiver, messages[number].collection) in read
+        }
         is_lossy = sighting.kind == "lost message"
 
         def holds(runs: Sequence[Replayed]) -> bool:
@@ -450,7 +505,7 @@ class HarmSearch:
         if found.sighting.kind == "lost message":
             return Reading(point.why)
         if found.sighting.kind == "copies differ":
-            own = [one for one in heads if one[0] in dict(found.sighting.places)]
+            own = [head for head in heads if head[0] in dict(found.sighting.places)]
             is_of_order = own and PointKind(point.kind) not in (PointKind.CLOCK, *CHOOSING)
             return Reading(borne_out(point, own, [run]) if is_of_order else "")
         is_of_two = found.sighting.kind in ("broken invariant", "interference")
@@ -467,10 +522,13 @@ class HarmSearch:
             places = (*self._view.differing(run, found.serial), *places)
         arrived = [*map(self._place, run.deliveries)]
         rules = [
-            (n, rule) for n, name in places for rule in self._program(n).rules if rule.head == name
+            (node, rule)
+            for node, name in places
+            for rule in self._program(node).rules
+            if rule.head == name
         ]
         fed = (rule.span for node, rule in rules if self._is_fed(node, rule.name, arrived))
-        spans = (*(one.span for one in found.points), *fed, *(rule.span for _, rule in rules))
+        spans = (*(point.span for point in found.points), *fed, *(rule.span for _, rule in rules))
         return spans[0] if spans else self._declared[places[0]].span
 
     def _fix(self, found: Found) -> Fix | None:
@@ -488,11 +546,14 @@ class HarmSearch:
                 "leaves this race: make the read and the write one message"
             )
             return Fix("rewrite", text)
-        places = [self._place(one) for one in sorted(sighting.parts, key=lambda one: one.before)]
-        if places and all(self._is_stated("together", *one) for one in places):
+        places = [
+            self._place(delivery)
+            for delivery in sorted(sighting.parts, key=lambda delivery: delivery.before)
+        ]
+        if places and all(self._is_stated("together", *place) for place in places):
             return Fix("atomic commit", "add `--coordinate`: only then does `together` take effect")
-        if places and all(self._declared[one].kind == "channel" for one in places):
-            names = (written(self._program(one[0]), self._declared[one]) for one in places)
+        if places and all(self._declared[place].kind == "channel" for place in places):
+            names = (written(self._program(place[0]), self._declared[place]) for place in places)
             line = line_text("together", [*dict.fromkeys(names)])
             text = f"make the parts one transaction: write `{line}`, and add `--coordinate`"
             return Fix("atomic commit", text)
@@ -500,7 +561,11 @@ class HarmSearch:
 
     def _visited_twice(self, found: Found) -> str:
         """Return a node that answers a message without a write, and gets the blamed write later."""
-        arrivals = [(one.depth, *self._place(one)) for one in found.serial.deliveries if one.depth]
+        arrivals = [
+            (delivery.depth, *self._place(delivery))
+            for delivery in found.serial.deliveries
+            if delivery.depth
+        ]
         reads = [(depth, node) for depth, node, name in arrivals if not self._writers(node, name)]
         for depth, node, name in arrivals:
             if found.points[0] in self._writers(node, name) and (depth - ANSWER, node) in reads:
@@ -517,7 +582,11 @@ class HarmSearch:
         """Return the fix for a channel whose rows take effect each time that they arrive."""
         for member in self._cluster.members:
             program = member.program
-            timers = {one.name for one in program.collections if one.kind == "periodic"}
+            timers = {
+                collection.name
+                for collection in program.collections
+                if collection.kind == "periodic"
+            }
             for rule in program.rules:
                 if rule.head != channel:
                     continue
@@ -545,7 +614,11 @@ class HarmSearch:
     def _is_stated(self, kind: str, node: str, name: str) -> bool:
         """Return whether the author says "copies", "together" or the like of a collection."""
         is_sent = kind in ("together", "apart")
-        programs = [m.program for m in self._cluster.members] if is_sent else [self._program(node)]
+        programs = (
+            [member.program for member in self._cluster.members]
+            if is_sent
+            else [self._program(node)]
+        )
         lines = (line for program in programs for line in program.intents)
         return any(line.kind == kind and name in line.collections for line in lines)
 
@@ -555,10 +628,10 @@ def _rank(found: Found) -> tuple[int, int]:
 
 
 def _names(parts: Sequence[Delivery]) -> frozenset[str]:
-    return frozenset(one.message.collection for one in parts)
+    return frozenset(delivery.message.collection for delivery in parts)
 
 
-def _is_copy(one: Delivery, other: Delivery) -> bool:
+def _is_copy(delivery: Delivery, other: Delivery) -> bool:
     """Return whether two messages differ at most in their receiver."""
-    mine, theirs = one.message, other.message
+    mine, theirs = delivery.message, other.message
     return (mine.collection, mine.row[1:]) == (theirs.collection, theirs.row[1:])

@@ -176,16 +176,25 @@ class ExploredNode:
         self.volatile = any(is_volatile(rule) for rule in program.rules)
         self.reads_the_time = any(mentions(rule, ir.Now) for rule in program.rules)
         self.has_standing_sends = has_standing_sends(program)
-        self.invariants = {c.name for c in program.collections if c.kind == "invariant"}
-        self.columns = {c.name: c.columns for c in program.collections}
+        self.invariants = {
+            collection.name for collection in program.collections if collection.kind == "invariant"
+        }
+        self.columns = {collection.name: collection.columns for collection in program.collections}
         self.has_durable_channels = any(
-            c.kind == "channel" and c.durable for c in program.collections
+            collection.kind == "channel" and collection.durable
+            for collection in program.collections
         )
         self.fifo = fifo_channels(program)
-        self.durable = [c.name for c in program.collections if c.kind == "table" and c.durable]
+        self.durable = [
+            collection.name
+            for collection in program.collections
+            if collection.kind == "table" and collection.durable
+        ]
         kept = _as_tables(program)
         self.ephemeral = ephemeral_collections(kept)
-        scratches = (c.name for c in program.collections if c.kind == "scratch")
+        scratches = (
+            collection.name for collection in program.collections if collection.kind == "scratch"
+        )
         self.passing = self.ephemeral.intersection(scratches)
         """The scratches whose rows last for one tick."""
         self.at_rest, self.events = _observed_collections(kept, self.ephemeral)
@@ -211,7 +220,9 @@ class ExploredNode:
         """
         if any(isinstance(column.type, ir.Lattice) for column in self.columns.get(collection, ())):
             self._merged.add(collection)
-        declared = {c.name: c.kind for c in self.member.program.collections}
+        declared = {
+            declaration.name: declaration.kind for declaration in self.member.program.collections
+        }
         if declared.get(collection) in ("channel", "scratch"):
             watched = self.events if collection in self.ephemeral else self.at_rest
             watched += {collection} - {*watched}
@@ -322,7 +333,9 @@ class ExploredNode:
         """
         match failure.rows:
             case [(first, there), (second, new)] if first == second and there != new:
-                keys = [n for n, column in enumerate(self.columns[first]) if column.key]
+                keys = [
+                    position for position, column in enumerate(self.columns[first]) if column.key
+                ]
                 if keys and all(there[place] == new[place] for place in keys):
                     self._conflicts.append(Conflict(first, rejected, row))
                     return REJECTED + rejected
@@ -365,7 +378,7 @@ class ExploredNode:
         found: dict[int, list[int]] = {}
         for number in sorted(messages):
             found.setdefault(self.registry.messages[number].receiver, []).append(number)
-        return [Batch(self.index, receiver, tuple(some)) for receiver, some in found.items()]
+        return [Batch(self.index, receiver, tuple(numbers)) for receiver, numbers in found.items()]
 
     def _commit(self, disk: Disk, tick: Tick) -> Disk:
         """Return the disk after the tick."""
@@ -476,9 +489,11 @@ class ExploredNode:
         }
         merged: dict[Any, Row] = {}
         for row in rows:
-            key = order_key(tuple(x for place, x in enumerate(row) if place not in merges))
+            key = order_key(tuple(value for place, value in enumerate(row) if place not in merges))
             pairs = enumerate(zip(merged.get(key, row), row, strict=True))
-            merged[key] = tuple(merges[n](a, b) if n in merges else a for n, (a, b) in pairs)
+            merged[key] = tuple(
+                merges[position](a, b) if position in merges else a for position, (a, b) in pairs
+            )
         return tuple(merged.values())
 
 
@@ -520,8 +535,10 @@ def _as_tables(program: ir.Program) -> ir.Program:
     return replace(
         program,
         collections=tuple(
-            replace(c, kind="table") if c.kind == "scratch" and c.name in kept else c
-            for c in program.collections
+            replace(collection, kind="table")
+            if collection.kind == "scratch" and collection.name in kept
+            else collection
+            for collection in program.collections
         ),
     )
 
@@ -567,7 +584,11 @@ def explored_nodes(
     registry = MessageRegistry()
     numbers = {node: index for index, node in enumerate(cluster.nodes)}
     wires = [
-        {c.wire or c.name: c.name for c in member.program.collections if c.kind == "channel"}
+        {
+            collection.wire or collection.name: collection.name
+            for collection in member.program.collections
+            if collection.kind == "channel"
+        }
         for member in cluster.members
     ]
     nodes = [
@@ -583,7 +604,11 @@ def timers_of(cluster: SimulatedCluster) -> Iterator[tuple[int, str, bool]]:
     """Yield each timer: its node, its collection, and whether a rule reads the firing's number."""
     for index, member in enumerate(cluster.members):
         parts = (part for rule in member.program.rules for part in rule.body)
-        read = {p.collection for p in parts if isinstance(p, ir.Atom) and p.args != (ir.Wild(),)}
+        read = {
+            literal.collection
+            for literal in parts
+            if isinstance(literal, ir.Atom) and literal.args != (ir.Wild(),)
+        }
         for collection in member.program.collections:
             if collection.kind == "periodic":
                 yield index, collection.name, collection.name in read

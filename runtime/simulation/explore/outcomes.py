@@ -105,7 +105,7 @@ def _changing(contents: Sequence[Content]) -> set[tuple[str, str]]:
         return set()
     keys = [{(node, name): order_key(rows) for node, name, rows in content} for content in contents]
     names = set().union(*keys)
-    return {name for name in names if len({one.get(name) for one in keys}) > 1}
+    return {name for name in names if len({outcome_keys.get(name) for outcome_keys in keys}) > 1}
 
 
 def _cost(space: StateSpace, outcome: ExploredOutcome) -> tuple[int, int]:
@@ -137,18 +137,20 @@ def compare_replicas(
     """Test in every outcome whether replicas agree on the collections that must converge."""
     compared = ComparedReplicas()
     numbers = {node.name: node.index for node in space.nodes}
-    for one in wanted:
-        if len(one.nodes) < 2 or any((node, one.collection) in ends.restless for node in one.nodes):
+    for replicated in wanted:
+        if len(replicated.nodes) < 2 or any(
+            (node, replicated.collection) in ends.restless for node in replicated.nodes
+        ):
             continue
         for outcome in ends.outcomes:
             states = space.states[outcome.state].locals
             held = {
-                node: space.nodes[numbers[node]].held(states[numbers[node]], one.collection)
-                for node in one.nodes
+                node: space.nodes[numbers[node]].held(states[numbers[node]], replicated.collection)
+                for node in replicated.nodes
             }
             if any(held.values()):
-                compared.tested.add(one.collection)
-            found = disagreement(one, held)
+                compared.tested.add(replicated.collection)
+            found = disagreement(replicated, held)
             if found is not None:
                 compared.apart.append((found, outcome))
                 break
@@ -245,23 +247,27 @@ def remembering_decisions(cluster: SimulatedCluster) -> SimulatedCluster:
     committed in different orders would then seem to have decided the same.
     """
     programs: dict[int, ir.Program] = {}
-    for program in {id(one.program): one.program for one in cluster.members}.values():
+    for program in {id(member.program): member.program for member in cluster.members}.values():
         ordered = {name for guard in program.guards if guard.scope for name in guard.ordered}
         tables = []
         rules = []
-        for one in program.collections:
-            if one.name not in ordered or one.kind == "table":
+        for collection in program.collections:
+            if collection.name not in ordered or collection.kind == "table":
                 continue
-            name = f"{one.name}_so_far"
-            row = tuple(ir.Var(c.name) for c in one.columns)
+            name = f"{collection.name}_so_far"
+            row = tuple(ir.Var(column.name) for column in collection.columns)
             tables.append(
-                ir.Collection(name, "table", tuple(replace(c, key=False) for c in one.columns))
+                ir.Collection(
+                    name,
+                    "table",
+                    tuple(replace(column, key=False) for column in collection.columns),
+                )
             )
-            rules.append(ir.Rule(name, name, row, "<=", (ir.Atom(one.name, row),)))
+            rules.append(ir.Rule(name, name, row, "<=", (ir.Atom(collection.name, row),)))
         programs[id(program)] = replace(
             program, collections=(*program.collections, *tables), rules=(*program.rules, *rules)
         )
-    members = (replace(one, program=programs[id(one.program)]) for one in cluster.members)
+    members = (replace(member, program=programs[id(member.program)]) for member in cluster.members)
     return replace(cluster, members=tuple(members))
 
 

@@ -32,11 +32,15 @@ def can_keep_promises(cluster: SimulatedCluster) -> bool:
     for member in cluster.members:
         if any(guard.sealed for guard in member.program.guards):
             return False
-        kinds = {c.name: c.kind for c in member.program.collections}
-        for one in member.program.assumptions:
-            if one.kind in ("converged", "ghost"):
+        kinds = {collection.name: collection.kind for collection in member.program.collections}
+        for assumption in member.program.assumptions:
+            if assumption.kind in ("converged", "ghost"):
                 continue  # this states a result, and assumes nothing about clients
-            if one.kind == "sealed" or kinds[one.collection] not in ("table", "input", "channel"):
+            if assumption.kind == "sealed" or kinds[assumption.collection] not in (
+                "table",
+                "input",
+                "channel",
+            ):
                 return False
     return not any(
         collection.kind == "channel" and member.program.guards
@@ -79,7 +83,10 @@ def keeps_assumptions(space: StateSpace, outcome: ExploredOutcome) -> bool:
         return True
     seen: dict[Any, Any] = {}
     for node, assumption, row in _assumed_rows(space, outcome):
-        columns = [c.name for c in _collection(space.cluster, node, assumption.collection).columns]
+        columns = [
+            column.name
+            for column in _collection(space.cluster, node, assumption.collection).columns
+        ]
         key = order_key(_part(row, [columns.index(name) for name in assumption.key]))
         value = order_key(_part(row, [columns.index(name) for name in assumption.value]))
         about = (assumption.collection, assumption.key, assumption.value)
@@ -104,7 +111,11 @@ def _assumed_rows(
             arrived = [messages[number] for number in move.taken] if move else []
             for assumption in node.member.program.assumptions:
                 name = assumption.collection
-                rows = [m.row for m in arrived if m.receiver == node.index and m.collection == name]
+                rows = [
+                    message.row
+                    for message in arrived
+                    if message.receiver == node.index and message.collection == name
+                ]
                 rows += node.rows(local, name)
                 if assumption.kind in ("fd", "injective"):
                     yield from ((node.name, assumption, row) for row in rows)
@@ -115,4 +126,8 @@ def _part(row: Row, columns: Sequence[int]) -> Row:
 
 
 def _collection(cluster: SimulatedCluster, node: str, name: str) -> ir.Collection:
-    return next(c for c in cluster.member(node).program.collections if c.name == name)
+    return next(
+        collection
+        for collection in cluster.member(node).program.collections
+        if collection.name == name
+    )

@@ -159,7 +159,7 @@ class Runs:
     def is_final(self, witness: Witness, differing: NodeCollection) -> bool:
         """Return whether a collection stays as it is after both runs of a witness."""
         contents = (witness.first.content, witness.second.content)
-        ends = (end for end in self.ends if any(end.content is one for one in contents))
+        ends = (end for end in self.ends if any(end.content is content for content in contents))
         return all(self.walker.stays(end, [differing]) for end in ends)
 
 
@@ -182,16 +182,24 @@ def slowing(ticks: int) -> float:
 
 def heads_of(point: Point, cluster: SimulatedCluster) -> Iterator[tuple[str, ir.Collection]]:
     """Yield each node that runs the rule of a point of order, with the head of the rule."""
-    of_role = [one for one in cluster.members if one.node.startswith(f"{point.role}-")]
+    of_role = [member for member in cluster.members if member.node.startswith(f"{point.role}-")]
     for member in of_role or cluster.members:
         heads = {rule.head for rule in member.program.rules if rule.name == point.rule}
-        yield from ((member.node, c) for c in member.program.collections if c.name in heads)
+        yield from (
+            (member.node, collection)
+            for collection in member.program.collections
+            if collection.name in heads
+        )
 
 
 def receivers(wires: Collection[str], cluster: SimulatedCluster) -> frozenset[NodeCollection]:
     """Return the channels with these wire names, at all nodes."""
     channels = cluster.collections("channel")
-    return frozenset((m.node, c.name) for m, c in channels if (c.wire or c.name) in wires)
+    return frozenset(
+        (member.node, collection.name)
+        for member, collection in channels
+        if (collection.wire or collection.name) in wires
+    )
 
 
 class RaceSearch:
@@ -213,13 +221,19 @@ class RaceSearch:
         self._clock = clock
         self._failures = failures
         self._of_verdicts = [
-            Goal(verdict.collection, wanted, tuple(p for p in verdict.points if not p.guards))
+            Goal(
+                verdict.collection,
+                wanted,
+                tuple(point for point in verdict.points if not point.guards),
+            )
             for verdict, wanted in verdicts
         ]
         points = {point.id: point for goal in self._of_verdicts for point in goal.points}
-        self._key_races = [one for one in points.values() if one.kind == PointKind.KEY_RACE.value]
+        self._key_races = [
+            point for point in points.values() if point.kind == PointKind.KEY_RACE.value
+        ]
         self._points = points
-        self.judged = {one for goal in self._of_verdicts for one in goal.wanted}
+        self.judged = {place for goal in self._of_verdicts for place in goal.wanted}
         of_rules = {
             id: self._goal_of(point) for id, point in points.items() if point.kind not in DELIVERY
         }
@@ -259,7 +273,12 @@ class RaceSearch:
         found = self._with_points(found, known, min(ticks // 6, ticks - self.ticks))
         racy = {race.collection for race in (*known, *found)}
         shown = {id for race in (*known, *found) for id in race.points}
-        suspects = (p.id for g in self._of_verdicts if g.collection in racy for p in g.points)
+        suspects = (
+            point.id
+            for goal in self._of_verdicts
+            if goal.collection in racy
+            for point in goal.points
+        )
         open_ = [id for id in dict.fromkeys(suspects) if id in self._of_points.keys() - shown]
         goals = [self._of_points[id] for id in open_]
         return [*found, *self._races(goals, min(ticks // 3, ticks - self.ticks))]
@@ -275,10 +294,10 @@ class RaceSearch:
                 goal = replace(goal, points=own, needs_a_point=True)
                 found += filter(None, [self._replayed(goal, runs)])
         shown = {id for race in (*known, *found) for id in race.points}
-        for p in points:
-            if p.id not in self._of_points.keys() - shown:
+        for point in points:
+            if point.id not in self._of_points.keys() - shown:
                 continue
-            goal = self._of_points[p.id]
+            goal = self._of_points[point.id]
             if runs.witness(goal.wanted):
                 found += filter(None, [self._replayed(goal, runs)])
         return found
@@ -298,26 +317,35 @@ class RaceSearch:
         names = {goal.collection for goal in self._of_verdicts}
         shown = {id for race in (*known, *races) if race.collection in names for id in race.points}
         goals = (
-            one
-            for one in self._of_verdicts
-            if one.collection in bare and {p.id for p in one.points} - shown
+            goal
+            for goal in self._of_verdicts
+            if goal.collection in bare and {point.id for point in goal.points} - shown
         )
         found = self._races([replace(goal, needs_a_point=True) for goal in goals], ticks)
         better = {
-            one.collection: one for one in found if one.length <= 2 * bare[one.collection] + 2
+            race.collection: race for race in found if race.length <= 2 * bare[race.collection] + 2
         }
         return [race if race.points else better.get(race.collection, race) for race in races]
 
     def timeouts(self, ticks: int, styles: Sequence[Style]) -> list[Race]:
         """Return races between a run without delays, and a run in which timeouts expire."""
         inputs = (meeting_inserts(self.part, seed, size) for seed, size in enumerate(SIZES))
-        trials = (Trial(one, styles) for one in chain([Variations(self.part).inserts()], inputs))
+        trials = (
+            Trial(inserts, styles) for inserts in chain([Variations(self.part).inserts()], inputs)
+        )
         return [*self._tried([*self._of_verdicts], trials, ticks)]
 
     def _goal_of(self, point: Point) -> Goal:
         """Return a search goal: two runs in which the rule of `point` derives different rows."""
         heads = list(heads_of(point, self.part))
-        wanted = receivers({c.wire or c.name for _, c in heads if c.kind == "channel"}, self.part)
+        wanted = receivers(
+            {
+                collection.wire or collection.name
+                for _, collection in heads
+                if collection.kind == "channel"
+            },
+            self.part,
+        )
         wanted = wanted or frozenset((node, head.name) for node, head in heads)
         return Goal(point.entry[-1].collection, wanted, (point,), needs_a_point=True)
 
@@ -328,7 +356,11 @@ class RaceSearch:
         """
         if not (goal.wanted & self._passing) - self.judged:
             return goal
-        affected = (one.wanted for one in self._of_verdicts if goal.points[0] in one.points)
+        affected = (
+            verdict_goal.wanted
+            for verdict_goal in self._of_verdicts
+            if goal.points[0] in verdict_goal.points
+        )
         return replace(goal, wanted=frozenset[NodeCollection]().union(*affected))
 
     def _faults(self, goal: Goal) -> Faults:
@@ -356,7 +388,7 @@ class RaceSearch:
         def drawn() -> Iterator[Trial]:
             for seed in range(INPUTS):
                 # A key race that is still open may need two requests with one id.
-                only_keys = all(one in self._key_races for goal in left for one in goal.points)
+                only_keys = all(point in self._key_races for goal in left for point in goal.points)
                 shares_ids = seed % 4 == 3 or (only_keys and not with_variations)
                 inserts = meeting_inserts(self.part, seed, SIZES[seed % len(SIZES)], shares_ids)
                 # Two different orders explain a race better than a duplicated message, so the first
@@ -388,7 +420,9 @@ class RaceSearch:
             if (more := filled_by(variations.inserts(variation))) > filled:
                 filled = more
                 variations.keep(variation)
-        for inserts in dict.fromkeys(tuple(variations.inserts(one)) for one in ([], *variations)):
+        for inserts in dict.fromkeys(
+            tuple(variations.inserts(variation)) for variation in ([], *variations)
+        ):
             if self.ticks < limit:
                 yield Trial(inserts, CONTRARY)
 
@@ -397,7 +431,7 @@ class RaceSearch:
         while left and self.ticks < limit and (trial := next(trials, None)):
             is_last = len(left) == 1 and not left[0].needs_a_point
             runs = small = self._runs(trial, left[0].wanted if is_last else frozenset())
-            for goal in [one for one in left if one.faults == trial.faults]:
+            for goal in [goal for goal in left if goal.faults == trial.faults]:
                 if not self._meets(goal, runs):
                     continue
                 if small is runs or not self._meets(goal, small):
@@ -432,7 +466,9 @@ class RaceSearch:
             if not has_failed(end) and keeps_assumptions(space, end):
                 ends.append(end)
                 pair = (ends[0], end)
-                if wanted and not any(space.stopped(space.states[one.state]) for one in pair):
+                if wanted and not any(
+                    space.stopped(space.states[outcome.state]) for outcome in pair
+                ):
                     if part_of(end.content, wanted) != part_of(ends[0].content, wanted):
                         break
         self.count(walker, inserts)
@@ -454,7 +490,10 @@ class RaceSearch:
         if runs.trial.is_doubled:
             differ(replace(runs.trial, is_doubled=False))
         trial = found[-1].trial
-        shrink(honest(self.part, trial.inserts), lambda some: differ(replace(trial, inserts=some)))
+        shrink(
+            honest(self.part, trial.inserts),
+            lambda inserts: differ(replace(trial, inserts=inserts)),
+        )
         trial = found[-1].trial
         if (apart := with_own_ids(self.part, trial.inserts)) != [*trial.inserts]:
             tried = self._runs(replace(trial, inserts=apart), goal.wanted)
@@ -489,9 +528,15 @@ class RaceSearch:
             return None
         witness = race.witness
         taken = {
-            (t.node, *one) for t in (*witness.first.ticks, *witness.second.ticks) for one in t.taken
+            (tick.node, *message)
+            for tick in (*witness.first.ticks, *witness.second.ticks)
+            for message in tick.taken
         }
-        needed = [one for one in runs.inserts if (one.node, one.collection, *one.rows) in taken]
+        needed = [
+            insert
+            for insert in runs.inserts
+            if (insert.node, insert.collection, *insert.rows) in taken
+        ]
         return replace(race, shares_an_id=shares_an_id(self.part, needed))
 
     def _shortest(self, goal: Goal, race: Race) -> Race:
@@ -504,11 +549,11 @@ class RaceSearch:
         cut = race.witness.at(difference.node, with_inputs=True)
         schedules = [cut.first, cut.second]
         is_alone = len(goal.points) == 1
-        stops = [difference.node in one.stopped for one in schedules]
+        stops = [difference.node in schedule.stopped for schedule in schedules]
 
         def shown(runs: Sequence[Replayed]) -> Iterator[Point]:
-            own = (one for one in goal.points if one.id in race.points)
-            return (one for one in own if self._shows(one, runs[0], runs[1], is_alone))
+            own = (point for point in goal.points if point.id in race.points)
+            return (point for point in own if self._shows(point, runs[0], runs[1], is_alone))
 
         def differ(runs: Sequence[Replayed]) -> bool:
             is_stopped = [difference.node in run.stopped for run in runs]
@@ -522,25 +567,35 @@ class RaceSearch:
             schedules,
             lambda runs: differ(runs) and (not has_point or any(shown(runs))),
         )
-        for some in (shortest, schedules):
-            if (runs := replays(self.reference, inserts, some)) is None or not differ(runs):
+        for candidates in (shortest, schedules):
+            if (runs := replays(self.reference, inserts, candidates)) is None or not differ(runs):
                 continue
-            witness = Witness(inserts, some[0], some[1], (difference,))
+            witness = Witness(inserts, candidates[0], candidates[1], (difference,))
             points = race.points
             if not has_point:  # the deletion or the fault is in a tick that the report leaves out
-                gone = {one.id for one in goal.points if one.kind in OF_ONE_TICK}
+                gone = {point.id for point in goal.points if point.kind in OF_ONE_TICK}
                 points = tuple(id for id in points if id not in gone)
-            elif some is shortest:
-                points = tuple(one.id for one in shown(runs) if self._takes_part(one, witness))
+            elif candidates is shortest:
+                points = tuple(
+                    point.id for point in shown(runs) if self._takes_part(point, witness)
+                )
                 if not points:
                     continue
-            for run, part in zip(runs, replays(self.nodes, inserts, some) or runs, strict=True):
+            for run, part in zip(
+                runs, replays(self.nodes, inserts, candidates) or runs, strict=True
+            ):
                 run.hurried &= part.hurried  # rules that do not matter here may keep a node busy
             is_hurried = any(run.hurried for run in runs)
             timed = self._timed((difference.node, difference.collection))
-            first, second = (r.brief(s, is_hurried, timed) for r, s in zip(runs, some, strict=True))
+            first, second = (
+                run.brief(schedule, is_hurried, timed)
+                for run, schedule in zip(runs, candidates, strict=True)
+            )
             if first.texts == second.texts:  # then only the idle ticks tell the runs apart
-                first, second = (r.brief(s, True, timed) for r, s in zip(runs, some, strict=True))
+                first, second = (
+                    run.brief(schedule, True, timed)
+                    for run, schedule in zip(runs, candidates, strict=True)
+                )
             time = self._time(witness) if timed else ""
             witness = replace(witness, first=first, second=second).at(difference.node, True)
             return self._read(replace(race, witness=witness, points=points), runs, time)
@@ -566,7 +621,9 @@ class RaceSearch:
 
         patient = effects(self._patient)
         # A message with a time in it is another message under another clock.
-        is_stamped = any(has_a_time(tick.taken) for one in schedules for tick in one.ticks)
+        is_stamped = any(
+            has_a_time(tick.taken) for schedule in schedules for tick in schedule.ticks
+        )
         if patient != effects(self.nodes) and not (patient is None and is_stamped):
             return "timeout"
         return "stamp" if has_times else ""
@@ -598,7 +655,11 @@ class RaceSearch:
         """Return the race of a goal with its whole runs, if a replay ends the same way."""
         witness = runs.witness(goal.wanted)
         assert witness is not None
-        differences = (d for d in witness.differences if (d.node, d.collection) in goal.wanted)
+        differences = (
+            difference
+            for difference in witness.differences
+            if (difference.node, difference.collection) in goal.wanted
+        )
         difference = min(differences, key=partial(_length_at, witness))
         first = replay(self.reference, runs.inserts, witness.first)
         second = replay(self.reference, runs.inserts, witness.second)
@@ -610,14 +671,14 @@ class RaceSearch:
         whole = replace(witness, differences=(difference,))
         is_alone = len(goal.points) == 1 and not goal.needs_a_point
         shown = tuple(
-            one.id
-            for one in goal.points
-            if self._shows(one, first, second, is_alone) and self._takes_part(one, whole)
+            point.id
+            for point in goal.points
+            if self._shows(point, first, second, is_alone) and self._takes_part(point, whole)
         )
         if goal.needs_a_point and not shown:
             return None
         # A conflict in another collection may have rejected a row that this one needs.
-        conflicts = (one.id for one in self._key_races if self._conflicts(one, first, second))
+        conflicts = (point.id for point in self._key_races if self._conflicts(point, first, second))
         shown = shown or tuple(conflicts)
         return Race(goal.collection, whole, shown, first.has_faults or second.has_faults)
 
@@ -637,7 +698,7 @@ class RaceSearch:
                     ends = first.end(node, head.name), second.end(node, head.name)
                     has_happened |= is_alone and ends[0] != ends[1]
                     if not point.rejects and compete(head, ends[0] | ends[1]):
-                        firsts = (first_rows(head, r.history(node, head.name)) for r in runs)
+                        firsts = (first_rows(head, run.history(node, head.name)) for run in runs)
                         has_happened |= compete(head, frozenset(chain(*firsts)))
             elif point.kind == PointKind.SENT_ONCE.value:
                 has_happened = wire in first.lost | second.lost
@@ -650,18 +711,20 @@ class RaceSearch:
             elif head.kind == "channel":
                 has_happened = first.sent_on(node, wire) != second.sent_on(node, wire)
             else:
-                one, other = ((r.end(node, head.name), r.ever(node, head.name)) for r in runs)
-                has_happened = one != other
+                in_first, in_second = (
+                    (run.end(node, head.name), run.ever(node, head.name)) for run in runs
+                )
+                has_happened = in_first != in_second
                 program = self.whole.member(node).program
                 if point.kind == PointKind.OVERWRITE.value:
                     has_happened &= any(_overwrites(node, head, run) for run in runs)
                     # The old row may prevent a new row.
                     reads_it = head.name in feeding(program, point.rule)
-                    has_happened |= reads_it and compete(head, one[0] | other[0])
+                    has_happened |= reads_it and compete(head, in_first[0] | in_second[0])
                 # On a cycle, the difference may last only in a table that the rule reads.
                 cycle = _cycle(program, point.rule, head.name)
                 has_happened |= is_alone and any(
-                    first.end(node, c) != second.end(node, c) for c in cycle
+                    first.end(node, name) != second.end(node, name) for name in cycle
                 )
                 if point.kind == PointKind.DELETE_RACE.value:
                     has_happened &= any(loses_a_row(run.history(node, head.name)) for run in runs)
@@ -677,12 +740,14 @@ class RaceSearch:
         """
         if (nodes := self._without(point)) is None:
             return True
-        runs = (replay(nodes, witness.inserts, one) for one in (witness.first, witness.second))
+        runs = (
+            replay(nodes, witness.inserts, schedule) for schedule in (witness.first, witness.second)
+        )
         return not _differ(witness.differences[0], *runs)
 
     def _nodes_without(self, point: Point) -> ExploredNodes | None:
         """Return nodes that lack the rule of a point, or None if no other rule fills its head."""
-        members = {one.node: one for one in self.whole.members}
+        members = {member.node: member for member in self.whole.members}
         for node, head in heads_of(point, self.whole):
             program = members[node].program
             others = tuple(rule for rule in program.rules if rule.name != point.rule)
@@ -708,9 +773,11 @@ def _differ(difference: OutcomeDifference, first: Replayed | None, second: Repla
     """Return whether two runs could be replayed, and end with exactly this difference."""
     if first is None or second is None:
         return False
-    one, other = (run.end(difference.node, difference.collection) for run in (first, second))
+    in_first, in_second = (
+        run.end(difference.node, difference.collection) for run in (first, second)
+    )
     found = [set(map(order_key, rows)) for rows in (difference.first, difference.second)]
-    return [one - other, other - one] == found
+    return [in_first - in_second, in_second - in_first] == found
 
 
 def _length_at(witness: Witness, difference: OutcomeDifference) -> int:
@@ -722,18 +789,24 @@ def _length_at(witness: Witness, difference: OutcomeDifference) -> int:
 def _overwrites(node: str, head: ir.Collection, run: Replayed) -> bool:
     """Return whether two rows have competed for a key of `head`; without a key, if one has gone."""
     ever = run.ever(node, head.name)
-    if not any(one.key for one in head.columns):
+    if not any(column.key for column in head.columns):
         return ever != run.end(node, head.name)
-    return compete(head, ever) or any(one[:2] == (node, head.name) for one in run.conflicts)
+    return compete(head, ever) or any(
+        conflict[:2] == (node, head.name) for conflict in run.conflicts
+    )
 
 
 def feeding(program: ir.Program, rule: str, through_tables: bool = True) -> set[str]:
     """Return the collections whose rows can reach a rule without leaving the node."""
-    tables = set() if through_tables else {c.name for c in program.collections if c.kind == "table"}
-    rules = [one for one in program.rules if one.name == rule]
+    tables = (
+        set()
+        if through_tables
+        else {collection.name for collection in program.collections if collection.kind == "table"}
+    )
+    rules = [named_rule for named_rule in program.rules if named_rule.name == rule]
     found: set[str] = set()
-    for one in rules:
-        new = {atom.collection for atom in atoms_of(one)} - found
+    for source_rule in rules:
+        new = {atom.collection for atom in atoms_of(source_rule)} - found
         found |= new
         new -= tables
         rules += (other for other in program.rules if other.head in new and other.op != "<~")
@@ -743,5 +816,5 @@ def feeding(program: ir.Program, rule: str, through_tables: bool = True) -> set[
 def _cycle(program: ir.Program, rule: str, head: str) -> set[str]:
     """Return the collections that lie on a cycle from `head` back to the body of `rule`."""
     read = feeding(program, rule)
-    makers = (one for one in program.rules if one.head in read)
-    return {one.head for one in makers if head in feeding(program, one.name)}
+    makers = (source_rule for source_rule in program.rules if source_rule.head in read)
+    return {maker.head for maker in makers if head in feeding(program, maker.name)}

@@ -58,18 +58,22 @@ def contrast(
             if tick.lost:
                 continue
             for name, row in tick.taken:
-                one = tick.node, name, order_key(() if (tick.node, name) in timers else row)
-                rows[one] = row
-                own.setdefault(one, []).append(position)
-    for one in rows:  # timers go on firing after a run
-        if one[:2] not in timers:
+                arrival = tick.node, name, order_key(() if (tick.node, name) in timers else row)
+                rows[arrival] = row
+                own.setdefault(arrival, []).append(position)
+    for arrival in rows:  # timers go on firing after a run
+        if arrival[:2] not in timers:
             continue
         for own, run in zip(ticks, runs, strict=True):
-            own.setdefault(one, [len(run.ticks)])
-    common = [one for one in ticks[0] if one in ticks[1]]
+            own.setdefault(arrival, [len(run.ticks)])
+    common = [received for received in ticks[0] if received in ticks[1]]
 
-    def text(one: Received) -> str:
-        return f"the timer {one[1]}" if one[:2] in timers else row_text(one[1], rows[one])
+    def text(received: Received) -> str:
+        return (
+            f"the timer {received[1]}"
+            if received[:2] in timers
+            else row_text(received[1], rows[received])
+        )
 
     found = Contrast(time=time)
     pairs = ((a, b) for a, b in combinations(common, 2) if a[0] == b[0])
@@ -88,12 +92,12 @@ def contrast(
             found = found._replace(order=said, leaves=_left_by_a_log(a[1], b[1], is_of_one))
         else:
             found = found._replace(sharing=said)
-    for one in common:
-        if more := len(ticks[1][one]) - len(ticks[0][one]):
-            said = f"{text(one)} comes more often in the {_run(more > 0)} run"
+    for arrival in common:
+        if more := len(ticks[1][arrival]) - len(ticks[0][arrival]):
+            said = f"{text(arrival)} comes more often in the {_run(more > 0)} run"
             found = (
                 found._replace(timer=found.timer or said)
-                if one[:2] in timers
+                if arrival[:2] in timers
                 else found._replace(repeat=said)
             )
     return found
@@ -103,8 +107,8 @@ def _run(is_second: bool) -> str:
     return "second" if is_second else "first"
 
 
-def _left_by_a_log(one: str, other: str, is_of_one_sender: bool) -> str:
-    rows = f"either row of {one}" if one == other else f"either of {one} and {other}"
+def _left_by_a_log(first: str, second: str, is_of_one_sender: bool) -> str:
+    rows = f"either row of {first}" if first == second else f"either of {first} and {second}"
     hint = " (`fifo=True` keeps their sender's order)" if is_of_one_sender else ""
     return f"a log still lets {rows} come first{hint}"
 
@@ -139,14 +143,14 @@ def borne_out(
     """Return the warning of a point as far as it comes true in its `heads`, or else ""."""
     heads = [*heads]
     keyed = {(node, head.name) for node, head in heads}
-    if any(one[:2] in keyed for run in runs for one in run.conflicts):
+    if any(conflict[:2] in keyed for run in runs for conflict in run.conflicts):
         return point.why
     histories = [(head, run.history(node, head.name)) for node, head in heads for run in runs]
     if point.kind == PointKind.KEY_RACE.value:
-        firsts = frozenset(row for head, some in histories for row in first_rows(head, some))
+        firsts = frozenset(row for head, history in histories for row in first_rows(head, history))
         return point.why.removesuffix(REJECTING) if compete(heads[0][1], firsts) else ""
     if point.kind == PointKind.DELETE_RACE.value or LAST_WINS in point.why:
-        return point.why if any(loses_a_row(some) for _, some in histories) else ""
+        return point.why if any(loses_a_row(history) for _, history in histories) else ""
     return point.why
 
 

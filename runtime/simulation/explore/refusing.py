@@ -45,7 +45,7 @@ def tested(coordinated: Coordinated, original: Checkable) -> Coordinated:
     if not refusals:
         return coordinated
     before = coordinated.before if coordinated.plan.insertions else after
-    refused = {one.rule for one in refusals}
+    refused = {refusal.rule for refusal in refusals}
     gaps = tuple(gap for gap in coordinated.plan.not_proved if gap.collection not in refused)
     plan = replace(coordinated.plan, refusals=refusals, not_proved=gaps)
     return replace(coordinated, plan=plan, before=before, after=after)
@@ -59,20 +59,20 @@ def refusals_of(result: Checkable) -> tuple[Refusal, ...]:
 def _refusals(report: Report, result: Checkable) -> tuple[Report, tuple[Refusal, ...]]:
     if not report.status:
         report = without_refuted(report, result)
-        refuted = (one for one in report.verdicts if one.counterexample is not None)
+        refuted = (verdict for verdict in report.verdicts if verdict.counterexample is not None)
         return report, tuple(
-            Refusal("", one.collection, one.span, CONTRADICTED.format(one.advice))
-            for one in refuted
+            Refusal("", verdict.collection, verdict.span, CONTRADICTED.format(verdict.advice))
+            for verdict in refuted
         )
     # What only lacks a proof runs with a warning.  But nobody can take back a final row.
     system = System(loaded(result).data)
-    flagged = (one for one in report.verdicts if one.word == FLAGGED)
-    final = [one for one in flagged if system.is_final_view(one.collection)]
+    flagged = (verdict for verdict in report.verdicts if verdict.word == FLAGGED)
+    final = [verdict for verdict in flagged if system.is_final_view(verdict.collection)]
     wrong = _wrong_rows(result) if final and isinstance(result, Target) else {}
     return report, tuple(
-        Refusal("", one.collection, one.span, NOT_FINAL.format(wrong[one.collection]))
-        for one in final
-        if one.collection in wrong
+        Refusal("", verdict.collection, verdict.span, NOT_FINAL.format(wrong[verdict.collection]))
+        for verdict in final
+        if verdict.collection in wrong
     )
 
 
@@ -84,8 +84,8 @@ def _wrong_rows(result: Target) -> dict[str, str]:
     wrong: dict[str, str] = {}
     for seed in range(RUNS):
         world = World(cluster, seed)
-        for one in random_inserts(cluster, seed, ROWS, SECOND):
-            world.at(one.time, world.insert, one.node, one.collection, one.rows)
+        for insert in random_inserts(cluster, seed, ROWS, SECOND):
+            world.at(insert.time, world.insert, insert.node, insert.collection, insert.rows)
         world.run(4 * SECOND, TICKS)
         for member, output in cluster.collections("output"):
             node = member.node

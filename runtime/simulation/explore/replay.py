@@ -57,7 +57,7 @@ class Replayed:
     def stopped(self) -> tuple[str, ...]:
         """The nodes that cannot go on."""
         nodes = self.known[0]
-        return tuple(one.name for one in nodes if one.states[self.states[one.name][-1]].stopped)
+        return tuple(node.name for node in nodes if node.states[self.states[node.name][-1]].stopped)
 
     @property
     def has_faults(self) -> bool:
@@ -67,19 +67,21 @@ class Replayed:
         """Record a tick of a node."""
         self.states.setdefault(node, []).append(step.state)
         self.sent.setdefault(node, set()).update(step.sent, messages_of(step.batches))
-        self.conflicts.update((node, one.keyed, one.collection) for one in step.conflicts)
+        self.conflicts.update(
+            (node, conflict.keyed, conflict.collection) for conflict in step.conflicts
+        )
         self.violated += step.violated
         self.failures += ((node, failure) for failure in step.failures)
 
     def has_heard(self, name: str, collection: str, row: Row) -> bool:
         """Return whether a row has arrived at a node, or was lost on its way there."""
         nodes, registry = self.known
-        index = next(one.index for one in nodes if one.name == name)
+        index = next(node.index for node in nodes if node.name == name)
         return registry.number(index, collection, row) in self.heard
 
     def rows(self, name: str, collection: str) -> Sequence[Row]:
         """Return the rows with which a collection ends at a node."""
-        node = next(one for one in self.known[0] if one.name == name)
+        node = next(known_node for known_node in self.known[0] if known_node.name == name)
         return node.contents(self.states[name][-1]).get(collection, ())
 
     def end(self, name: str, collection: str) -> frozenset[Any]:
@@ -88,9 +90,9 @@ class Replayed:
 
     def history(self, name: str, collection: str) -> list[frozenset[Any]]:
         """Return the order keys of the rows that a collection has held at a node, tick by tick."""
-        node = next(one for one in self.known[0] if one.name == name)
+        node = next(known_node for known_node in self.known[0] if known_node.name == name)
         running = (state for state in self.states[name] if not node.states[state].stopped)
-        return [node.keys(one, collection) for one in running]
+        return [node.keys(index, collection) for index in running]
 
     def ever(self, name: str, collection: str) -> frozenset[Any]:
         """Return the order keys of all rows that a collection has held at a node."""
@@ -100,7 +102,11 @@ class Replayed:
         """Return the messages that a node has sent on a channel."""
         nodes, registry = self.known
         messages = ((number, registry.messages[number]) for number in self.sent[name])
-        return {n for n, m in messages if nodes[0].wires[m.receiver].get(wire) == m.collection}
+        return {
+            number
+            for number, message in messages
+            if nodes[0].wires[message.receiver].get(wire) == message.collection
+        }
 
     def brief(
         self, schedule: WitnessSchedule, keeps_idle: bool, timed: Collection[str]
@@ -117,13 +123,13 @@ class Replayed:
             sent = tuple(message for message in tick.sent if message not in known)
             known.update(sent)
             if tick.taken or tick.crash or keeps_idle:
-                is_repeated = any(row in one.again for one in ticks for row in tick.taken)
+                is_repeated = any(row in other.again for other in ticks for row in tick.taken)
                 if position not in self.futile or is_repeated:
                     tick = replace(tick, sent=sent, is_hurried=position in self.hurried)
                     seconds = self.seconds.get(position) if tick.node in timed else None
                     rejected = self.rejected.get(position, ())
                     ticks.append(replace(tick, rejected=rejected, seconds=seconds))
-            elif own := [place for place, one in enumerate(ticks) if one.node == tick.node]:
+            elif own := [place for place, other in enumerate(ticks) if other.node == tick.node]:
                 ticks[own[-1]] = replace(ticks[own[-1]], sent=ticks[own[-1]].sent + sent)
         return replace(schedule, ticks=tuple(ticks), stopped=self.stopped)
 
@@ -149,7 +155,10 @@ def replay(
         state = run.states[tick.node][-1]
         taken = {registry.number(node.index, name, row): name for name, row in tick.taken}
         given = inputs.union(*run.sent.values())
-        if any(n not in given and (node.name, name) not in timers for n, name in taken.items()):
+        if any(
+            number not in given and (node.name, name) not in timers
+            for number, name in taken.items()
+        ):
             return None
         if node.states[state].stopped and not tick.lost:
             return None
@@ -165,7 +174,9 @@ def replay(
             if taken and node.states[state].again:
                 run.hurried.add(position)
             step = node.step(state, tuple(sorted(taken)))
-            is_known = all(n in heard or (node.name, name) in timers for n, name in taken.items())
+            is_known = all(
+                number in heard or (node.name, name) in timers for number, name in taken.items()
+            )
             if is_known and step.state == state and given.issuperset(step.sent):
                 run.futile.add(position)
             run.rejected[position] = step.conflicts

@@ -131,7 +131,7 @@ class ScriptWalker(Walker):
             deliveries = []
             tested = self._tested[::-1] if script.order == "reversed" else self._tested
             is_serial = script.order in ("serial", "late", "reversed")
-            batches = [(one,) for one in tested] if is_serial else [tested]
+            batches = [(request,) for request in tested] if is_serial else [tested]
             for requests in batches:
                 deliveries += self._serve(requests, script)
                 rests.append(content_of(self.space, self._at))
@@ -184,7 +184,7 @@ class ScriptWalker(Walker):
         return Played(Script(), ExploredOutcome(rests[-1], self._at), rests, [], self.violated)
 
     def _waiting(self, node: int) -> Parcels:
-        return tuple(one for one in super()._waiting(node) if one not in self._held)
+        return tuple(parcel for parcel in super()._waiting(node) if parcel not in self._held)
 
     def _view(self, state: int) -> object:
         """Return a state without the times in its rows, because each heartbeat brings a new one."""
@@ -203,7 +203,9 @@ class ScriptWalker(Walker):
     def _serve(self, requests: Sequence[int], script: Script) -> list[Delivery]:
         """Insert some requests, and deliver all that they cause."""
         self._held -= {*requests}
-        causes: dict[int | Batch, tuple[int, int]] = {one: (0, n) for n, one in enumerate(requests)}
+        causes: dict[int | Batch, tuple[int, int]] = {
+            request: (0, index) for index, request in enumerate(requests)
+        }
         """The depth of each parcel that is under way, and the request that has caused it."""
         sides: dict[int, int] = {}
         deliveries: list[Delivery] = []
@@ -212,7 +214,9 @@ class ScriptWalker(Walker):
         cause = (0, 0)
         for _ in range(MOVES):
             state = self.space.states[self._at]
-            running = (n for n in range(len(state.locals)) if not self._local(state, n).stopped)
+            running = (
+                index for index in range(len(state.locals)) if not self._local(state, index).stopped
+            )
             receivers = {parcel: node for node in running for parcel in self._waiting(node)}
             if not receivers:
                 self._come_to_rest()
@@ -226,15 +230,21 @@ class ScriptWalker(Walker):
                     sides.setdefault(
                         receivers[parcel], len(sides) % 2 if script.order == "crossed" else 1
                     )
-                first = min(waiting, key=lambda one: causes[one][1] != sides[receivers[one]])
+                first = min(
+                    waiting, key=lambda parcel: causes[parcel][1] != sides[receivers[parcel]]
+                )
             elif script.order == "stalled":
-                first = min(waiting, key=lambda one: _turn_if_stalled(*causes[one]))
+                first = min(waiting, key=lambda parcel: _turn_if_stalled(*causes[parcel]))
             node = receivers[first]
             cause = causes[first]
             parcels = [first]
             if script.order == "batched" and isinstance(first, int):
                 parcels = [
-                    *sorted(p for p in waiting if isinstance(p, int) and receivers[p] == node)
+                    *sorted(
+                        parcel
+                        for parcel in waiting
+                        if isinstance(parcel, int) and receivers[parcel] == node
+                    )
                 ]
             move = taking(node, tuple(parcels))
             before = self._at
@@ -249,8 +259,8 @@ class ScriptWalker(Walker):
             for parcel in parcels:
                 del causes[parcel]
             deliveries += (
-                Delivery(one, self.messages[one], cause[0], before, self._at, move.lost)
-                for one in move.taken
+                Delivery(number, self.messages[number], cause[0], before, self._at, move.lost)
+                for number in move.taken
             )
         raise Unusable
 

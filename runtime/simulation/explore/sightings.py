@@ -54,11 +54,11 @@ class View:
         self._hidden: dict[str, set[int]] = {}
         self._held: dict[int, tuple[Content, Held]] = {}
 
-    def hide_noise(self, one: Content, other: Content) -> None:
+    def hide_noise(self, first: Content, second: Content) -> None:
         """Hide the columns in which two runs differ whose only difference is an idle tick."""
-        others = {(node, name): rows for node, name, rows in other}
-        for node, name, rows in one:
-            columns = (zip(*some, strict=True) for some in (rows, others.get((node, name), ())))
+        others = {(node, name): rows for node, name, rows in second}
+        for node, name, rows in first:
+            columns = (zip(*side, strict=True) for side in (rows, others.get((node, name), ())))
             for column, (mine, theirs) in enumerate(zip(*columns, strict=False)):
                 if {*map(order_key, mine)} != {*map(order_key, theirs)}:
                     self._hidden.setdefault(name, set()).add(column)
@@ -68,7 +68,9 @@ class View:
         """Return the rows of the compared collections."""
         if id(content) not in self._held:
             rows = {(node, name): rows for node, name, rows in content}
-            held = {one: self.texts(one[1], rows[one]) for one in self.compared if one in rows}
+            held = {
+                place: self.texts(place[1], rows[place]) for place in self.compared if place in rows
+            }
             self._held[id(content)] = content, held
         return self._held[id(content)][1]
 
@@ -80,12 +82,15 @@ class View:
         """Return rows as text."""
         if not (hidden := self._hidden.get(name)):
             return frozenset(row_text(name, row) for row in rows)
-        cells = (("_" if n in hidden else value_text(x) for n, x in enumerate(row)) for row in rows)
-        return frozenset(f"{name}({', '.join(some)})" for some in cells)
+        cells = (
+            ("_" if position in hidden else value_text(value) for position, value in enumerate(row))
+            for row in rows
+        )
+        return frozenset(f"{name}({', '.join(row_cells)})" for row_cells in cells)
 
-    def differing(self, one: Played, other: Played) -> list[NodeCollection]:
+    def differing(self, first_run: Played, second_run: Played) -> list[NodeCollection]:
         """Return the compared collections in which two runs end differently."""
-        first, second = self.held(one.end.content), self.held(other.end.content)
+        first, second = self.held(first_run.end.content), self.held(second_run.end.content)
         return [place for place in self.compared if first.get(place) != second.get(place)]
 
 
@@ -116,14 +121,16 @@ def differing_copies(
 ) -> Iterator[Sighting]:
     """Yield the first pair of copies that differ at the end of a run."""
 
-    def describe(one: NodeCollection, other: NodeCollection, runs: Sequence[Replayed]) -> str:
-        first, second = view.at_end(runs[0], one), view.at_end(runs[0], other)
+    def describe(
+        first_place: NodeCollection, second_place: NodeCollection, runs: Sequence[Replayed]
+    ) -> str:
+        first, second = view.at_end(runs[0], first_place), view.at_end(runs[0], second_place)
         if first == second:
             return ""
         if not first - second:
-            one, other, first, second = other, one, second, first
+            first_place, second_place, first, second = second_place, first_place, second, first
         rest = f"has {_listed(second - first)}" if second - first else "does not"
-        return f"{one[0]} has {_listed(first - second)}, but {other[0]} {rest}"
+        return f"{first_place[0]} has {_listed(first - second)}, but {second_place[0]} {rest}"
 
     def unit(nodes: Collection[str], node: str, name: str, row: Row) -> Hashable:
         """Keep a message for both copies, or for neither."""
@@ -146,10 +153,10 @@ def repeated_effects(
     """Yield the first table that a repeated message has changed again."""
 
     def describe(place: NodeCollection, runs: Sequence[Replayed]) -> str:
-        twice, once = (view.at_end(one, place) for one in runs)
+        twice, once = (view.at_end(replayed, place) for replayed in runs)
         return _instead(place[0], twice, once) if twice != once else ""
 
-    for place in [one for one in view.differing(run, serial) if one in tables][:1]:
+    for place in [place for place in view.differing(run, serial) if place in tables][:1]:
         subject = run.script.twice
         yield Sighting(
             "repeated effect", subject, (run, serial), (place,), partial(describe, place)
@@ -166,21 +173,25 @@ def interferences(
     in_both = [place for place in differing[0] if place in differing[1]]
     places = tuple(in_both[:1] or [differing[0][0], differing[1][0]])
     # If both requests win, the two answers say more than the table that both have written.
-    held = [view.held(one.end.content) for one in (run, *serials)]
+    held = [view.held(played.end.content) for played in (run, *serials)]
     gains = [
-        [one for one in some if held[0].get(one, frozenset()) - other.get(one, frozenset())]
-        for some, other in zip(differing, held[1:], strict=True)
+        [
+            place
+            for place in differing_places
+            if held[0].get(place, frozenset()) - other.get(place, frozenset())
+        ]
+        for differing_places, other in zip(differing, held[1:], strict=True)
     ]
     if not any(gains) and not any(place in tables for place in places):
         return  # an output may skip a row that would soon be out of date
-    own = [[one for one in mine if one not in in_both] for mine in gains]
+    own = [[place for place in mine if place not in in_both] for mine in gains]
     if twins := [
         (a, b) for a in own[0] for b in own[1] if a[1] == b[1] and _only_gains(held, a, b)
     ]:
         places = twins[0]
 
     def describe(runs: Sequence[Replayed]) -> str:
-        ends = [[view.at_end(one, place) for place in places] for one in runs]
+        ends = [[view.at_end(replayed, place) for place in places] for replayed in runs]
         if ends[0] in ends[1:]:
             return ""
         if ends[1] == ends[2] and len(places) == 1:
@@ -216,14 +227,21 @@ def torn_request(
     node = names[failed.message.receiver]
     message = failed.message
     held = view.held(run.end.content)
-    untouched = {one: held.get(one, frozenset()) for one in view.compared if one[0] == node}
+    untouched = {
+        compared_place: held.get(compared_place, frozenset())
+        for compared_place in view.compared
+        if compared_place[0] == node
+    }
 
     def describe(runs: Sequence[Replayed]) -> str:
         (replayed,) = runs
         after = view.at_end(replayed, place)
         if after == before or not replayed.has_heard(node, message.collection, message.row):
             return ""
-        if any(view.at_end(replayed, one) != rows for one, rows in untouched.items()):
+        if any(
+            view.at_end(replayed, compared_place) != rows
+            for compared_place, rows in untouched.items()
+        ):
             return ""
         rest = f"never reaches {node}" if failed.is_lost else f"has no effect at {node}"
         return f"{_contrast(place[0], after, before)}, but {message.collection} {rest}"

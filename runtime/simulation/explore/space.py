@@ -113,7 +113,7 @@ class StateSpace:
         if self.cluster.judge is None:
             return None, ()
         claimed, found = self.cluster.judge.follow(claimed, steps)
-        violated = tuple(ReachedViolation("the cluster", *one) for one in found)
+        violated = tuple(ReachedViolation("the cluster", *violation) for violation in found)
         return self._claimed.setdefault(claimed, claimed), violated
 
     def stopped(self, state: GlobalState) -> tuple[str, ...]:

@@ -84,7 +84,9 @@ def _report(
     limits = space.limits
     report: dict[str, Any] = {
         "inserts": [
-            f"{one.node}: {row_text(one.collection, row)}" for one in inserts for row in one.rows
+            f"{insert.node}: {row_text(insert.collection, row)}"
+            for insert in inserts
+            for row in insert.rows
         ],
         "states": len(space.states),
         "steps": space.steps,
@@ -100,8 +102,11 @@ def _report(
             "step": limits.step,
         },
         "violations": [
-            {"what": str(one), "schedule": [str(tick) for tick in schedule_of(space, path).ticks]}
-            for one, path in list(space.violations.items())[:SHOWN]
+            {
+                "what": str(violation),
+                "schedule": [str(tick) for tick in schedule_of(space, path).ticks],
+            }
+            for violation, path in list(space.violations.items())[:SHOWN]
         ],
     }
     pair = next((group for group in logs if len(group) > 1), None)
@@ -116,7 +121,9 @@ def _differ(space: StateSpace, first: ExploredOutcome, second: ExploredOutcome) 
     return {
         "first": _schedule(space, first),
         "second": _schedule(space, second),
-        "differences": [_difference(one) for one in differences(first.content, second.content)],
+        "differences": [
+            _difference(difference) for difference in differences(first.content, second.content)
+        ],
     }
 
 

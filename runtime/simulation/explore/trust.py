@@ -96,7 +96,10 @@ def _derivations(cluster: SimulatedCluster) -> dict[NodeCollection, list[NodeCol
         receivers.setdefault(wire, []).append((member.node, collection.name))
     derived: dict[NodeCollection, list[NodeCollection]] = {}
     for member in cluster.members:
-        wires = {c.name: c.wire or c.name for c in member.program.collections}
+        wires = {
+            collection.name: collection.wire or collection.name
+            for collection in member.program.collections
+        }
         for rule in member.program.rules:
             sends = rule.op == "<~"
             heads = receivers[wires[rule.head]] if sends else [(member.node, rule.head)]

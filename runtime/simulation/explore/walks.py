@@ -95,7 +95,7 @@ class Walker(Explorer):
         timers = zip(self.timers, timers_of(cluster), strict=True)
         self._numbered = {timer for timer, (_, _, is_read) in timers if is_read}
         self._is_timeless = not (self.volatile or self._numbered)
-        self._repeats = bool(self.timers) or any(one.has_standing_sends for one in known[0])
+        self._repeats = bool(self.timers) or any(node.has_standing_sends for node in known[0])
         self._firings: Counter[int] = Counter()
         self._doubled = self.client_rows - self.end_marks if is_doubled else frozenset()
         self._taken: set[int] = set()
@@ -119,10 +119,10 @@ class Walker(Explorer):
             self._deliver(style, faults, chance)
             end = self._rest(Style("oldest", style.share), chance)
             if style.silence is not None:
-                for one_1_ in self.space.nodes:
-                    if not one_1_.reads_the_time:
+                for explored_node in self.space.nodes:
+                    if not explored_node.reads_the_time:
                         continue
-                    node = one_1_.index
+                    node = explored_node.index
                     self._be_silent(node, style.silence)
                 self._deliver(style, NO_FAULTS, chance)
                 end = self._rest(style, chance)
@@ -134,7 +134,7 @@ class Walker(Explorer):
         """Return the collections that have had a row in any walk so far."""
         space = self.space
         states = {pair for state in space.states for pair in enumerate(state.locals)}
-        taken = (m for step in space.came_from if step is not None for m in step[1].taken)
+        taken = (number for step in space.came_from if step is not None for number in step[1].taken)
         arrived = {self.messages[message].collection for message in taken}
         return arrived.union(*(space.nodes[node].filled(state) for node, state in states))
 
@@ -145,8 +145,12 @@ class Walker(Explorer):
         space.states.append(after)
         space.came_from.append((self._at, move))
         self._at = len(space.states) - 1
-        self.violated += ((self._at, one) for one in violated if one.row is not None)
-        if any(one.row is None and "key conflict" not in one.text for one in violated):
+        self.violated += (
+            (self._at, violation) for violation in violated if violation.row is not None
+        )
+        if any(
+            violation.row is None and "key conflict" not in violation.text for violation in violated
+        ):
             raise Unusable
 
     def _deliver(self, style: Style, faults: Faults, chance: random.Random) -> None:
@@ -157,7 +161,10 @@ class Walker(Explorer):
         delayed: set[int | Batch] = {*self.inserts}
         for age in range(MOVES):
             state = self.space.states[self._at]
-            locals_ = [one.states[n] for one, n in zip(self.space.nodes, state.locals, strict=True)]
+            locals_ = [
+                node.states[local]
+                for node, local in zip(self.space.nodes, state.locals, strict=True)
+            ]
             running = [node for node, local in enumerate(locals_) if not local.stopped]
             awake = [node for node in running if locals_[node].again]
             under_way = running if state.flying or state.queues else ()
@@ -175,12 +182,12 @@ class Walker(Explorer):
                 is_cut = True
             elif chance.random() < style.noise:
                 self._disturb(chance.choice(running), chance)
-            elif style.delay and (late := [one for one in waiting if one[1] not in delayed]):
+            elif style.delay and (late := [entry for entry in waiting if entry[1] not in delayed]):
                 delayed.update(parcel for _, parcel in late)
                 for node in dict(late):
                     self._be_silent(node, style.delay)
             else:
-                node, parcel = min(waiting, key=lambda one: ranks[one[1]])
+                node, parcel = min(waiting, key=lambda entry: ranks[entry[1]])
                 del ranks[parcel]
                 if self._is_lossy(parcel, faults, is_cut) and chance.random() < 0.5:
                     self._go(taking(node, (parcel,))._replace(lost=True))
@@ -213,11 +220,13 @@ class Walker(Explorer):
             self._go(taking(node, (first,)))
             return
         arriving = self._arriving(self.space.states[self._at], node)
-        taken = tuple(one for one in arriving if one == first or chance.random() < style.share)
+        taken = tuple(
+            number for number in arriving if number == first or chance.random() < style.share
+        )
         if chance.random() < style.noise:
-            repeated = (one for one in self._repeated(node) if chance.random() < 0.7)
+            repeated = (number for number in self._repeated(node) if chance.random() < 0.7)
             taken = tuple(sorted({*taken, *map(self._fired, repeated)}))
-        kept = {one for one in taken if one in self._doubled and one not in self._taken}
+        kept = {number for number in taken if number in self._doubled and number not in self._taken}
         if self._can_arrive_twice(first):
             if chance.random() < style.noise or (style.is_twice and first not in self._taken):
                 kept.add(first)
@@ -253,8 +262,18 @@ class Walker(Explorer):
     def _repeated(self, node: int) -> list[int]:
         """Return the messages that a node gets repeatedly: its timers, and standing sends to it."""
         state = self.space.states[self._at]
-        standing = (m for n in range(len(state.locals)) for m in self._local(state, n).standing)
-        return sorted({m for m in (*standing, *self.timers) if self.messages[m].receiver == node})
+        standing = (
+            number
+            for index in range(len(state.locals))
+            for number in self._local(state, index).standing
+        )
+        return sorted(
+            {
+                number
+                for number in (*standing, *self.timers)
+                if self.messages[number].receiver == node
+            }
+        )
 
     def _fired(self, message: int) -> int:
         """If `message` is a timer whose firing number a rule reads, return its next firing.

@@ -75,8 +75,8 @@ class WitnessTick:
         if self.again:
             line += f" ({self._some(self.again)} will arrive again)"
         if self.rejected:
-            keyed = " and ".join(dict.fromkeys(one.keyed for one in self.rejected))
-            rows = [(one.collection, one.row) for one in self.rejected]
+            keyed = " and ".join(dict.fromkeys(conflict.keyed for conflict in self.rejected))
+            rows = [(conflict.collection, conflict.row) for conflict in self.rejected]
             line += f" (a key conflict in {keyed} rejects {self._some(rows)})"
         if self.sent:
             line += " and sends " + ", ".join(
@@ -105,8 +105,8 @@ class WitnessSchedule:
 
     def inputs(self, inserts: Sequence[Insert]) -> tuple[str, ...]:
         """Return those of the `inserts` that arrive in this schedule, as text."""
-        taken = [(tick.node, *one) for tick in self.ticks for one in tick.taken]
-        rows = ((one.node, one.collection, row) for one in inserts for row in one.rows)
+        taken = [(tick.node, *message) for tick in self.ticks for message in tick.taken]
+        rows = ((insert.node, insert.collection, row) for insert in inserts for row in insert.rows)
         return tuple(row_text(*row[1:]) for row in rows if row in taken)
 
     def before(self, ends: Collection[str], inserts: Sequence[Insert] = ()) -> WitnessSchedule:
@@ -115,7 +115,9 @@ class WitnessSchedule:
         Ticks that take one of the `inserts` are kept, too.  So are crashes, because a crash can end
         a standing send.
         """
-        inputs = {(one.node, one.collection, row) for one in inserts for row in one.rows}
+        inputs = {
+            (insert.node, insert.collection, row) for insert in inserts for row in insert.rows
+        }
         nodes = {*ends}
         read: set[tuple[str, str, Row]] = set()
         kept: list[WitnessTick] = []
@@ -131,7 +133,11 @@ class WitnessSchedule:
     def senders_unlike(self, other: WitnessSchedule) -> set[str]:
         """Return the nodes that send a message here, but never in the `other` schedule."""
         sent = {(tick.node, message) for tick in other.ticks for message in tick.sent}
-        return {one.node for one in self.ticks if any((one.node, m) not in sent for m in one.sent)}
+        return {
+            tick.node
+            for tick in self.ticks
+            if any((tick.node, message) not in sent for message in tick.sent)
+        }
 
 
 @dataclass(frozen=True, slots=True)
@@ -168,7 +174,7 @@ class Witness:
             self.inserts,
             first,
             second,
-            tuple(one for one in self.differences if one.node == node),
+            tuple(difference for difference in self.differences if difference.node == node),
         )
 
 
@@ -202,7 +208,11 @@ def find_witness(
     workloads = [inserts] if inserts is not None else list(small_workloads(cluster))
     # Two orders explain a race better than a duplicated message does, so try without duplicates
     # first.
-    attempts = [(n, one) for n in dict.fromkeys((0, limits.duplicates)) for one in workloads]
+    attempts = [
+        (duplicates, workload)
+        for duplicates in dict.fromkeys((0, limits.duplicates))
+        for workload in workloads
+    ]
     witness: Witness | None = None
     for duplicates, workload in attempts:
         witness = search.witness(workload, duplicates)
@@ -243,7 +253,7 @@ class _Search:
         self.most_outcomes = max(self.most_outcomes, len(found))
         self.complete = self.complete and not space.bounded
         witnesses = (witness_among(space, found, inserts, wanted) for wanted in self._groups)
-        return next((one for one in witnesses if one is not None), None)
+        return next((witness for witness in witnesses if witness is not None), None)
 
     def has_witness(self, inserts: Sequence[Insert], duplicates: int) -> bool:
         """Return whether some schedules of an input end differently."""
@@ -333,15 +343,15 @@ def schedule_of(
         ticks.append(
             WitnessTick(
                 space.nodes[move.node].name,
-                tuple((messages[n].collection, messages[n].row) for n in move.taken),
-                tuple((messages[n].collection, messages[n].row) for n in move.kept),
+                tuple((messages[number].collection, messages[number].row) for number in move.taken),
+                tuple((messages[number].collection, messages[number].row) for number in move.kept),
                 tuple(
                     (
-                        space.nodes[messages[n].receiver].name,
-                        messages[n].collection,
-                        messages[n].row,
+                        space.nodes[messages[number].receiver].name,
+                        messages[number].collection,
+                        messages[number].row,
                     )
-                    for n in sent
+                    for number in sent
                 ),
                 move.crash,
                 move.lost,
@@ -356,8 +366,11 @@ def differences(first: Content, second: Content) -> Iterator[OutcomeDifference]:
     rows_of_first = {(node, name): rows for node, name, rows in first}
     rows_of_second = {(node, name): rows for node, name, rows in second}
     for key in sorted(rows_of_first.keys() | rows_of_second.keys()):
-        one, other = rows_of_first.get(key, ()), rows_of_second.get(key, ())
-        only_first, only_second = _without(one, other), _without(other, one)
+        first_rows, second_rows = rows_of_first.get(key, ()), rows_of_second.get(key, ())
+        only_first, only_second = (
+            _without(first_rows, second_rows),
+            _without(second_rows, first_rows),
+        )
         if only_first or only_second:
             yield OutcomeDifference(*key, only_first, only_second)
 

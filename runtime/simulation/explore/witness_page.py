@@ -90,10 +90,10 @@ def _schedules(witness: Witness) -> list[str]:
 
 def _differences(witness: Witness) -> list[str]:
     rows = [
-        f"<tr><td>{html.escape(f'{one.collection} at {one.node}')}</td>"
-        f"<td>{_rows(one.collection, one.first)}</td>"
-        f"<td>{_rows(one.collection, one.second)}</td></tr>"
-        for one in witness.differences
+        f"<tr><td>{html.escape(f'{difference.collection} at {difference.node}')}</td>"
+        f"<td>{_rows(difference.collection, difference.first)}</td>"
+        f"<td>{_rows(difference.collection, difference.second)}</td></tr>"
+        for difference in witness.differences
     ]
     head = "<tr><th>collection</th><th>only in the first</th><th>only in the second</th></tr>"
     return [f"<table>{head}{''.join(rows)}</table>"]
@@ -106,7 +106,14 @@ def _rows(collection: str, rows: Sequence[Row]) -> str:
 def first_difference(witness: Witness) -> int:
     """Return the number of the first tick in which the schedules differ, or -1."""
     pairs = zip_longest(witness.first.ticks, witness.second.ticks)
-    return next((number for number, (one, other) in enumerate(pairs) if one != other), -1)
+    return next(
+        (
+            number
+            for number, (first_tick, second_tick) in enumerate(pairs)
+            if first_tick != second_tick
+        ),
+        -1,
+    )
 
 
 def _drawing(schedule: WitnessSchedule, nodes: Sequence[str], part: int) -> str:

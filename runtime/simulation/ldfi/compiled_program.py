@@ -65,13 +65,13 @@ def compile_program(program: ir.Program) -> CompiledProgram:
     for fact in program.facts:
         at = facts.setdefault(fact.at or 1, {})
         at.setdefault(fact.collection, {}).update(dict.fromkeys(fact.rows))
-    atoms = [part for one in compiled for part in one.rule.body if isinstance(part, ir.Atom)]
+    atoms = [part for rule in compiled for part in rule.rule.body if isinstance(part, ir.Atom)]
     provided = {rule.head for rule in program.rules if is_provided(rule)}
     return CompiledProgram(
         program,
-        tuple(_strata(program, [one for one in compiled if one.rule.op == "<="])),
-        tuple(one for one in compiled if one.rule.op == "<+"),
-        tuple(one for one in compiled if one.rule.op == "<~"),
+        tuple(_strata(program, [rule for rule in compiled if rule.rule.op == "<="])),
+        tuple(rule for rule in compiled if rule.rule.op == "<+"),
+        tuple(rule for rule in compiled if rule.rule.op == "<~"),
         facts,
         tuple(name for name, kind in kinds.items() if kind == "roster"),
         kinds.get(ir.CRASH) == "const" and any(atom.collection == ir.CRASH for atom in atoms),
@@ -82,7 +82,7 @@ def compile_program(program: ir.Program) -> CompiledProgram:
 def _strata(program: ir.Program, rules: Sequence[CompiledRule]) -> Iterator[Stratum]:
     """Yield the rules of one tick in the order in which they must run."""
     for group in strata(program):
-        inside = tuple(one for one in rules if one.rule.head in group)
-        recursive = any(atom.collection in group for one in inside for atom in one.positive)
+        inside = tuple(rule for rule in rules if rule.rule.head in group)
+        recursive = any(atom.collection in group for rule in inside for atom in rule.positive)
         if inside:
             yield Stratum(inside, recursive)

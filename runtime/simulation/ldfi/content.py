@@ -59,7 +59,9 @@ class TickContent(Generic[Mark]):
             return [values] if values in self.rows(atom.collection, atom.at) else []
         if not values:
             return self.rows(atom.collection, atom.at)
-        columns = tuple(n for n, arg in enumerate(atom.args) if not isinstance(arg, ir.Wild))
+        columns = tuple(
+            position for position, arg in enumerate(atom.args) if not isinstance(arg, ir.Wild)
+        )
         key = values[0] if len(values) == 1 else values
         return self.by(atom.collection, atom.at, columns).get(key, ())
 

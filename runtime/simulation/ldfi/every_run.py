@@ -209,7 +209,11 @@ class EveryRun:
             yield from self._clock(time)
 
     def _clock(self, time: int) -> Iterator[tuple[Fact, int]]:
-        arity = next(len(c.columns) for c in self.code.program.collections if c.name == ir.CLOCK)
+        arity = next(
+            len(collection.columns)
+            for collection in self.code.program.collections
+            if collection.name == ir.CLOCK
+        )
         for sender, receiver in product(self.bounds.nodes, repeat=2):
             arrives = self.faults.arrives(sender, receiver, time)
             silent = FALSE
@@ -322,7 +326,9 @@ class EveryRun:
 
         def rows(rule: CompiledRule, content: Content) -> list[Row]:
             matches = self._possible(rule, tick, content)
-            return [one.head for one in matches if self._matched(rule, one, tick, heads) != FALSE]
+            return [
+                match.head for match in matches if self._matched(rule, match, tick, heads) != FALSE
+            ]
 
         rounds = 0
         while True:
@@ -367,7 +373,7 @@ class EveryRun:
             for chosen in product(*results):
                 plain = iter(group)
                 computed = iter(chosen)
-                literal = self.gates.all_of(one for _, one in chosen)
+                literal = self.gates.all_of(choice for _, choice in chosen)
                 row = tuple(
                     next(computed)[0] if isinstance(arg, ir.Aggregate) else next(plain)
                     for arg in rule.rule.args

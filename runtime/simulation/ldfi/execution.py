@@ -194,7 +194,11 @@ class _Execution:
 
     def clock_rows(self, time: int) -> Iterable[Row]:
         """Yield the rows of Molly's relation `clock`: when a message that is sent now arrives."""
-        arity = next(len(c.columns) for c in self.code.program.collections if c.name == ir.CLOCK)
+        arity = next(
+            len(collection.columns)
+            for collection in self.code.program.collections
+            if collection.name == ir.CLOCK
+        )
         for sender in self.bounds.nodes:
             if self.bounds.mode == "frozen" and self.crashed.get(sender, NEVER) <= time:
                 continue

@@ -55,7 +55,12 @@ def _fault_sets(bounds: FaultBounds) -> Iterator[FaultSet]:
 
 def _that_matter(faults: FaultSet, bounds: FaultBounds) -> FaultSet:
     """Leave out the losses of messages that a crash stops anyway."""
-    silent = {(c.node, tick) for c in faults if isinstance(c, Crash) for tick in _from(c, bounds)}
+    silent = {
+        (fault.node, tick)
+        for fault in faults
+        if isinstance(fault, Crash)
+        for tick in _from(fault, bounds)
+    }
     deaf = silent if bounds.mode == "frozen" else set()
     return frozenset(
         fault

@@ -78,7 +78,11 @@ def crash_times(faults: FaultSet) -> dict[str, int]:
 
 def losses(faults: FaultSet) -> set[tuple[str, str, int]]:
     """Return the losses as (sender, receiver, tick)."""
-    return {(f.sender, f.receiver, f.time) for f in faults if isinstance(f, Omission)}
+    return {
+        (fault.sender, fault.receiver, fault.time)
+        for fault in faults
+        if isinstance(fault, Omission)
+    }
 
 
 def as_data(faults: FaultSet) -> list[dict[str, object]]:

@@ -147,7 +147,7 @@ class _Builder:
         if "<+-" in operators:
             keys = (
                 _HERE,
-                *(ir.Var(c.name) if c.key else ir.Wild() for c in table.columns),
+                *(ir.Var(column.name) if column.key else ir.Wild() for column in table.columns),
             )
             body.append(ir.Atom(f"{name}@replace", keys, negated=True, span=table.span))
             self.helper_collection(name, "replace")
@@ -181,14 +181,16 @@ class _Builder:
 
     def inserts(self, inserts: Sequence[Insert]) -> None:
         """Add the rows that clients insert, at the first tick."""
-        for one in inserts:
-            if one.collection != ir.CRASH:
-                rows = [(one.node, *row) for row in one.rows]
-                self.given(self.names[one.node, one.collection], rows, 1)
+        for insert in inserts:
+            if insert.collection != ir.CRASH:
+                rows = [(insert.node, *row) for row in insert.rows]
+                self.given(self.names[insert.node, insert.collection], rows, 1)
 
 
 def _kind_of(program: ir.Program, collection: str) -> str:
-    return next(one.kind for one in program.collections if one.name == collection)
+    return next(
+        declaration.kind for declaration in program.collections if declaration.name == collection
+    )
 
 
 @dataclass
@@ -248,7 +250,11 @@ class _Translator:
             left = self.expression(expression.left, span)
             return ir.Binary(expression.op, left, self.expression(expression.right, span))
         if isinstance(expression, ir.Size) and isinstance(expression.of, str):
-            roster = next(c for c in self.program.collections if c.name == expression.of)
+            roster = next(
+                collection
+                for collection in self.program.collections
+                if collection.name == expression.of
+            )
             return ir.Const(len(self.cluster.rosters[roster.role]))
         raise _refused(span, f"{type(expression).__name__.lower()} expressions")
 

@@ -19,7 +19,7 @@ from bloomish.runtime.simulation.world.stated import POST, PRE
 
 def check_specification(program: ir.Program) -> None:
     """Raise ProgramError unless `pre` and `post` exist with the same number of columns."""
-    arities = {c.name: len(c.columns) for c in program.collections}
+    arities = {collection.name: len(collection.columns) for collection in program.collections}
     for name in (PRE, POST):
         if name not in arities:
             raise ProgramError(
@@ -41,10 +41,12 @@ def judged_by(cluster: SimulatedCluster) -> tuple[str, ...]:
     These are all `invariant` and `eventually` collections, and `post` if there is a `pre` too.
     Raise ProgramError if `pre` and `post` cannot be compared.
     """
-    names = dict.fromkeys(c.name for _, c in cluster.collections("invariant", "eventually"))
+    names = dict.fromkeys(
+        collection.name for _, collection in cluster.collections("invariant", "eventually")
+    )
     specified: set[str] = set()
     for member in cluster.members:
-        here = {c.name for c in member.program.collections} & {PRE, POST}
+        here = {collection.name for collection in member.program.collections} & {PRE, POST}
         if len(here) == 2:
             check_specification(member.program)
         specified |= here

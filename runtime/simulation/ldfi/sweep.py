@@ -165,14 +165,18 @@ class _Sweep:
         self.nodes, self.registry = explored_nodes(self.cluster, evaluator=self.evaluator)
         self.names = tuple(node.name for node in self.nodes)
         self.inputs = [
-            {c.name for c in node.member.program.collections if c.kind == "input"}
+            {
+                collection.name
+                for collection in node.member.program.collections
+                if collection.kind == "input"
+            }
             for node in self.nodes
         ]
         self.judged = [
             [
-                c.name
-                for c in node.member.program.collections
-                if c.kind == "eventually" or c.name in (PRE, POST)
+                collection.name
+                for collection in node.member.program.collections
+                if collection.kind == "eventually" or collection.name in (PRE, POST)
             ]
             for node in self.nodes
         ]
@@ -264,7 +268,7 @@ class _Sweep:
     def node_ticks(self, state: SweepState, receiver: int, time: int) -> list[NodeTick]:
         """Return the different ticks that a node can have now, depending on what is lost."""
         arriving = self.arriving(state, receiver)
-        senders = [s for s, numbers in arriving.items() if numbers and s != receiver]
+        senders = [sender for sender, numbers in arriving.items() if numbers and sender != receiver]
         if time - 1 >= self.bounds.eff:
             senders = []  # nothing is lost any more
         ticks = (
@@ -278,7 +282,7 @@ class _Sweep:
         """Return the messages that a node gets from each sender, unless they are lost."""
         messages = self.registry.messages
         arriving = {
-            sender: tuple(n for n in numbers if messages[n].receiver == receiver)
+            sender: tuple(number for number in numbers if messages[number].receiver == receiver)
             for sender, numbers in enumerate(state.flying)
         }
         for batch in heads(state.queues, receiver):
@@ -298,8 +302,15 @@ class _Sweep:
         local = state.locals[receiver]
         if self.bounds.mode == "frozen" and receiver in state.down:
             return NodeTick(local, taken=tuple(heads(state.queues, receiver)))
-        arrived = {n for s, numbers in arriving.items() if s not in silenced for n in numbers}
-        taken = tuple(one for one in heads(state.queues, receiver) if one.sender not in silenced)
+        arrived = {
+            number
+            for sender, numbers in arriving.items()
+            if sender not in silenced
+            for number in numbers
+        }
+        taken = tuple(
+            batch for batch in heads(state.queues, receiver) if batch.sender not in silenced
+        )
         lost = tuple((sender, receiver) for sender in silenced)
         first = NodeStep(local, ())
         if time == 1:
@@ -346,7 +357,10 @@ class _Sweep:
         node.evaluator.restore(node.states[local].snapshot)
         messages = (self.registry.messages[number] for number in arrivals)
         try:
-            node.tick([(m.collection, m.row) for m in messages], EPOCH + node.states[local].number)
+            node.tick(
+                [(message.collection, message.row) for message in messages],
+                EPOCH + node.states[local].number,
+            )
         except UnrecoverableTick:
             return local  # `tick` has reported the violation
         rows = tuple(
@@ -433,7 +447,9 @@ class _Sweep:
             before = states[-1]
             ticks = []
             for receiver, name in enumerate(self.names):
-                silenced = [n for n, one in enumerate(self.names) if (one, name, time - 1) in lost]
+                silenced = [
+                    index for index, node in enumerate(self.names) if (node, name, time - 1) in lost
+                ]
                 arriving = self.arriving(before, receiver)
                 ticks.append(self.tick(before, receiver, arriving, silenced, time))
                 if violated is not None:
@@ -449,7 +465,9 @@ class _Sweep:
             sent = []
             flying = [*enumerate(state.flying)]
             for receiver in range(len(self.nodes) if time < self.bounds.eot else 0):
-                flying += ((one.sender, one.messages) for one in heads(state.queues, receiver))
+                flying += (
+                    (batch.sender, batch.messages) for batch in heads(state.queues, receiver)
+                )
             for sender, numbers in flying:
                 for number in numbers:
                     message = self.registry.messages[number]

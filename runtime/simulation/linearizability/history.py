@@ -191,7 +191,7 @@ def parse_history(lines: Iterable[str], name: str = "history") -> History:
             notes.append((number, HistoryNote(time, str(fields.get("text", "")))))
         elif _injects_faults(fields, clients):
             said = (fields.get(key) for key in ("process", "f", "value"))
-            text = " ".join(str(one) for one in said if one is not None)
+            text = " ".join(str(part) for part in said if part is not None)
             notes.append((number, HistoryNote(time, text)))
         else:
             jepsen = jepsen or "index" in fields
@@ -221,12 +221,14 @@ def with_keys(events: list[tuple[int, HistoryEvent]]) -> list[tuple[int, History
     def is_pair(value: Any) -> bool:
         return isinstance(value, list) and len(value) == 2
 
-    asked = [one.value for _, one in events if (one.type, one.f) == ("invoke", "read")]
-    if not asked or not all(is_pair(one.value) and one.key is None for _, one in events):
+    asked = [event.value for _, event in events if (event.type, event.f) == ("invoke", "read")]
+    if not asked or not all(is_pair(event.value) and event.key is None for _, event in events):
         return events
     if any(value[1] is not None for value in asked):
         return events
-    return [(line, replace(one, key=one.value[0], value=one.value[1])) for line, one in events]
+    return [
+        (line, replace(event, key=event.value[0], value=event.value[1])) for line, event in events
+    ]
 
 
 def _without_echo(operation: ClientOperation) -> ClientOperation:

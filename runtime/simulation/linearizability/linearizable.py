@@ -229,8 +229,12 @@ class OrderSearch:
         With `until`, only the history before that line counts.  Operations that are answered later
         then have an unknown outcome.  The answer of `doubted` is not used to rule out states.
         """
-        begun = [one for one in operations if until is None or one.begin < until]
-        known = [(one, effect) for one in begun if (effect := model.effect(one)) is not None]
+        begun = [operation for operation in operations if until is None or operation.begin < until]
+        known = [
+            (operation, effect)
+            for operation in begun
+            if (effect := model.effect(operation)) is not None
+        ]
         ended = [pair for pair in known if _is_answered(pair[0], until)]
         ended.sort(key=lambda pair: pair[0].end or 0)
         never_ended = [pair for pair in known if not _is_answered(pair[0], until)]
@@ -243,11 +247,11 @@ class OrderSearch:
         """The operations that never ended, in the order of their invocations."""
         self.effects: list[Effect] = [effect for _, effect in ended + never_ended]
         self.order: tuple[ClientOperation, ...] = ()
-        trusted = [one for one in self.completed if one is not doubted]
+        trusted = [operation for operation in self.completed if operation is not doubted]
         self._possible = (model.possible or _anything)(trusted)
         self._concurrent = _concurrent_operations(self.completed)
-        begins = [one.begin for one in self.open]
-        self._open_by = [bisect_left(begins, one.end or 0) for one in self.completed]
+        begins = [operation.begin for operation in self.open]
+        self._open_by = [bisect_left(begins, operation.end or 0) for operation in self.completed]
         """For each answer, the number of open operations that were invoked before it."""
         self._farthest = 0
         self._dead_ends: dict[ObjectState, DeadEnd] = {}
@@ -287,7 +291,10 @@ class OrderSearch:
                     first += 1
             placed = operations[choice]
             if first == count:
-                self.order = (*(one.placed for one in stack if one.placed), placed)
+                self.order = (
+                    *(open_frame.placed for open_frame in stack if open_frame.placed),
+                    placed,
+                )
                 return "yes"
             earlier = seen.setdefault((first, mask, after), [])
             if any(subset & used == subset for subset in earlier):
@@ -326,7 +333,9 @@ class OrderSearch:
         if frame.first < self._farthest or frame.state in self._dead_ends:
             return
         if len(self._dead_ends) < EXAMPLES:
-            order = tuple(one.placed for one in stack[-SHOWN_OPERATIONS:] if one.placed)
+            order = tuple(
+                open_frame.placed for open_frame in stack[-SHOWN_OPERATIONS:] if open_frame.placed
+            )
             self._dead_ends[frame.state] = DeadEnd(
                 self.model.show(frame.state), order, len(stack) - 1
             )
@@ -336,7 +345,7 @@ class OrderSearch:
         operation = self.completed[self._farthest]
         concurrent = [self.completed[number] for number in self._concurrent[self._farthest][1:]]
         concurrent += self.open[: self._open_by[self._farthest]]
-        concurrent.sort(key=lambda one: one.begin)
+        concurrent.sort(key=lambda candidate: candidate.begin)
         return Contradiction(operation, tuple(concurrent), tuple(self._dead_ends.values()))
 
 

@@ -76,7 +76,7 @@ class ObjectModel:
             return self.operations[operation.f](operation)
         except KeyError:
             known = ", ".join(self.operations)
-            others = [name for name, one in MODELS.items() if operation.f in one.operations]
+            others = [name for name, model in MODELS.items() if operation.f in model.operations]
             fix = f"\n  help: write --model {' or --model '.join(others)}" if others else ""
             raise InvalidOperation(
                 f"line {operation.begin}: a {self.name} has no operation {operation.f!r}; "
@@ -241,10 +241,12 @@ def _prefixes(
 
     def possible(operations: Sequence[ClientOperation]) -> Callable[[Any], bool]:
         answers = [
-            parsed(one.answer) if one.f == "read" else _answered_state(one, parsed)
-            for one in operations
+            parsed(operation.answer)
+            if operation.f == "read"
+            else _answered_state(operation, parsed)
+            for operation in operations
         ]
-        longest = max((one for one in answers if one is not None), key=len, default=None)
+        longest = max((answer for answer in answers if answer is not None), key=len, default=None)
         if longest is None:
             return lambda state: True
         length = len(longest)
@@ -352,7 +354,7 @@ SET = ObjectModel(
     lambda state: "{" + ", ".join(sorted(state)) + "}",
 )
 
-MODELS = {one.name: one for one in (REGISTER, ONCE, LOCK, LIST, TEXT, COUNTER, SET)}
+MODELS = {model.name: model for model in (REGISTER, ONCE, LOCK, LIST, TEXT, COUNTER, SET)}
 
 
 def fitting_model(operations: Sequence[ClientOperation]) -> str:

@@ -70,8 +70,8 @@ def _contradiction_lines(contradiction: Contradiction) -> Iterator[str]:
     yield "  this answer does not fit:"
     yield f"    {operation_text(operation)}"
     yield "  other operations that could have taken effect before it:"
-    for one in contradiction.concurrent[:MOST_CONCURRENT]:
-        yield f"    {operation_text(one)}"
+    for concurrent_operation in contradiction.concurrent[:MOST_CONCURRENT]:
+        yield f"    {operation_text(concurrent_operation)}"
     if not contradiction.concurrent:
         yield "    none"
     elif len(contradiction.concurrent) > MOST_CONCURRENT:
@@ -80,8 +80,8 @@ def _contradiction_lines(contradiction: Contradiction) -> Iterator[str]:
         yield f"  a valid order up to there leaves the state {_short(end.state)}:"
         if end.placed > len(end.order):
             yield f"    ... ({end.placed - len(end.order):,} earlier operations)"
-        for one in end.order:
-            yield f"    {operation_text(one)}"
+        for ordered_operation in end.order:
+            yield f"    {operation_text(ordered_operation)}"
 
 
 def operation_text(operation: ClientOperation) -> str:
@@ -109,8 +109,8 @@ def as_data(judgement: HistoryJudgement, property_: str, model: str) -> dict[str
         "property": property_,
         "model": model,
         "verdict": judgement.verdict,
-        "operations": sum(one.operations for one in judgement.keys),
-        "open": sum(one.open for one in judgement.keys),
+        "operations": sum(key_judgement.operations for key_judgement in judgement.keys),
+        "open": sum(key_judgement.open for key_judgement in judgement.keys),
         "states": judgement.states,
         "seconds": round(judgement.seconds, 3),
         "keys": [_key_data(key) for key in judgement.keys],
@@ -129,12 +129,12 @@ def _key_data(judgement: KeyJudgement) -> dict[str, Any]:
         data["trouble"] = {
             "line": contradiction.operation.end,
             "operation": _operation_data(contradiction.operation),
-            "beside": [_operation_data(one) for one in contradiction.concurrent],
+            "beside": [_operation_data(operation) for operation in contradiction.concurrent],
             "dead_ends": [
                 {
                     "state": end.state,
                     "placed": end.placed,
-                    "last": [_operation_data(one) for one in end.order],
+                    "last": [_operation_data(operation) for operation in end.order],
                 }
                 for end in contradiction.dead_ends
             ],

@@ -76,14 +76,14 @@ def sequentially_consistent(
     if stronger.verdict == "yes":
         return stronger
     budget = SearchBudget(states, seconds - stronger.seconds, stronger.states)
-    executed = [one for one in history.operations if one.outcome != "fail"]
+    executed = [operation for operation in history.operations if operation.outcome != "fail"]
     search = _Search(executed, model)
     verdict = search.run(model.first(initial), budget)
     judged = KeyJudgement(
         None,
         verdict,
         len(executed),
-        sum(one.outcome == "open" for one in executed),
+        sum(operation.outcome == "open" for operation in executed),
         search.order if verdict == "yes" else (),
         search.contradiction() if verdict == "no" else None,
     )
@@ -95,11 +95,11 @@ class _Search:
         self.model = model
         self.keys: dict[str, int] = {}
         lanes: dict[int | str, list[_ProcessStep]] = {}
-        for one in operations:
-            effect = model.effect(one)
-            key = self.keys.setdefault(json_text(one.key), len(self.keys))
+        for operation in operations:
+            effect = model.effect(operation)
+            key = self.keys.setdefault(json_text(operation.key), len(self.keys))
             if effect is not None:
-                lanes.setdefault(one.process, []).append(_ProcessStep(one, effect, key))
+                lanes.setdefault(operation.process, []).append(_ProcessStep(operation, effect, key))
         self.lanes = list(lanes.values())
         # An operation of unknown outcome is the last one of its process, and may never take effect.
         self.ends = tuple(len(lane) - (lane[-1].operation.outcome == "open") for lane in self.lanes)
@@ -123,7 +123,9 @@ class _Search:
         while stack:
             frame = stack[-1]
             if all(at >= end for at, end in zip(frame.positions, self.ends, strict=True)):
-                self.order = tuple(one.placed.operation for one in stack if one.placed)
+                self.order = tuple(
+                    open_frame.placed.operation for open_frame in stack if open_frame.placed
+                )
                 return "yes"
             if not frame.choices:
                 self._note(stack)
@@ -183,7 +185,11 @@ class _Search:
             shown = "; ".join(
                 f"{key}: {self.model.show(frame.states[place])}" for key, place in self.keys.items()
             )
-            order = tuple(one.placed.operation for one in stack[-SHOWN_OPERATIONS:] if one.placed)
+            order = tuple(
+                open_frame.placed.operation
+                for open_frame in stack[-SHOWN_OPERATIONS:]
+                if open_frame.placed
+            )
             self._stuck = (frame, DeadEnd(shown, order, len(stack) - 1))
 
     def contradiction(self) -> Contradiction:

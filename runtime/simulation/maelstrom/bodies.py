@@ -74,7 +74,10 @@ class Bodies:
     def _json(self, value: Any, type_: ir.Type) -> object:
         """Return a value as JSON.  Unlike in rows, a map becomes an object."""
         if isinstance(type_, ir.TupleOf):
-            return [self._json(item, one) for item, one in zip(value, type_.items, strict=True)]
+            return [
+                self._json(item, item_type)
+                for item, item_type in zip(value, type_.items, strict=True)
+            ]
         if isinstance(type_, ir.Lattice):
             if type_.name not in ARITY:
                 return self._json(value, self._carriers[type_.name])

@@ -32,7 +32,11 @@ def each_kind_succeeds(run: Run) -> Iterator[str]:
     """Each kind of request succeeds at least once."""
     for kind in dict.fromkeys(operation.f for operation in run.operations):
         if not run.answered(kind):
-            errors = [one.answer["text"] for one in run.of(kind) if one.answer is not None]
+            errors = [
+                operation.answer["text"]
+                for operation in run.of(kind)
+                if operation.answer is not None
+            ]
             yield f"no `{kind}` has succeeded: {errors[-1] if errors else 'there is no answer'}"
 
 
@@ -46,9 +50,9 @@ def echoes(run: Run) -> Iterator[str]:
 def unique_ids(run: Run) -> Iterator[str]:
     """No id is given twice."""
     ids = Counter(json_text(operation.answer["id"]) for operation in run.answered("generate"))
-    for one, times in ids.items():
+    for given_id, times in ids.items():
         if times > 1:
-            yield f"the id {one} was given {times} times"
+            yield f"the id {given_id} was given {times} times"
 
 
 def keeps_elements(add: str, element: str, elements: str) -> Check:
@@ -87,7 +91,8 @@ def same_logs(run: Run) -> Iterator[str]:
     """Check that each offset has one message, and that no message is skipped by a poll or lost."""
     logs: dict[tuple[str, int], Any] = {}
     entries = [
-        (one.value["key"], one.answer["offset"], one.value["msg"]) for one in run.answered("send")
+        (operation.value["key"], operation.answer["offset"], operation.value["msg"])
+        for operation in run.answered("send")
     ]
     polls = [operation.answer["msgs"] for operation in run.answered("poll")]
     for messages in (*polls, *(answer["msgs"] for answer in run.final)):
@@ -132,8 +137,12 @@ def _on_register(operation: ClientOperation) -> ClientOperation:
 def strictly_serializable(run: Run) -> Iterator[str]:
     """Each transaction takes effect at one moment between its request and its answer."""
     operations = tuple(
-        replace(one, value=one.value["txn"], answer=one.answer and one.answer.get("txn"))
-        for one in run.operations
+        replace(
+            operation,
+            value=operation.value["txn"],
+            answer=operation.answer and operation.answer.get("txn"),
+        )
+        for operation in run.operations
     )
     yield from report_lines(linearizable(History(operations), STORE))
 

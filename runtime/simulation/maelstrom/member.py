@@ -91,7 +91,11 @@ class Member:
             program,
             externals,
             node=name,
-            rosters={c.role: nodes for c in program.collections if c.kind == "roster"},
+            rosters={
+                collection.role: nodes
+                for collection in program.collections
+                if collection.kind == "roster"
+            },
             seed=seed,
             which=evaluator,
         )

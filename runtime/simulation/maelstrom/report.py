@@ -38,13 +38,17 @@ def phase_reports(done: Run) -> Iterator[PhaseReport]:
     operations = done.operations
     ends = [0, *(phase.end for phase in done.phases)]
     for phase, (begin, end) in zip(done.phases, pairwise(ends), strict=True):
-        here = [one for one in operations if begin <= one.began < end]
-        ended = [one for one in here if one.ended is not None and one.ended < end]
-        times = [one.ended - one.began for one in ended if one.ended is not None]
+        here = [operation for operation in operations if begin <= operation.began < end]
+        ended = [
+            operation for operation in here if operation.ended is not None and operation.ended < end
+        ]
+        times = [
+            operation.ended - operation.began for operation in ended if operation.ended is not None
+        ]
         yield PhaseReport(
             phase.name,
             len(here),
-            len({one.node for one in ended if one.began > (begin + end) / 2}),
+            len({operation.node for operation in ended if operation.began > (begin + end) / 2}),
             median(times) / 1e9 if times else None,
             phase.messages / max(1, len(here)),
         )
@@ -58,9 +62,16 @@ def seconds_until_known(done: Run) -> Sequence[float]:
     whole = done.phases[0].end
 
     def within(operations: Sequence[ClientOperation]) -> list[ClientOperation]:
-        return [one for one in operations if one.ended is not None and one.ended < whole]
+        return [
+            operation
+            for operation in operations
+            if operation.ended is not None and operation.ended < whole
+        ]
 
-    reads = [(one.began, set(one.answer["messages"])) for one in within(done.answered("read"))]
+    reads = [
+        (operation.began, set(operation.answer["messages"]))
+        for operation in within(done.answered("read"))
+    ]
     latencies = []
     for sent in within(done.answered("broadcast")):
         missing = [began for began, known in reads if sent.value["message"] not in known]

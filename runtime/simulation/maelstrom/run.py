@@ -88,11 +88,11 @@ class Run:
 
     def of(self, kind: str) -> list[ClientOperation]:
         """Return all operations of one kind."""
-        return [one for one in self.operations if one.f == kind]
+        return [operation for operation in self.operations if operation.f == kind]
 
     def answered(self, kind: str) -> list[ClientOperation]:
         """Return the operations of one kind that have succeeded."""
-        return [one for one in self.of(kind) if one.outcome == "ok"]
+        return [operation for operation in self.of(kind) if operation.outcome == "ok"]
 
 
 def run(compiled: Compiled, clients: Clients, settings: Settings) -> Run:

@@ -70,9 +70,9 @@ def _of_database(world: World, program: ir.Program) -> PromisedRows:
     end = max(world.remembered, default=0) + 1
     views = _views(program)
     facts = [
-        one
+        view_facts
         for at, rows in {**world.remembered, end: world.all_rows()}.items()
-        for one in _as_facts(rows, at, views)
+        for view_facts in _as_facts(rows, at, views)
     ]
     rules = tuple(rule for rule in program.rules if rule.head in views)
     code = compile_program(replace(program, rules=rules, facts=tuple(facts)))

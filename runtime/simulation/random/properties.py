@@ -75,33 +75,42 @@ def compare_replicas(world: World, ticks: int) -> ComparedReplicas:
     """
     running = {name for name, node in world.nodes.items() if node.up and not node.stopped}
     running_only = (
-        replace(one, nodes=tuple(node for node in one.nodes if node in running))
-        for one in replicated(world.cluster)
+        replace(table, nodes=tuple(node for node in table.nodes if node in running))
+        for table in replicated(world.cluster)
     )
     compared = [
-        one
-        for one in running_only
-        if len(one.nodes) > 1 and any(world.rows(node, one.collection) for node in one.nodes)
+        table
+        for table in running_only
+        if len(table.nodes) > 1 and any(world.rows(node, table.collection) for node in table.nodes)
     ]
     last_tick = world.ticks + ticks
     apart: dict[Replicated, Disagreement] = {}
     for _ in range(MORE_RESTS):
         before = apart
-        apart = {one: found for one in compared if (found := _disagreement(world, one))}
+        apart = {table: found for table in compared if (found := _disagreement(world, table))}
         if not apart:
             break
         world.run(world.now + _rest(world), last_tick - world.ticks)
-    at_rest = {one: found for one, found in apart.items() if before.get(one) == found}
+    at_rest = {table: found for table, found in apart.items() if before.get(table) == found}
     violations = [
-        Violation("replicas differ:", one.first, one.collection, None, world.now, str(one))
-        for one in at_rest.values()
+        Violation(
+            "replicas differ:",
+            difference.first,
+            difference.collection,
+            None,
+            world.now,
+            str(difference),
+        )
+        for difference in at_rest.values()
     ]
-    tested = frozenset(one.collection for one in compared if one in at_rest or one not in apart)
+    tested = frozenset(
+        table.collection for table in compared if table in at_rest or table not in apart
+    )
     return ComparedReplicas(violations, tested)
 
 
-def _disagreement(world: World, one: Replicated) -> Disagreement | None:
-    return disagreement(one, {node: world.rows(node, one.collection) for node in one.nodes})
+def _disagreement(world: World, table: Replicated) -> Disagreement | None:
+    return disagreement(table, {node: world.rows(node, table.collection) for node in table.nodes})
 
 
 def _unmet_eventually(world: World) -> list[Violation]:

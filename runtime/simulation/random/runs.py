@@ -136,7 +136,7 @@ def run_seed(
         lost=world.lost,
         rejected_rows=world.rejected_rows,
         why_rejected=next((row.reason for _, row in rejected), ""),
-        suspended={one.collection: one.text for one in suspended},
+        suspended={violation.collection: violation.text for violation in suspended},
         time=world.now,
         quiet=quiet,
         fired=fired_rules(world.nodes.values()),

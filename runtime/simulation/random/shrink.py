@@ -38,7 +38,9 @@ def shrink(
         size = -(-len(needed) // pieces)
         chunks = [needed[start : start + size] for start in range(0, len(needed), size)]
         for left_out in range(len(chunks)):
-            rest = [item for n, chunk in enumerate(chunks) if n != left_out for item in chunk]
+            rest = [
+                item for index, chunk in enumerate(chunks) if index != left_out for item in chunk
+            ]
             if runs < max_runs and still_fails(rest):
                 needed = rest
                 pieces = max(2, pieces - 1)

@@ -66,7 +66,7 @@ def run_seeds(
     faults = last.schedule
     if last.violations and schedule is None:
         faults, last = _shrunk(settings, last)
-    doubts = [*dict.fromkeys(doubt for one in outcomes for doubt in one.doubts)]
+    doubts = [*dict.fromkeys(doubt for outcome in outcomes for doubt in outcome.doubts)]
     if not last.violations:
         for wait, choice in needless_waits(settings.cluster):
             if choice:
@@ -88,7 +88,7 @@ def _shrunk(
     def fails(candidate: Sequence[Any]) -> bool:
         show_progress(f"looking for the fewest faults that break seed {failed.seed}")
         outcome = run_seed(settings, failed.seed, tuple(candidate))
-        return any(one.property == first for one in outcome.violations)
+        return any(violation.property == first for violation in outcome.violations)
 
     if not fails(failed.schedule):
         return failed.schedule, failed
@@ -103,30 +103,38 @@ def _report(
     shrunk: FaultSchedule,
     seconds: float,
 ) -> dict[str, Any]:
-    virtual = sum(one.time for one in outcomes) / SECOND
-    not_quiet = [one.seed for one in outcomes if not one.quiet]
+    virtual = sum(outcome.time for outcome in outcomes) / SECOND
+    not_quiet = [outcome.seed for outcome in outcomes if not outcome.quiet]
     report: dict[str, Any] = {
         "target": settings.cluster.target,
         "nodes": list(settings.cluster.nodes),
-        "seeds": [one.seed for one in outcomes],
-        "ticks": sum(one.ticks for one in outcomes),
-        "messages": sum(one.messages for one in outcomes),
-        "lost": sum(one.lost for one in outcomes),
-        "rejected": sum(one.rejected_rows for one in outcomes),
-        "why_rejected": next((one.why_rejected for one in outcomes if one.rejected_rows), ""),
-        "suspended": {view: why for one in outcomes for view, why in one.suspended.items()},
+        "seeds": [outcome.seed for outcome in outcomes],
+        "ticks": sum(outcome.ticks for outcome in outcomes),
+        "messages": sum(outcome.messages for outcome in outcomes),
+        "lost": sum(outcome.lost for outcome in outcomes),
+        "rejected": sum(outcome.rejected_rows for outcome in outcomes),
+        "why_rejected": next(
+            (outcome.why_rejected for outcome in outcomes if outcome.rejected_rows), ""
+        ),
+        "suspended": {view: why for outcome in outcomes for view, why in outcome.suspended.items()},
         "not_quiet": not_quiet,
-        "undecided": [one.seed for one in outcomes if not all(v.decided for v in one.services)],
+        "undecided": [
+            outcome.seed
+            for outcome in outcomes
+            if not all(verdict.decided for verdict in outcome.services)
+        ],
         "busy_rules": rules_that_never_rest(settings, not_quiet[0]) if not_quiet else [],
         "seconds": round(seconds, 3),
         "virtual_seconds": round(virtual, 3),
         "trace_hash": last.trace_hash,
-        "violations": [str(one) for one in last.violations],
+        "violations": [str(violation) for violation in last.violations],
     }
     if last.violations:
         report["seed"] = last.seed
         report["schedule"] = [str(fault) for fault in shrunk]
-        report["inserts"] = [_insert_text(one) for one in inserts_of_seed(settings, last.seed)]
+        report["inserts"] = [
+            _insert_text(insert) for insert in inserts_of_seed(settings, last.seed)
+        ]
         report["calls"] = [call for verdict in last.services for call in verdict.calls]
         report["derivation"] = _derivation(settings, last, shrunk)
     return report
@@ -149,14 +157,16 @@ def _derivation(
 
 def _tried(cluster: SimulatedCluster, outcomes: Sequence[SimulationResult]) -> Coverage:
     """Return the coverage of all runs together."""
-    fired = Fired().union(*(one.fired for one in outcomes))
-    compared = frozenset[str]().union(*(one.compared for one in outcomes))
-    programs = replace(cluster, members=tuple(m for m in cluster.members if not m.program.service))
-    tried = coverage(programs, fired, any(one.kept_promise for one in outcomes), compared)
+    fired = Fired().union(*(outcome.fired for outcome in outcomes))
+    compared = frozenset[str]().union(*(outcome.compared for outcome in outcomes))
+    programs = replace(
+        cluster, members=tuple(member for member in cluster.members if not member.program.service)
+    )
+    tried = coverage(programs, fired, any(outcome.kept_promise for outcome in outcomes), compared)
     if cluster.batch or (cluster.original is not None and cluster.original.is_changed):
-        tried = with_original(tried, any(one.was_compared for one in outcomes))
-    for verdicts in zip(*(one.services for one in outcomes), strict=True):
-        succeeded = frozenset[str]().union(*(one.succeeded for one in verdicts))
+        tried = with_original(tried, any(outcome.was_compared for outcome in outcomes))
+    for verdicts in zip(*(outcome.services for outcome in outcomes), strict=True):
+        succeeded = frozenset[str]().union(*(verdict.succeeded for verdict in verdicts))
         tried = with_operations(tried, verdicts[0].operations, succeeded)
     return tried
 

@@ -182,7 +182,7 @@ class SimulatedRun:
         if self._healed and isinstance(self.world, JudgedWorld):
             self.world.judge_at_rest()
         unmet = unmet_at_end(self.world, promised_rows(self.world)) if self._healed else []
-        if self.world.services and not all(one.decided for one in self.world.verdicts()):
+        if self.world.services and not all(verdict.decided for verdict in self.world.verdicts()):
             raise AssertionError("the run has too many calls at once to be judged")
         if self._healed:
             unmet += compare_replicas(self.world, self._ticks).violations
@@ -196,7 +196,7 @@ class BrokenProperties(AssertionError):
 
     def __init__(self, violations: Sequence[Violation]) -> None:
         super().__init__("; ".join(map(str, violations)))
-        self.properties = [one.property for one in violations]
+        self.properties = [violation.property for violation in violations]
 
 
 Attempt = Callable[[int, FaultSchedule | None], tuple[Exception | None, World]]

@@ -108,13 +108,17 @@ class Clients:
         self._chance = random.Random(f"clients/{self._world.seed}")
         self._inventor = Inventor(self._machine, self._chance)
         program = self._world.cluster.member(replicas.nodes[0]).program
-        carriers = {one.name: one.carrier for one in program.lattices}
+        carriers = {lattice.name: lattice.carrier for lattice in program.lattices}
         self._collections = {
-            one.name: CollectionInfo(
-                one.kind, tuple(replace(c, type=_carried(c.type, carriers)) for c in one.columns)
+            collection.name: CollectionInfo(
+                collection.kind,
+                tuple(
+                    replace(column, type=_carried(column.type, carriers))
+                    for column in collection.columns
+                ),
             )
-            for one in program.collections
-            if one.kind == "input" or one.name.startswith(f"{SERVING}.returns.")
+            for collection in program.collections
+            if collection.kind == "input" or collection.name.startswith(f"{SERVING}.returns.")
         }
         self.names = callable_inputs(self._collections)
         self._signatures: dict[str, Signature] = {}
@@ -205,8 +209,12 @@ class Clients:
     def edit(self, node: str, changes: Sequence[TableChange]) -> SimulatedCall:
         """Begin an edit of an operator."""
         facts = self._world.cluster.member(node).program.facts
-        version = next(str(one.rows[0][0]) for one in facts if one.collection == VERSION)
-        sent = tuple(PackedChange.of(one).as_sent() for one in changes)
+        version = next(
+            str(table_facts.rows[0][0])
+            for table_facts in facts
+            if table_facts.collection == VERSION
+        )
+        sent = tuple(PackedChange.of(change).as_sent() for change in changes)
         edit = Edit(WRITE, version, Note("", "", "", ""), sent, ())
         id = f"edit {next(self._numbers)}"
         call = self._machine.call_of(EDIT, DatedEdit(0, edit), id, 0.0)
@@ -223,7 +231,9 @@ class Clients:
         """Return where a call is tried next.  No node forwards an edit to another group."""
         if exchange.call.operation != EDIT:
             return self._chance.choice(self.replicas.nodes)
-        return self._chance.choice(next(g for g in self.replicas.groups if exchange.node in g))
+        return self._chance.choice(
+            next(group for group in self.replicas.groups if exchange.node in group)
+        )
 
     def _begin(self, asked: Exchange, attempts: Attempts, end: Callable[[], None]) -> SimulatedCall:
         asked.begin = self.replicas.event()
@@ -352,8 +362,8 @@ class Clients:
     def try_again(self) -> None:
         """Repeat each call that has timed out, with the longest wait for a reply."""
         timed_out, self.timed_out, self._patience = self.timed_out, [], PATIENCE[-1:]
-        for one in timed_out:
-            self.repeat(None, one.node, one.call, {"latest": one.latest})
+        for exchange in timed_out:
+            self.repeat(None, exchange.node, exchange.call, {"latest": exchange.latest})
 
     # ---------------------------------------------------------------- invented calls
 
@@ -383,9 +393,9 @@ class Clients:
         )
         named: dict[str, Any] = {}
         racing = [
-            one.exchange.call
-            for one in self._waiting.values()
-            if one.exchange.call.operation in self.names
+            waiting_call.exchange.call
+            for waiting_call in self._waiting.values()
+            if waiting_call.exchange.call.operation in self.names
         ]
         if racing and chance.random() < 0.3:
             call = chance.choice(racing)

@@ -45,7 +45,7 @@ class Operator:
         for _ in range(TRIES):
             tables = self._chance.sample(self._service.tables, min(2, len(self._service.tables)))
             changes = (self._change(state, table, group) for table in tables)
-            edit = tuple(one for one in changes if one.old or one.new)
+            edit = tuple(change for change in changes if change.old or change.new)
             if edit and (blindly or self._machine.run(state, Call(EDIT, edit)).kind == "ok"):
                 self._clients.edit(node, edit)
                 return
@@ -56,7 +56,7 @@ class Operator:
         schema = self._machine.schemas[table]
         rows = state.tables[table].ordered()
         old = chance.sample(rows, min(len(rows), chance.randrange(2)))
-        known = {cell for one in state.tables.values() for row in one for cell in row}
+        known = {cell for relation in state.tables.values() for row in relation for cell in row}
         new: list[Row] = []
         with suppress(Misfit):
             cells = [self._inventor.value(type_, known) for type_ in schema.types]
@@ -64,7 +64,8 @@ class Operator:
                 cells = [chance.choice(pair) for pair in zip(row, cells, strict=True)]
             new = [schema.row(cells)] * (chance.random() < 0.7)
         old, new = (
-            [row for row in some if self._group(table, row) == group] for some in (old, new)
+            [row for row in side_rows if self._group(table, row) == group]
+            for side_rows in (old, new)
         )
         return TableChange(table, tuple(old), tuple(new))
 

@@ -44,7 +44,13 @@ class Orders:
 def invented_calls(machine: Machine, each: int, seed: int) -> list[Call]:
     """Return a sequence of successful calls, with `each` calls of every operation if possible."""
     inventor = Inventor(machine, random.Random(f"orders/{seed}"))
-    wanted = Counter({o.name: each for o in machine.operations.values() if o.kind == "operation"})
+    wanted = Counter(
+        {
+            operation.name: each
+            for operation in machine.operations.values()
+            if operation.kind == "operation"
+        }
+    )
     state = machine.first
     stuck = 0
     calls: list[Call] = []
@@ -78,27 +84,33 @@ def every_order(
     found = Orders(calls)
     pairs = Pairs(machine)
     plenty = Pairs(machine.unbounded())
-    early = [(plenty if c.operation in escrow else pairs, c) for c in calls if c.operation in free]
+    early = [
+        (plenty if call.operation in escrow else pairs, call)
+        for call in calls
+        if call.operation in free
+    ]
     inventor = Inventor(machine, random.Random(0))
-    tasks = (one.name for one in machine.operations.values() if one.kind == "task")
+    tasks = (
+        operation.name for operation in machine.operations.values() if operation.kind == "task"
+    )
     results = {name: inventor.value(machine.schemas[name].types[-1]) for name in tasks}
     queue: deque[tuple[State, tuple[Call, ...]]] = deque([(machine.first, ())])
     seen: set[tuple[State, frozenset[Call]]] = set()
     tested: set[State] = set()
     while queue:
         state, path = queue.popleft()
-        called = {one.id for one in path}
-        due = [one for one in _due(machine, state, results) if one.id not in called]
+        called = {call.id for call in path}
+        due = [call for call in _due(machine, state, results) if call.id not in called]
         if state not in tested:
             tested.add(state)
             found.states += 1
             if _refutes(found, state, early, due):
                 found.path = path
                 break
-        own = sum(one not in calls for one in path)
-        tried = [*dict.fromkeys(one.id for one in due)][: len(calls) - own]
-        scheduled = (one for one in due if one.id in tried)
-        for call in (*(one for one in calls if one not in path), *scheduled):
+        own = sum(call not in calls for call in path)
+        tried = [*dict.fromkeys(call.id for call in due)][: len(calls) - own]
+        scheduled = (call for call in due if call.id in tried)
+        for call in (*(call for call in calls if call not in path), *scheduled):
             outcome = pairs.run(state, call)
             if outcome.kind == "failed":
                 found.failures.setdefault(call.operation, f"{call}: {outcome.reason}")
@@ -124,9 +136,9 @@ def _failures(
     """Return why the calls of an operation or a query fail; nothing if one call has an effect."""
     calls = [(state, call) for state in states for call in inventor.tries(name, state)]
     outcomes = [(call, machine.run(state, replace(call, id="a call"))) for state, call in calls]
-    if any(one.kind == "ok" and (one.rows or one.writes) for _, one in outcomes):
+    if any(outcome.kind == "ok" and (outcome.rows or outcome.writes) for _, outcome in outcomes):
         return []
-    return [f"{call}: {one.reason}" for call, one in outcomes if one.kind == "failed"]
+    return [f"{call}: {outcome.reason}" for call, outcome in outcomes if outcome.kind == "failed"]
 
 
 def _due(machine: Machine, state: State, results: dict[str, object]) -> Iterator[Call]:
@@ -165,7 +177,7 @@ def summary_of_orders(
     free = service.program.service.free
     calls = invented_calls(machine, rows, seed)
     found = every_order(machine, free, calls, states, service.program.service.escrow)
-    writers = [name for name, one in machine.operations.items() if one.kind != "query"]
+    writers = [name for name, operation in machine.operations.items() if operation.kind != "query"]
     tried = with_operations(Coverage((), (), ()), writers, found.succeeded)
     return {
         "service": service.program.name,

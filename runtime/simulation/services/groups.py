@@ -39,7 +39,7 @@ def united(parts: Iterable[Tables]) -> Tables:
     for tables in parts:
         for name, rows in tables.items():
             whole.setdefault(name, []).extend(rows)
-    return {name: rows for name, rows in whole.items() if all(name in one for one in parts)}
+    return {name: rows for name, rows in whole.items() if all(name in part for part in parts)}
 
 
 def whole_bases(groups: Sequence[Mapping[str, Tables]]) -> Iterator[tuple[str, Tables]]:
@@ -72,7 +72,9 @@ class Groups(Replicas):
 
     def view(self, node: str) -> State:
         running = (self._running(group)[:1] for group in self.groups)
-        return self.machine.state(united(self._tables(one) for some in running for one in some))
+        return self.machine.state(
+            united(self._tables(address) for nodes in running for address in nodes)
+        )
 
     def ticked(self, node: str) -> None:
         history = self.history
@@ -129,7 +131,9 @@ class Groups(Replicas):
             if exchange.answer and exchange.answer.reason == TOO_LARGE:
                 exchange.answer = None  # a single machine has no such size limit
         if at_rest:
-            groups = [{node: self._tables(node) for node in self._running(g)} for g in self.groups]
+            groups = [
+                {node: self._tables(node) for node in self._running(group)} for group in self.groups
+            ]
             end = len(self.history.log)
             self.history.rested = self.event()
             self.history.bases += ((node, end, tables) for node, tables in whole_bases(groups))

@@ -25,12 +25,12 @@ class Finding(NamedTuple):
     text: str
 
 
-def same_rows(one: tuple[Row, ...], other: tuple[Row, ...]) -> bool:
+def same_rows(first: tuple[Row, ...], second: tuple[Row, ...]) -> bool:
     """Return whether two answers are equal.  Unlike in Python, 1 and True differ here.
 
     In a column of `Any`, a client cannot tell a set from a sorted tuple.
     """
-    return len(one) == len(other) and order_key(as_sent(one)) == order_key(as_sent(other))
+    return len(first) == len(second) and order_key(as_sent(first)) == order_key(as_sent(second))
 
 
 @dataclass(frozen=True)

@@ -41,7 +41,7 @@ class Inventor:
     def __init__(self, machine: Machine, chance: random.Random) -> None:
         self._machine = machine
         self._chance = chance
-        self._carriers = {one.name: one.carrier for one in machine.program.lattices}
+        self._carriers = {lattice.name: lattice.carrier for lattice in machine.program.lattices}
         self._links = {name: sorted(set(_links(machine, name))) for name in machine.operations}
         self._constants = {name: set(_constants(machine, name)) for name in machine.operations}
         self._earlier: set[object] = set()
@@ -105,13 +105,17 @@ class Inventor:
             return small(name)
 
         values = self._machine.values
-        one, other = (values.lift(made_up(type_, plain, self._carriers), type_) for _ in range(2))
+        first, second = (
+            values.lift(made_up(type_, plain, self._carriers), type_) for _ in range(2)
+        )
         if isinstance(type_, ir.Lattice) and self._chance.random() < 0.3:
-            return values.operations(type_).merge(one, other)
-        return one
+            return values.operations(type_).merge(first, second)
+        return first
 
     def _named(self, kinds: list[str]) -> list[str]:
-        return [name for name, one in self._machine.operations.items() if one.kind in kinds]
+        return [
+            name for name, operation in self._machine.operations.items() if operation.kind in kinds
+        ]
 
     def _candidate(
         self, name: str, view: Callable[[str], list[Row]], known: set[object], time: float
@@ -121,7 +125,13 @@ class Inventor:
         args: dict[int, object] = {}
         for collection, pairs in chance.sample(self._links[name], len(self._links[name])):
             rows = view(collection)
-            rows = [row for row in rows if all(args.get(p, row[c]) == row[c] for p, c in pairs)]
+            rows = [
+                row
+                for row in rows
+                if all(
+                    args.get(parameter, row[column]) == row[column] for parameter, column in pairs
+                )
+            ]
             if rows and chance.random() < 0.7:
                 row = chance.choice(rows)
                 args |= {parameter: row[column] for parameter, column in pairs}
@@ -139,7 +149,7 @@ class Inventor:
 def _known(state: State) -> set[object]:
     """Return the values in the tables, and a new number."""
     known = set(plain_values(tuple(map(tuple, state.tables.values()))))
-    return known | {max((one for one in known if type(one) is int), default=0) + 1}
+    return known | {max((value for value in known if type(value) is int), default=0) + 1}
 
 
 def _succeeds(state: State, outcome: Outcome, must_change: bool) -> bool:
@@ -151,7 +161,7 @@ def _links(machine: Machine, name: str) -> Iterator[Link]:
     """Yield the tables and views whose columns the rules compare with parameters."""
     own = {machine.rules[rule].rule.head for rule in machine.operations[name].rules}
     for rule in machine.program.rules:
-        atoms = [one for one in rule.body if isinstance(one, ir.Atom)]
+        atoms = [literal for literal in rule.body if isinstance(literal, ir.Atom)]
         for call in atoms:
             if call.collection != name:
                 continue
@@ -172,7 +182,9 @@ def _constants(machine: Machine, name: str) -> Iterator[object]:
     for rule in machine.program.rules:
         if rule.name in machine.operations[name].rules or rule.name not in machine.owned:
             parts = (part for literal in rule.body for part in walk(literal))
-            for value in plain_values(tuple(p.value for p in parts if isinstance(p, ir.Const))):
+            for value in plain_values(
+                tuple(arg.value for arg in parts if isinstance(arg, ir.Const))
+            ):
                 yield value
                 if type(value) is int and INT_MIN < value < INT_MAX:
                     yield from (value - 1, value + 1)

@@ -51,8 +51,8 @@ def journaled(target: str) -> Cluster:
 def is_needed(machine: Machine) -> bool:
     """Return whether a service does something that the answers to its clients do not show."""
     return machine.partition is None or any(
-        one.kind in ("timer", "task") or machine.reads_clock(name)
-        for name, one in machine.operations.items()
+        operation.kind in ("timer", "task") or machine.reads_clock(name)
+        for name, operation in machine.operations.items()
     )
 
 
@@ -79,7 +79,7 @@ def _tasks(machine: Machine) -> dict[str, Callable[..., object]]:
         result = Inventor(machine, random.Random(0)).value(machine.schemas[name].types[-1])
         return lambda *arguments: result
 
-    tasks = (one.name for one in machine.operations.values() if one.function)
+    tasks = (operation.name for operation in machine.operations.values() if operation.function)
     return {part(name, RUN): returning(name) for name in tasks}
 
 
@@ -88,7 +88,7 @@ def _with_journal(program: ir.Program, machine: Machine) -> ir.Program:
         return ir.Atom(f"{SERVING}.{name}", args)
 
     turn = (read("round_end", _POSITION), read("logged.now", _TIME))
-    declared = {one.name.removeprefix(f"{SERVING}.") for one in program.collections}
+    declared = {collection.name.removeprefix(f"{SERVING}.") for collection in program.collections}
     no_scan = replace(read("schedule", _ID, _ANY), negated=True)
     view = (
         read("local.call", _ID, _ANY, _ANY),
@@ -132,6 +132,9 @@ def _with_journal(program: ir.Program, machine: Machine) -> ir.Program:
     whole = (_POSITION, _TIME, _KIND, _ROW)
     rules.append(ir.Rule(f"{JOURNAL}_1", JOURNAL, whole, "<=", (ir.Atom(_KEPT, whole),)))
     kinds: tuple[ir.PlainName, ...] = ("int", "float", "str", "Any")
-    columns = tuple(ir.Column(v.name, ir.Plain(kind)) for v, kind in zip(whole, kinds, strict=True))
+    columns = tuple(
+        ir.Column(variable.name, ir.Plain(kind))
+        for variable, kind in zip(whole, kinds, strict=True)
+    )
     added = (ir.Collection(_KEPT, "table", columns), ir.Collection(JOURNAL, "output", columns))
     return replace(program, collections=program.collections + added, rules=(*program.rules, *rules))

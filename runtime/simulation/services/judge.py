@@ -97,8 +97,12 @@ def verdict_of(
     done: Iterable[str],
 ) -> Verdict:
     """Return a verdict.  `done` has operations that have succeeded, perhaps without an answer."""
-    answered = (one for one in history.exchanges if one.answer and one.answer.kind == "ok")
-    succeeded = frozenset((*done, *(one.call.operation for one in answered)))
+    answered = (
+        exchange
+        for exchange in history.exchanges
+        if exchange.answer and exchange.answer.kind == "ok"
+    )
+    succeeded = frozenset((*done, *(exchange.call.operation for exchange in answered)))
     calls = tuple(map(str, history.exchanges))
     return Verdict(tuple(findings), tuple(machine.operations), succeeded, decided, calls)
 
@@ -146,7 +150,9 @@ class _Replay:
         self._states = [machine.first]
         self._versions = [machine.first]
         """The states in which the log has changed a stale table."""
-        self._stale = {name for one in machine.operations for name in machine.stale_tables(one)}
+        self._stale = {
+            name for operation in machine.operations for name in machine.stale_tables(operation)
+        }
         self._agreed: dict[object, float] = {}
         """The time of the log.  With partitions, each key has a time of its own.  With a wrong
         clock, it has one for each group that decides its calls.
@@ -165,7 +171,10 @@ class _Replay:
         outcome = self.machine.run(state, call)
         if call.operation in self.history.free and self.machine.stale_tables(call.operation):
             others = (self.machine.run(state, call, seen) for seen in reversed(self._versions))
-            return next((one for one in chain([outcome], others) if one.kind == "ok"), outcome)
+            return next(
+                (candidate for candidate in chain([outcome], others) if candidate.kind == "ok"),
+                outcome,
+            )
         return outcome
 
     def _run(self, position: int, entry: Entry) -> None:
@@ -200,7 +209,9 @@ class _Replay:
         assert service is not None
         end = entry.agreed + min(service.hours * 3600, MADE_UP_SECONDS)
         asked = self.by_id.get(entry.call.id, ())
-        return any(one.logged + ATTEMPT_SECONDS * one.abandoned >= end for one in asked)
+        return any(
+            exchange.logged + ATTEMPT_SECONDS * exchange.abandoned >= end for exchange in asked
+        )
 
     def _state(self, position: int) -> State:
         return self._states[bisect_right(self._positions, position)]
@@ -254,9 +265,12 @@ class _Replay:
                 continue
             due = self.history.moments.items()
             for table, seconds in self.machine.stale_tables(exchange.call.operation).items():
-                last = max((p for p, moment in due if moment + seconds < sight.moment), default=0)
+                last = max(
+                    (position for position, moment in due if moment + seconds < sight.moment),
+                    default=0,
+                )
                 states = (self._state(position) for position in (sight.position, last))
-                seen, wanted = (one.tables[table].ordered() for one in states)
+                seen, wanted = (state.tables[table].ordered() for state in states)
                 if last > sight.position and seen != wanted:
                     text = f"{exchange} read {table} as it was over {seconds:g} s before"
                     yield Finding("stale rows were too old", text)
@@ -270,7 +284,7 @@ class _Replay:
             is_only = len(self.by_id[id]) == 1
             if done and (is_only or is_kept) and not self._may_be_forgotten(self.runs[id][0].entry):
                 yield Finding("a refusal was not final", f"{exchange}, but it took effect")
-        elif id not in self.lost and not any(answer.is_explained_by(r.outcome) for r in done):
+        elif id not in self.lost and not any(answer.is_explained_by(run.outcome) for run in done):
             said = f"the log says {done[0].outcome}" if done else "it is not in the log"
             yield Finding("a success was not final", f"{exchange}, but {said}")
 
@@ -292,15 +306,15 @@ class _Replay:
             for name in self.machine.feed:
                 schema = self.machine.schemas[name]
                 found: dict[object, list[object]] = {}
-                for one_1_ in rows[FEED]:
-                    if one_1_[3] != name:
+                for feed_row in rows[FEED]:
+                    if feed_row[3] != name:
                         continue
-                    *_, old, new, _ = one_1_
+                    *_, old, new, _ = feed_row
                     pair = [None if row is None else schema.row(row) for row in (old, new)]  # type: ignore[arg-type]
                     key = schema.key(next(filter(None, pair)))
                     found.setdefault(key, []).append(order_key(tuple(pair)))
                 wanted: dict[object, list[object]] = {}
-                for before, after in pairwise(one.tables[name].rows for one in states):
+                for before, after in pairwise(state.tables[name].rows for state in states):
                     for key in before.keys() | after.keys():
                         if order_key(before.get(key)) != order_key(after.get(key)):
                             change = order_key((before.get(key), after.get(key)))
@@ -317,7 +331,9 @@ class _Replay:
         Return None if the answer may be the remembered answer of an earlier attempt.
         """
         if exchange.sight is not None:
-            return self._logged(exchange.sight.position) | {c.id for c in exchange.sight.pending}
+            return self._logged(exchange.sight.position) | {
+                call.id for call in exchange.sight.pending
+            }
         runs = self.runs.get(exchange.call.id, [])
         runs = [run for run in runs if self.history.reached[run.position] < (exchange.end or NEVER)]
         if len(self.by_id[exchange.call.id]) > 1 or not runs or runs[-1].entry.bundled:
@@ -327,9 +343,9 @@ class _Replay:
     def sessions(self) -> Iterator[Finding]:
         """Check that each call sees every write that its session has made or seen."""
         exchanges = self.history.exchanges
-        calls = {one.call.id: one.call for one in exchanges}
+        calls = {exchange.call.id: exchange.call for exchange in exchanges}
         calls |= {id: runs[0].entry.call for id, runs in self.runs.items()}
-        writes = [one for one in exchanges if self._is_write(one)]
+        writes = [exchange for exchange in exchanges if self._is_write(exchange)]
         known: dict[str, set[str]] = {}
         for exchange in exchanges:
             own = known.setdefault(exchange.session, set())
@@ -355,7 +371,11 @@ class _Replay:
         for write in writes:
             id = write.call.id
             if (write.end or NEVER) < query.begin and id not in seen and id not in self.lost:
-                if any(t in read for run in self.done.get(id, ()) for t, _ in run.outcome.writes):
+                if any(
+                    table in read
+                    for run in self.done.get(id, ())
+                    for table, _ in run.outcome.writes
+                ):
                     yield Finding("a latest query was stale", f"{query} missed {write.call}")
 
     def successes(self) -> Iterator[ClientOperation]:
@@ -369,15 +389,17 @@ class _Replay:
             done = self.done.get(id, [])
             asked = self.by_id.get(id, [])
             calls = [run.entry.call for run in done] or [self.lost[id]]
-            told = [one for one in asked if self._is_write(one)]
-            first = min(told, key=lambda one: one.end or NEVER, default=None)
+            told = [exchange for exchange in asked if self._is_write(exchange)]
+            first = min(told, key=lambda exchange: exchange.end or NEVER, default=None)
             for call, run in zip_longest(calls, done):
                 end: int | None = None
                 if run is not None and not asked:  # a timer
-                    begin = 2 * max((b for p, b in ordered if p < run.position), default=0)
+                    begin = 2 * max(
+                        (b for position, b in ordered if position < run.position), default=0
+                    )
                     end = 2 * self.history.reached[run.position] + 1
                 else:
-                    begin = 2 * min(one.begin for one in asked)
+                    begin = 2 * min(exchange.begin for exchange in asked)
                 rows = None
                 if first and first.answer and len(done) == 1:
                     rows = first.answer.rows

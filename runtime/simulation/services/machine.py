@@ -70,7 +70,7 @@ class State:
     @cached_property
     def _rows(self) -> frozenset[tuple[str, Any]]:
         return frozenset(
-            (name, row) for name, one in self.tables.items() for row in one.identities()
+            (name, row) for name, relation in self.tables.items() for row in relation.identities()
         )
 
     def __eq__(self, other: object) -> bool:
@@ -80,7 +80,11 @@ class State:
         return hash(self._rows)
 
     def __str__(self) -> str:
-        rows = (row_text(name, row) for name, one in self.tables.items() for row in one.ordered())
+        rows = (
+            row_text(name, row)
+            for name, relation in self.tables.items()
+            for row in relation.ordered()
+        )
         return ", ".join(rows) or "no rows"
 
 
@@ -122,25 +126,30 @@ class Machine:
         assert program.service is not None
         self.program = program = program.service.source or program
         assert program.service is not None
-        self.operations = {one.name: one for one in program.service.operations}
+        self.operations = {operation.name: operation for operation in program.service.operations}
         self.declared = self.operations | {EDIT: ir.Operation(EDIT, "operation")}
         """The operations, and the edit of an operator."""
         self.values = Values(program.lattices, externals.lattices)
-        self.schemas = {c.name: CollectionSchema(c, self.values) for c in program.collections}
-        self._counters = {one.name for one in program.service.counters}
+        self.schemas = {
+            collection.name: CollectionSchema(collection, self.values)
+            for collection in program.collections
+        }
+        self._counters = {counter.name for counter in program.service.counters}
         for name in self._counters:  # a counter may have no key column
             schema = self.schemas[name]
             last = len(schema.types) - 1
             schema.key_places = tuple(range(last))
             schema.plain_places = (last,)
-        self.escrow = {one.name for one in program.service.counters if one.escrow}
+        self.escrow = {counter.name for counter in program.service.counters if counter.escrow}
         self.feed = program.service.feed
         self.partition = program.service.partition
         self.moment = Moment("", 0, {})
         expressions = Expressions(program, externals, self.values, self.moment)
         types = RuleChecker(program, self.values)
-        self.owned = {name for one in self.operations.values() for name in one.rules}
-        self._blind = {r.name: blind for r in program.rules if (blind := self._blind_drop(r))}
+        self.owned = {name for operation in self.operations.values() for name in operation.rules}
+        self._blind = {
+            rule.name: blind for rule in program.rules if (blind := self._blind_drop(rule))
+        }
         # A replica computes a view only for the rows that a call needs, so computing other rows may
         # fail.
         self.rules = {
@@ -160,7 +169,12 @@ class Machine:
         self.strata: dict[str, _Stratum] = {}
         for names in strata(program):
             rules = [rule for rule in self.rules.values() if rule.rule.head in names]
-            read = {x.collection for one in rules for x in one.rule.body if isinstance(x, ir.Atom)}
+            read = {
+                literal.collection
+                for rule in rules
+                for literal in rule.rule.body
+                if isinstance(literal, ir.Atom)
+            }
             self.strata |= dict.fromkeys(names, _Stratum(names, rules, not read.isdisjoint(names)))
         self.facts: dict[str, list[Row]] = {name: [] for name in self.schemas}
         for facts in program.facts:
@@ -168,14 +182,20 @@ class Machine:
         self.first = self.state({name: self.facts[name] for name in self.of_kind("table")})
         self._minted = list(self._minted_columns())
         self._below = {name: self._rules_below(name) for name in self.operations}
-        self._timed = {n for n, rs in self._below.items() if any(mentions(r, ir.Now) for r in rs)}
+        self._timed = {
+            name
+            for name, lower_rules in self._below.items()
+            if any(mentions(rule, ir.Now) for rule in lower_rules)
+        }
 
     def unbounded(self) -> Machine:
         """Return a machine on which counters with escrow may go below zero."""
         other = copy(self)
         other.strata = {
-            name: one._replace(rules=[r for r in one.rules if not self._is_bound(r.rule)])
-            for name, one in self.strata.items()
+            name: stratum._replace(
+                rules=[rule for rule in stratum.rules if not self._is_bound(rule.rule)]
+            )
+            for name, stratum in self.strata.items()
         }
         return other
 
@@ -189,8 +209,8 @@ class Machine:
 
     def _is_bound(self, rule: ir.Rule) -> bool:
         """Return whether a rule says only that a counter with escrow must not be negative."""
-        atoms = [one for one in rule.body if isinstance(one, ir.Atom)]
-        tests = [one.test for one in rule.body if isinstance(one, ir.Condition)]
+        atoms = [literal for literal in rule.body if isinstance(literal, ir.Atom)]
+        tests = [literal.test for literal in rule.body if isinstance(literal, ir.Condition)]
         if len(rule.body) != 2 or len(atoms) != 1 or atoms[0].collection not in self.escrow:
             return False
         value = atoms[0].args[-1]
@@ -200,12 +220,19 @@ class Machine:
 
     def of_kind(self, kind: ir.Kind) -> list[str]:
         """Return the names of the collections of one kind."""
-        return [one.name for one in self.program.collections if one.kind == kind]
+        return [
+            collection.name for collection in self.program.collections if collection.kind == kind
+        ]
 
     def state(self, rows: Mapping[str, Iterable[Row]]) -> State:
         """Return the state with these rows; raise Conflict if two have one key."""
         schemas = (self.schemas[name] for name in self.of_kind("table"))
-        return State({s.name: Relation(s, map(s.row, rows.get(s.name, ()))) for s in schemas})
+        return State(
+            {
+                schema.name: Relation(schema, map(schema.row, rows.get(schema.name, ())))
+                for schema in schemas
+            }
+        )
 
     def call_of(self, name: str, arguments: Row, id: str, time: float) -> Call:
         """Convert a call from the form in which a replica stores it.
@@ -234,8 +261,8 @@ class Machine:
         return set(self._tables_below(self._below[operation]))
 
     def _tables_below(self, rules: list[ir.Rule]) -> list[str]:
-        atoms = (x for rule in rules for x in rule.body if isinstance(x, ir.Atom))
-        return [one.collection for one in atoms if one.collection in self.first.tables]
+        atoms = (literal for rule in rules for literal in rule.body if isinstance(literal, ir.Atom))
+        return [atom.collection for atom in atoms if atom.collection in self.first.tables]
 
     def reads_clock(self, operation: str) -> bool:
         """Return whether the rules of an operation depend on `now()`."""
@@ -251,9 +278,13 @@ class Machine:
         rules = list(some)
         read = set[str]()
         for rule in rules:
-            new = {one.collection for one in rule.body if isinstance(one, ir.Atom)} - read
+            new = {
+                literal.collection for literal in rule.body if isinstance(literal, ir.Atom)
+            } - read
             read |= new
-            rules += (r for r in self.program.rules if r.head in new and r.op == "<=")
+            rules += (
+                other for other in self.program.rules if other.head in new and other.op == "<="
+            )
         return rules
 
     def violated(self, state: State) -> list[str]:
@@ -270,15 +301,21 @@ class Machine:
         stale = dict(self.program.service.stale)
         declared = self.operations[operation]
         rules = [self.rules[name].rule for name in declared.rules]
-        results = [one for one in rules if one.op != "<=" or one.head == f"{operation}.answer"]
-        if not stale or any(self._table_of(one) in stale for one in results):
+        results = [rule for rule in rules if rule.op != "<=" or rule.head == f"{operation}.answer"]
+        if not stale or any(self._table_of(rule) in stale for rule in results):
             return {}
         fresh = self._tables_below(self._with_views(results)) * (declared.kind != "query")
-        return {one: stale[one] for one in self.tables_read(operation) & stale.keys() - {*fresh}}
+        return {
+            table: stale[table] for table in self.tables_read(operation) & stale.keys() - {*fresh}
+        }
 
     def run(self, state: State, call: Call, seen: State | None = None) -> Outcome:
         """Run one call.  With `seen`, it reads its stale tables in that state."""
-        old = {} if seen is None else {n: seen.tables[n] for n in self.stale_tables(call.operation)}
+        old = (
+            {}
+            if seen is None
+            else {table: seen.tables[table] for table in self.stale_tables(call.operation)}
+        )
         reading = _Reading(self, State({**state.tables, **old}) if old else state, call.time)
         try:
             is_edit = call.operation == EDIT
@@ -295,24 +332,27 @@ class Machine:
             reading.give(f"{name}.id", (call.id,))
             if f"{name}.secret" in self.schemas:
                 reading.give(f"{name}.secret", (_minted_key(HASHED, call.id),))
-            keys = ((state.tables[t], n, _minted_key(text, call.id)) for t, n, text in self._minted)
+            keys = (
+                (state.tables[table], position, _minted_key(text, call.id))
+                for table, position, text in self._minted
+            )
             if any(row[place] == key for table, place, key in keys for row in table):
                 return Outcome("refused", state, reason=REPEATED)
         if operation.kind == "timer" and call.args not in reading.relation(f"{name}.due"):
             return Outcome("refused", state, reason=NOT_DUE)
         rules = [self.rules[rule] for rule in operation.rules]
-        for one in rules:
-            if one.rule.head == f"{name}.refuse" and (reasons := reading.derive(one)):
+        for rule in rules:
+            if rule.rule.head == f"{name}.refuse" and (reasons := reading.derive(rule)):
                 return Outcome("refused", state, reason=min(str(row[0]) for row in reasons))
         answer: list[Row] = list(self.facts.get(f"{name}.answer", ()))
         writes: Writes = {}
-        for one in rules:
-            if one.rule.head == f"{name}.answer":
-                answer += reading.derive(one)
-            elif one.rule.op == "<=":
-                reading.relation(one.rule.head)
+        for rule in rules:
+            if rule.rule.head == f"{name}.answer":
+                answer += reading.derive(rule)
+            elif rule.rule.op == "<=":
+                reading.relation(rule.rule.head)
             else:
-                self._collect(state, one.rule, reading.derive(one), writes)
+                self._collect(state, rule.rule, reading.derive(rule), writes)
         after, conflicts = self.written(state, writes)
         if conflicts:
             return Outcome("refused", state, reason=min(conflicts))
@@ -401,9 +441,13 @@ class Machine:
         size = len(self.schemas[rule.head].key_places)
         rest = rule.args[size:]
         fetch = ir.Atom(rule.head, rule.args)  # type: ignore[arg-type]  # an aggregate equals nothing
-        keys = replace(rule, args=rule.args[:size], body=tuple(x for x in rule.body if x != fetch))
+        keys = replace(
+            rule,
+            args=rule.args[:size],
+            body=tuple(literal for literal in rule.body if literal != fetch),
+        )
         elsewhere = set(walk(keys))
-        fetched = {one for one in rest if isinstance(one, ir.Var)} - elsewhere
+        fetched = {arg for arg in rest if isinstance(arg, ir.Var)} - elsewhere
         if fetch in rule.body and len(fetched) == len(rest) and derives_keys(self.program, keys):
             return keys
         return None if rest else rule
@@ -414,13 +458,17 @@ class Machine:
         `prefix` is a text that a rule puts before the id.
         """
         for table in self.of_kind("table"):
-            puts = [r for r in self.program.rules if self._table_of(r) == table and r.op != "<-"]
+            puts = [
+                rule
+                for rule in self.program.rules
+                if self._table_of(rule) == table and rule.op != "<-"
+            ]
             for place in self.schemas[table].key_places:
                 prefixes = {
                     self._prefix(rule, place) for rule in puts if not self._keeps(rule, place)
                 }
-                texts = sorted(one for one in prefixes if one is not None)
-                overlap = any(later.startswith(one) for one, later in pairwise(texts))
+                texts = sorted(prefix for prefix in prefixes if prefix is not None)
+                overlap = any(later.startswith(earlier) for earlier, later in pairwise(texts))
                 if None not in prefixes and not overlap:
                     yield from ((table, place, text) for text in texts)
 
@@ -445,20 +493,30 @@ class Machine:
             if rule.name not in operation.rules:
                 continue
             others = self.owned - {*operation.rules}
-            read = {one.collection for one in rule.body if isinstance(one, ir.Atom)} - {*passed}
+            read = {literal.collection for literal in rule.body if isinstance(literal, ir.Atom)} - {
+                *passed
+            }
             for name in self.of_kind("scratch"):
                 if name not in read:
                     continue
-                rules = [r for r in self.program.rules if r.head == name and r.name not in others]
-                is_own = all(one.name in operation.rules for one in rules) and not self.facts[name]
+                rules = [
+                    other
+                    for other in self.program.rules
+                    if other.head == name and other.name not in others
+                ]
+                is_own = (
+                    all(other.name in operation.rules for other in rules) and not self.facts[name]
+                )
                 if not is_own:
                     continue
                 for atom in _atoms(rule, name, negated=False):
                     for place, arg in enumerate(atom.args):
-                        texts = {self._prefix(one, place, (*passed, name)) for one in rules}
+                        texts = {self._prefix(other, place, (*passed, name)) for other in rules}
                         if len(texts) == 1 and (text := texts.pop()) is not None:
                             ids[arg] = text
-            ids |= {one.args[0]: "" for one in _atoms(rule, f"{operation.name}.id", negated=False)}
+            ids |= {
+                atom.args[0]: "" for atom in _atoms(rule, f"{operation.name}.id", negated=False)
+            }
         return ids
 
     def _keeps(self, rule: ir.Rule, place: int) -> bool:
@@ -467,20 +525,27 @@ class Machine:
         value = rule.args[place]
         if self._prefix(rule, place) is not None:
             return False
-        (name,) = (one.name for one in self.operations.values() if rule.name in one.rules)
+        (name,) = (
+            operation.name for operation in self.operations.values() if rule.name in operation.rules
+        )
         given = {
-            n for x in _atoms(rule, name, negated=False) for n, v in enumerate(x.args) if v == value
+            position
+            for atom in _atoms(rule, name, negated=False)
+            for position, arg in enumerate(atom.args)
+            if arg == value
         }
         for guard in self.program.rules:
             if guard.head != f"{name}.refuse":
                 continue
             for call, row in product(_atoms(guard, name, False), _atoms(guard, table, True)):
-                named = [one for one in call.args if one != ir.Wild()]
+                named = [arg for arg in call.args if arg != ir.Wild()]
                 always = len(guard.body) == 2 and isinstance(guard.args[0], ir.Const)
-                always &= len({one for one in named if isinstance(one, ir.Var)}) == len(named)
-                if always and any(call.args[n] == row.args[place] != ir.Wild() for n in given):
+                always &= len({expr for expr in named if isinstance(expr, ir.Var)}) == len(named)
+                if always and any(
+                    call.args[position] == row.args[place] != ir.Wild() for position in given
+                ):
                     return True
-        return any(one.args[place] == value for one in _atoms(rule, table, negated=False))
+        return any(atom.args[place] == value for atom in _atoms(rule, table, negated=False))
 
 
 def _minted_key(prefix: str, id_: str) -> str:
@@ -492,8 +557,8 @@ def _minted_key(prefix: str, id_: str) -> str:
 
 
 def _atoms(rule: ir.Rule, collection: str, negated: bool) -> list[ir.Atom]:
-    atoms = (one for one in rule.body if isinstance(one, ir.Atom))
-    return [one for one in atoms if (one.collection, one.negated) == (collection, negated)]
+    atoms = (literal for literal in rule.body if isinstance(literal, ir.Atom))
+    return [atom for atom in atoms if (atom.collection, atom.negated) == (collection, negated)]
 
 
 class _Reading:
@@ -522,8 +587,10 @@ class _Reading:
         if name not in self._known:
             machine = self._machine
             names, rules, is_recursive = machine.strata[name]
-            for one in names:
-                self._known[one] = Relation(machine.schemas[one], machine.facts[one])
+            for collection in names:
+                self._known[collection] = Relation(
+                    machine.schemas[collection], machine.facts[collection]
+                )
             while sum(map(self._fire, rules)) and is_recursive:
                 pass
         return self._known[name]

@@ -28,7 +28,7 @@ async def torture_services(settings: TortureSettings, seed: int) -> TortureResul
     declared = settings.declared
     work = partial(_work, settings, seed)
     services = (
-        Machine(one.program, one.externals) for one in declared.roles if one.program.service
+        Machine(role.program, role.externals) for role in declared.roles if role.program.service
     )
     if not any(map(journal.is_needed, services)):
         return await run_torture(settings, seed, work)
@@ -60,7 +60,11 @@ async def _work(
         for service in services:
             await service.connect(stack)
         working = asyncio.gather(
-            *(one.client(n, settings, stopped) for one in services for n in range(settings.clients))
+            *(
+                service.client(number, settings, stopped)
+                for service in services
+                for number in range(settings.clients)
+            )
         )
         try:
             await inject_faults(outcome.schedule, cluster, lambda text: None)
@@ -95,7 +99,7 @@ def _judge(service: RealService, history: ServiceHistory | None, outcome: Tortur
     for exchange in history.exchanges:
         kind = "ok" if exchange.answer else "info"
         outcome.counts[kind] = outcome.counts.get(kind, 0) + 1
-    outcome.problems += (f"{one.promise}: {one.text}" for one in verdict.findings[:10])
+    outcome.problems += (f"{finding.promise}: {finding.text}" for finding in verdict.findings[:10])
     outcome.untested += (name for name in verdict.operations if name not in verdict.succeeded)
     if not verdict.decided:
         outcome.undecided.append("the search for a linearization has reached its limit")

@@ -50,8 +50,8 @@ class RealGroups(RealService):
         super().__init__(groups, cluster, seed)
         self._history.is_partitioned = True
         self._events = _moments()
-        self._groups = [one.nodes for one in groups]
-        self._group_of = {node: one.name for one in groups for node in one.nodes}
+        self._groups = [role.nodes for role in groups]
+        self._group_of = {node: role.name for role in groups for node in role.nodes}
         self._positions: dict[str, set[int]] = {}
         self._ran: set[tuple[str, int, str]] = set()
 
@@ -95,7 +95,7 @@ class RealGroups(RealService):
             furthest = max([await node.contents(APPLIED) for node in nodes.values()], default=[])
             tables: dict[str, Tables] = {}
             for name, node in nodes.items():
-                unfinished = [await node.contents(f"{SERVING}.{one}") for one in UNFINISHED]
+                unfinished = [await node.contents(f"{SERVING}.{table}") for table in UNFINISHED]
                 if any(unfinished) or await node.contents(APPLIED) < furthest:
                     return None
                 tables[name] = {table: await node.contents(table) for table in self._belief.tables}

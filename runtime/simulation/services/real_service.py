@@ -58,7 +58,7 @@ class RealService:
         role = groups[0]
         assert role.program.service is not None
         self.machine = Machine(role.program, role.externals)
-        self._names = [node for one in groups for node in one.nodes]
+        self._names = [node for group in groups for node in group.nodes]
         self._cluster = cluster
         self._escrow = role.program.service.escrow
         self._history = ServiceHistory(free=frozenset(role.program.service.free))
@@ -171,7 +171,9 @@ class RealService:
         """Wait until each client has an answer to a call that begins from now on."""
         exchanges = self._history.exchanges
         first = len(exchanges)
-        while len({one.session for one in exchanges[first:] if one.answer}) < clients:
+        while (
+            len({exchange.session for exchange in exchanges[first:] if exchange.answer}) < clients
+        ):
             await asyncio.sleep(PAUSE)
 
     async def _base(self, name: str) -> tuple[str, int, dict[str, list[Any]]]:
@@ -212,8 +214,10 @@ class RealService:
             else:  # the call has failed, or its replica was killed just then
                 history.exchanges.remove(exchange)
         if len(running) < len(self._names):
-            gone = (one for one in history.exchanges if one.node not in running)
+            gone = (exchange for exchange in history.exchanges if exchange.node not in running)
             history.lost = {
-                one.call.id: one.call for one in gone if one.call.operation in history.free
+                exchange.call.id: exchange.call
+                for exchange in gone
+                if exchange.call.operation in history.free
             }
         return history

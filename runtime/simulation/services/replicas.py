@@ -144,7 +144,9 @@ class Replicas:
             )
             if self.history.log.setdefault(position, entries) != entries:
                 both = (self.history.log[position], entries)
-                text = " and ".join(str([str(entry.call) for entry in one]) for one in both)
+                text = " and ".join(
+                    str([str(entry.call) for entry in log_entries]) for log_entries in both
+                )
                 self.findings.append(Finding("logs differ", f"position {position} has {text}"))
             self.history.reached.setdefault(position, self.event())
             self.history.moments.setdefault(position, self.world.now / SECOND)

@@ -31,14 +31,16 @@ STATES_PER_CALL = 20
 def serializable(machine: Machine, history: ServiceHistory) -> tuple[list[Finding], bool]:
     """Return the violations, and whether the search for an order ended within its limit."""
     steps = list(_Steps(machine, history).all())
-    model = ObjectModel("service", lambda _: machine.first, {"": lambda one: one.value}, str)
+    model = ObjectModel(
+        "service", lambda _: machine.first, {"": lambda operation: operation.value}, str
+    )
     search = OrderSearch(steps, model)
     budget = SearchBudget(STATES + STATES_PER_CALL * len(steps), float("inf"))
     verdict = search.run(machine.first, budget)
     if verdict != "no":
         return [], verdict == "yes"
     found = search.contradiction()
-    states = "; or ".join(one.state for one in found.dead_ends)
+    states = "; or ".join(dead_end.state for dead_end in found.dead_ends)
     text = f"no order explains {found.operation.answer}; one machine has {states}"
     return [Finding("not strictly serializable", text)], True
 
@@ -73,7 +75,10 @@ class _Steps:
                     yield self._unseen(entry.call, history.begun[position], position)
         for id, exchanges in asked.items():
             yield from self._asked(exchanges, runs.get(id, []))
-        ends = (*history.reached.values(), *(one.end or one.begin for one in history.exchanges))
+        ends = (
+            *history.reached.values(),
+            *(exchange.end or exchange.begin for exchange in history.exchanges),
+        )
         yield from self._tables(max((*ends, history.rested)) + 1)
 
     def _asked(
@@ -81,13 +86,16 @@ class _Steps:
     ) -> Iterator[ClientOperation]:
         """Yield the steps of the calls with one id."""
         call = exchanges[0].call
-        begin = min(one.begin for one in exchanges)
+        begin = min(exchange.begin for exchange in exchanges)
         is_query = self._machine.declared[call.operation].kind == "query"
-        told = sorted((one for one in exchanges if one.answer), key=lambda one: one.end or 0)
-        for one in told:
-            if is_query or one.has_failed:
-                yield from self._without_effect(one, begin)
-        final = next((one for one in told if not one.has_failed), None)
+        told = sorted(
+            (exchange for exchange in exchanges if exchange.answer),
+            key=lambda exchange: exchange.end or 0,
+        )
+        for exchange in told:
+            if is_query or exchange.has_failed:
+                yield from self._without_effect(exchange, begin)
+        final = next((exchange for exchange in told if not exchange.has_failed), None)
         if is_query:
             return
         if final is not None and len(runs) <= 1:
@@ -118,7 +126,7 @@ class _Steps:
             calls = [replace(call, time=time) for time in times]
 
         def fits(state: State) -> bool:
-            return any(answer.is_explained_by(self._run(state, one)) for one in calls)
+            return any(answer.is_explained_by(self._run(state, other)) for other in calls)
 
         if calls:
             yield _step(_reading(fits), exchange, begin, exchange.end)

@@ -90,8 +90,8 @@ class ServiceWorld(World):
 
     def _must_recover(self, replicas: Replicas) -> bool:
         """Return whether a majority of each group has kept its disks."""
-        faults = (one for one in self.planned if isinstance(one, NodeFault))
-        gone = {one.node for one in faults if one.kind in ("crash", "losedisk")}
+        faults = (fault for fault in self.planned if isinstance(fault, NodeFault))
+        gone = {fault.node for fault in faults if fault.kind in ("crash", "losedisk")}
         return all(2 * len(gone.intersection(group)) < len(group) for group in replicas.groups)
 
     def heal(self) -> None:
@@ -128,13 +128,18 @@ class ServiceWorld(World):
         if not left and clients.timed_out and self._must_recover(replicas):
             clients.try_again()
             left = self.settle(clients)
-            replicas.findings += [Finding("a call hangs", str(one)) for one in clients.timed_out]
+            replicas.findings += [
+                Finding("a call hangs", str(exchange)) for exchange in clients.timed_out
+            ]
         replicas.finish(at_rest=not left)
         verdict = judge(replicas.machine, replicas.history)
         findings = [*replicas.findings, *verdict.findings]
         if self._must_recover(replicas) and not self.violations:
             findings += [Finding("never came to rest", left)] if left else []
-        found = [Violation(f"{one.promise}:", "", "", None, self.now, one.text) for one in findings]
+        found = [
+            Violation(f"{finding.promise}:", "", "", None, self.now, finding.text)
+            for finding in findings
+        ]
         self.violations += found
         self.record_violations(found)
         return verdict

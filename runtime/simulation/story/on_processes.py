@@ -53,7 +53,7 @@ async def _play(story: Story, cluster: SimulatedCluster, evaluator: str, folder:
     ) as attacked:
         player = _Player(story, cluster, attacked, trace)
         failures = [failure async for failure in player.play()]
-        failures += [Failure("", one) for one in attacked.unintended_deaths]
+        failures += [Failure("", death) for death in attacked.unintended_deaths]
     run, *records = player.records()
     assert isinstance(run, RunRecord)
     records = sorted((*player.events, *records), key=lambda record: record.time)
@@ -74,7 +74,7 @@ class _Player:
         """Play the steps and faults in order, and yield a failure for each unmet expectation."""
         loop = asyncio.get_running_loop()
         began = loop.time()
-        for moment, happen in sorted(self._timeline(), key=lambda one: one[0]):
+        for moment, happen in sorted(self._timeline(), key=lambda event: event[0]):
             await asyncio.sleep(began + moment / SECOND - loop.time())
             for failure in await happen():
                 yield failure
@@ -192,9 +192,9 @@ class _Player:
                 failures.append(Failure(name, f"invariant violated: {name}{rows[0]} of {node}"))
             elif collection.kind == "eventually" and not await self._rows(node, name):
                 failures.append(Failure(name, f"never came: {name} of {node}"))
-        for one in replicated(self.cluster):
-            nodes = tuple(node for node in one.nodes if node in self.attacked.processes.running)
-            held = {node: await self._rows(node, one.collection) for node in nodes}
-            if differ := disagreement(replace(one, nodes=nodes), held):
-                failures.append(Failure(one.collection, f"replicas differ: {differ}"))
+        for table in replicated(self.cluster):
+            nodes = tuple(node for node in table.nodes if node in self.attacked.processes.running)
+            held = {node: await self._rows(node, table.collection) for node in nodes}
+            if differ := disagreement(replace(table, nodes=nodes), held):
+                failures.append(Failure(table.collection, f"replicas differ: {differ}"))
         return failures

@@ -74,7 +74,11 @@ def with_story(settings: SimulationSettings, story: Story) -> SimulationSettings
     The story's expectations are ignored.
     """
     steps = [step for step in story.steps if not step.verb]
-    inserts = [Insert(s.time, node, s.collection, (s.row,)) for s in steps for node in s.nodes]
+    inserts = [
+        Insert(step.time, node, step.collection, (step.row,))
+        for step in steps
+        for node in step.nodes
+    ]
     end = max([FAULTY_TIME, *(step.time for step in steps), *_ends_of_faults(story)])
     first = replace(
         settings,
@@ -88,7 +92,9 @@ def with_story(settings: SimulationSettings, story: Story) -> SimulationSettings
 
 
 def _ends_of_faults(story: Story) -> list[int]:
-    return [max(one.start, one.end) for one in story.faults if not isinstance(one, MessageFault)]
+    return [
+        max(fault.start, fault.end) for fault in story.faults if not isinstance(fault, MessageFault)
+    ]
 
 
 def _play(story: Story, world: World) -> Iterator[Failure]:
@@ -110,10 +116,10 @@ def _play(story: Story, world: World) -> Iterator[Failure]:
     differ = compare_replicas(world, TICKS).violations
     world.record_violations([*unmet, *differ])
     seen: set[object] = set()
-    for one in (*world.violations, *unmet, *differ):
-        if one.collection not in story.told and one.property not in seen:
-            seen.add(one.property)
-            yield Failure(one.collection or one.kind, str(one))
+    for violation in (*world.violations, *unmet, *differ):
+        if violation.collection not in story.told and violation.property not in seen:
+            seen.add(violation.property)
+            yield Failure(violation.collection or violation.kind, str(violation))
 
 
 def _rejections(world: World) -> Iterator[Failure]:
@@ -163,5 +169,7 @@ def shown_rows(world: World, node: str, collection: str) -> list[Row]:
 
 def hands_over(program: ir.Program, collection: str) -> bool:
     """Return whether the rows of a collection are events that are gone after their tick."""
-    kind = next(one.kind for one in program.collections if one.name == collection)
+    kind = next(
+        declaration.kind for declaration in program.collections if declaration.name == collection
+    )
     return kind in ("output", "invariant") and collection not in output_views(program)

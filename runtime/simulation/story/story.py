@@ -207,7 +207,14 @@ def parse_row(text: str) -> tuple[str, Sequence[Any]]:
 
 def _lacks_request(member: ClusterMember, name: str, values: Sequence[Any]) -> bool:
     """Return whether `values` omit the first column `request`, as a caller of `ask` does."""
-    columns = next((one.columns for one in member.program.collections if one.name == name), ())
+    columns = next(
+        (
+            collection.columns
+            for collection in member.program.collections
+            if collection.name == name
+        ),
+        (),
+    )
     first = columns[0] if len(columns) == len(values) + 1 else None
     return first is not None and (first.name, first.type) == ("request", ir.Plain("str"))
 
@@ -215,10 +222,12 @@ def _lacks_request(member: ClusterMember, name: str, values: Sequence[Any]) -> b
 def _conform(member: ClusterMember, name: str, values: Sequence[Any], inserts: bool) -> Row:
     """Return the values as a row of the collection; raise BloomishError if they do not fit."""
     program = member.program
-    known = {one.name: one for one in program.collections}
-    inputs = [one.name for one in program.collections if one.kind == "input"]
+    known = {collection.name: collection for collection in program.collections}
+    inputs = [collection.name for collection in program.collections if collection.kind == "input"]
     if name not in known or (inserts and known[name].kind not in ("input", "channel")):
-        names = ", ".join(inputs if inserts else [one for one in known if "." not in one])
+        names = ", ".join(
+            inputs if inserts else [candidate for candidate in known if "." not in candidate]
+        )
         kind = "input" if inserts else "collection"
         raise BloomishError(
             f"{member.node} has no {kind} {name}", cure=f"its {kind}s are {names or 'none'}"
@@ -243,5 +252,7 @@ def _conform(member: ClusterMember, name: str, values: Sequence[Any], inserts: b
 def column_types(member: ClusterMember, name: str) -> list[Callable[[Any], Any]]:
     """Return for each column a function that turns plain data into a value of its type."""
     types = Values(member.program.lattices, member.externals.lattices)
-    columns = next(one.columns for one in member.program.collections if one.name == name)
+    columns = next(
+        collection.columns for collection in member.program.collections if collection.name == name
+    )
     return [types.conform(column.type) for column in columns]

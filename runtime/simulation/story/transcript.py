@@ -16,9 +16,9 @@ _QUIET = ("lost", "start", "stop", "unrecorded", "violated")
 def transcript(records: Iterable[Record], cluster: SimulatedCluster) -> Iterator[str]:
     """Yield a line for each row that a user inserts or is shown, and for each fault."""
     kinds = {
-        (member.node, one.name): one.kind
+        (member.node, collection.name): collection.kind
         for member in cluster.members
-        for one in member.program.collections
+        for collection in member.program.collections
     }
     wide = max(map(len, cluster.nodes))
     began = 0.0

@@ -132,7 +132,7 @@ class OperationsSection:
     @property
     def outputs(self) -> tuple[str, ...]:
         """The outputs that hold the answers."""
-        patterns = (one for mapping in self.mappings.values() for one in mapping.answers)
+        patterns = (pattern for mapping in self.mappings.values() for pattern in mapping.answers)
         return tuple(dict.fromkeys(pattern.collection for pattern in patterns))
 
     def value_type(self) -> type[int] | type[str]:
@@ -255,12 +255,12 @@ def _mapping(f: str, text: str, line: int) -> OperationMapping:
     ):
         raise ValueError("`answer`, `_` and `=` are only for outputs, after the `->`")
     mapping = OperationMapping(
-        f, asks, tuple(_pattern(one) for one in _ALTERNATIVES.split(right)), line
+        f, asks, tuple(_pattern(alternative) for alternative in _ALTERNATIVES.split(right)), line
     )
     own_names = () if f == "read" else OWN_NAMES.get(f, ("value",))
-    for one in (asks, *mapping.answers):
+    for pattern in (asks, *mapping.answers):
         for name in ("value", "old", "new", "owner"):
-            if Placeholder(name) in one.terms and name not in own_names:
+            if Placeholder(name) in pattern.terms and name not in own_names:
                 known = (
                     " and ".join(f"`{known}`" for known in own_names) or "neither value nor owner"
                 )
@@ -270,7 +270,8 @@ def _mapping(f: str, text: str, line: int) -> OperationMapping:
         if Placeholder(name) not in asks.terms:
             raise ValueError(f"the row for {f} must contain `{name}`")
     if f == "read" and not any(
-        Placeholder(ANSWER) in one.terms or one.answer is not None for one in mapping.answers
+        Placeholder(ANSWER) in pattern.terms or pattern.answer is not None
+        for pattern in mapping.answers
     ):
         raise ValueError("put `answer` into the output of read")
     return mapping
@@ -323,7 +324,7 @@ def _section(
         )
     inputs = {mapping.asks.collection: mapping.line for mapping in mappings.values()}
     for role in declared.roles:
-        kinds = {one.name: one for one in role.program.collections}
+        kinds = {collection.name: collection for collection in role.program.collections}
         if all(name in kinds and kinds[name].kind == "input" for name in inputs):
             break
     else:
@@ -381,8 +382,8 @@ def _check(mapping: OperationMapping, term: Term, column: ir.Column) -> None:
 def _unknown(inputs: Mapping[str, int], declared: Roles) -> tuple[int, str]:
     """Return the line number and the text of the error that no role has all of these `inputs`."""
     known = {
-        one.name for role in declared.roles for one in role.program.collections
-        if one.kind == "input"
+        collection.name for role in declared.roles for collection in role.program.collections
+        if collection.kind == "input"
     }  # fmt: skip
     missing = [name for name in inputs if name not in known] or list(inputs)
     names = ", ".join(sorted(missing))

@@ -78,9 +78,9 @@ def draw_process_faults(
             # Split the attacked nodes, where a cut matters most.  The other nodes go to either
             # side.
             cut = set(chance.sample(list(attacked), chance.randint(1, max(1, len(attacked) // 2))))
-            cut |= {one for one in nodes if one not in attacked and chance.random() < 0.5}
-            left = tuple(one for one in nodes if one in cut)
-            right = tuple(one for one in nodes if one not in cut)
+            cut |= {node for node in nodes if node not in attacked and chance.random() < 0.5}
+            left = tuple(node for node in nodes if node in cut)
+            right = tuple(node for node in nodes if node not in cut)
             if left and (right or len(nodes) == 1 and has_groups):
                 faults.append(LinkFault("partition", left, right, *times))
         elif len(nodes) > 1:
@@ -151,13 +151,20 @@ class AttackedCluster:
         groups = self.processes.roles.groups
         left = await asyncio.gather(*map(self.process_of, fault.left))
         sides = (*fault.right, *(node for node in fault.left if node in groups))
-        right = (one for node in sides for one in groups.get(node, (node,)) if one not in left)
+        right = (
+            process
+            for node in sides
+            for process in groups.get(node, (node,))
+            if process not in left
+        )
         return replace(fault, left=tuple(left), right=tuple(right))
 
     @property
     def unintended_deaths(self) -> list[str]:
         """The deaths of nodes that no fault has caused."""
-        return [one for one in self.processes.deaths if not one.endswith("was killed by SIGKILL")]
+        return [
+            death for death in self.processes.deaths if not death.endswith("was killed by SIGKILL")
+        ]
 
 
 @asynccontextmanager

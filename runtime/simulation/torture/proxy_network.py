@@ -68,8 +68,8 @@ class ProxyNetwork:
         self._changed()
 
     def _changed(self) -> None:
-        for one in tuple(self._connections):
-            one.changed()
+        for connection in tuple(self._connections):
+            connection.changed()
 
     def joined(self, connection: _ProxiedConnection) -> None:
         """Add a connection that a node has opened."""
@@ -83,8 +83,8 @@ class ProxyNetwork:
         """Close all proxies and their connections."""
         for server in self._servers:
             server.close()
-        for one in tuple(self._connections):
-            one.abort()
+        for connection in tuple(self._connections):
+            connection.abort()
 
     async def __aenter__(self) -> ProxyNetwork:
         for sender in self._nodes:

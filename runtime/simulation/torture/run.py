@@ -105,7 +105,7 @@ class TortureResult:
     @property
     def status(self) -> int:
         """The exit status: 0 if all is well, 1 if something is wrong, 3 if nobody can say."""
-        verdicts = {one.verdict for one in self.judgements.values()}
+        verdicts = {judgement.verdict for judgement in self.judgements.values()}
         if "no" in verdicts or self.problems:
             return 1
         return 3 if "unknown" in verdicts or self.untested or self.undecided else 0
@@ -115,13 +115,17 @@ def resized(declared: Roles, sizes: Mapping[str, int]) -> Roles:
     """Return the same cluster with other numbers of nodes."""
     for name in sizes:
         if name not in declared.rosters:
-            known = ", ".join(one.name for one in declared.roles)
+            known = ", ".join(role.name for role in declared.roles)
             raise NoSuchRole(f"{declared.name} has no role {name!r}; it has: {known}")
 
     def with_size(role: Role) -> Role:
-        nodes = tuple(f"{role.name}-{n}" for n in range(sizes.get(role.name, len(role.nodes))))
+        nodes = tuple(
+            f"{role.name}-{number}" for number in range(sizes.get(role.name, len(role.nodes)))
+        )
         members = range(max(map(len, role.groups.values()), default=0))
-        groups = {node: tuple(f"{node}-{n}" for n in members) for node in nodes if members}
+        groups = {
+            node: tuple(f"{node}-{number}" for number in members) for node in nodes if members
+        }
         return replace(role, nodes=nodes, groups=groups)
 
     made = tuple(map(with_size, declared.roles))
@@ -171,7 +175,9 @@ async def run_torture(
     kept = settings.folder or Path(tempfile.mkdtemp(prefix="bloomish-torture-"))
     kept.mkdir(parents=True, exist_ok=True)
     log = _file(kept, settings, seed, "nodes", "log")
-    histories = [_file(kept, settings, seed, one.model, "jsonl") for one in settings.sections]
+    histories = [
+        _file(kept, settings, seed, section.model, "jsonl") for section in settings.sections
+    ]
     for path in histories:
         require_replaceable(path, "history", begins_with(b'{"type": "history"'))
     if any(path.exists() for path in histories):  # any other log is kept, and gets more lines
@@ -231,12 +237,12 @@ async def _run_clients(
             recorder.note(text)
 
     clients, connections = _clients(settings, seed, recorders, cluster.processes, answered)
-    staying = [asyncio.ensure_future(one.keep_connected()) for one in connections]
-    working = [asyncio.ensure_future(one.run(stopped)) for one in clients]
+    staying = [asyncio.ensure_future(connection.keep_connected()) for connection in connections]
+    working = [asyncio.ensure_future(client.run(stopped)) for client in clients]
     try:
         await process_faults.inject_faults(outcome.schedule, cluster, note)
         note("no more faults")
-        waiting |= {id(one) for one in clients}
+        waiting |= {id(client) for client in clients}
         healed = time.monotonic_ns()
         over = loop.time()
         try:
@@ -255,9 +261,9 @@ async def _run_clients(
             task.cancel()
         ended = await asyncio.gather(*working, *staying, return_exceptions=True)
         outcome.seconds = loop.time() - begun
-    for one in ended:
-        if isinstance(one, Exception):
-            raise one
+    for result in ended:
+        if isinstance(result, Exception):
+            raise result
 
 
 def _clients(
@@ -314,15 +320,19 @@ def _judge(
     outcome: TortureResult,
 ) -> None:
     events = [
-        (number, one)
-        for number, one in enumerate(recorder.lines, start=2)  # the first line is the header
-        if isinstance(one, HistoryEvent)
+        (number, line)
+        for number, line in enumerate(recorder.lines, start=2)  # the first line is the header
+        if isinstance(line, HistoryEvent)
     ]
-    for _, one in events:
-        if one.type != "invoke":
-            outcome.counts[one.type] = outcome.counts.get(one.type, 0) + 1
-    completed = {one.f for _, one in events if one.type in ("ok", "fail")}
-    outcome.untested += (f"{f} of {section.model}" for f in section.mappings if f not in completed)
+    for _, event in events:
+        if event.type != "invoke":
+            outcome.counts[event.type] = outcome.counts.get(event.type, 0) + 1
+    completed = {event.f for _, event in events if event.type in ("ok", "fail")}
+    outcome.untested += (
+        f"{function_name} of {section.model}"
+        for function_name in section.mappings
+        if function_name not in completed
+    )
     history = History(tuple(pair_events(events)))
     try:
         outcome.judgements[section.model] = linearizable(

@@ -50,7 +50,9 @@ class Disagreement:
 
 def with_converged(cluster: SimulatedCluster, names: Sequence[str]) -> SimulatedCluster:
     """Return a cluster whose programs also state `converged(name)` for these collections."""
-    known = {c.name for member in cluster.members for c in member.program.collections}
+    known = {
+        collection.name for member in cluster.members for collection in member.program.collections
+    }
     for name in names:
         if name not in known:
             raise BloomishError(f"--converged {name}: there is no such collection")
@@ -60,7 +62,7 @@ def with_converged(cluster: SimulatedCluster, names: Sequence[str]) -> Simulated
         own = {collection.name for collection in program.collections}
         added = tuple(ir.Assume("converged", name, ()) for name in names if name in own)
         programs[id(program)] = replace(program, assumptions=(*program.assumptions, *added))
-    members = (replace(one, program=programs[id(one.program)]) for one in cluster.members)
+    members = (replace(member, program=programs[id(member.program)]) for member in cluster.members)
     return replace(cluster, members=tuple(members))
 
 
@@ -83,16 +85,20 @@ def replicated(cluster: SimulatedCluster) -> tuple[Replicated, ...]:
 
 def stated_as_converged(program: ir.Program) -> Iterator[str]:
     """Yield the collections that a program names in `converged(...)`."""
-    return (one.collection for one in program.assumptions if one.kind == "converged")
+    return (
+        assumption.collection
+        for assumption in program.assumptions
+        if assumption.kind == "converged"
+    )
 
 
-def disagreement(one: Replicated, rows: Mapping[str, Iterable[Row]]) -> Disagreement | None:
+def disagreement(table: Replicated, rows: Mapping[str, Iterable[Row]]) -> Disagreement | None:
     """Return two nodes that hold different rows, or None if all agree.  `rows` is by node."""
-    held = {node: {order_key(row): row for row in rows[node]} for node in one.nodes}
-    for first, second in pairwise(one.nodes):
+    held = {node: {order_key(row): row for row in rows[node]} for node in table.nodes}
+    for first, second in pairwise(table.nodes):
         if held[first].keys() != held[second].keys():
             return Disagreement(
-                one.collection,
+                table.collection,
                 first,
                 second,
                 _without(held[first], held[second]),

@@ -42,15 +42,19 @@ class Comparing:
             pass
         if seconds - self.asked >= PERIOD and (wanted := core.checksums.wanted(core.members)):
             self.asked = seconds
-            if core.compare({one.name: one.core.checksums.sums for one in self.answering(wanted)}):
+            if core.compare(
+                {node.name: node.core.checksums.sums for node in self.answering(wanted)}
+            ):
                 self.wake(self.node)
 
     def _meet(self, now: int) -> None:
         """Bring the logs of all members to one position.  Members with lower names go first."""
         core = self.node.core
         names = sorted(self.node.core.members)
-        heard = [one.name for one in self.answering(names)]
-        if len(heard) > 1 and core.checksums.unmet > sum(one < self.node.name for one in heard):
+        heard = [node.name for node in self.answering(names)]
+        if len(heard) > 1 and core.checksums.unmet > sum(
+            member < self.node.name for member in heard
+        ):
             self.at(now + ROUND_TRIP, self._pause, heard, self._pause(heard, None))
 
     def _pause(self, members: Sequence[str], goal: Sequence[int] | None) -> list[int]:

@@ -85,7 +85,7 @@ def column_place(program: ir.Program, collection: ir.Collection, column: int) ->
 
 def packs(collections: dict[str, ir.Collection], rule: ir.Rule) -> bool:
     """Return whether a rule packs whole rows into the commands of a protocol, or unpacks them."""
-    names = (rule.head, *(one.collection for one in atoms_of(rule)))
+    names = (rule.head, *(atom.collection for atom in atoms_of(rule)))
     inserted = (collections[name].columns for name in names if collections[name].inserted_by)
     return any(column.type == ir.Plain("Any") for columns in inserted for column in columns)
 
@@ -98,7 +98,7 @@ class _Reader:
     program: ir.Program
 
     def read(self) -> None:
-        self.collections = {c.name: c for c in self.program.collections}
+        self.collections = {collection.name: collection for collection in self.program.collections}
         for facts in self.program.facts:
             head = self.collections[facts.collection]
             for row in facts.rows:
@@ -125,7 +125,7 @@ class _Reader:
     ) -> None:
         """Add constants, but no text of a protocol, because it means nothing to the user."""
         if is_shipped(part.span, self.program) or self._is_inserted(part, place):
-            values = [one for one in values if not isinstance(one, (str, bytes))]
+            values = [value for value in values if not isinstance(value, (str, bytes))]
         self.constants.add(place, values, named)
 
     def _is_inserted(self, part: ir.Rule | ir.Collection, place: Place) -> bool:
@@ -133,7 +133,9 @@ class _Reader:
         if isinstance(part, ir.Collection):
             return bool(part.inserted_by)
         is_test = place[1] == f"rule {part.name}"
-        if is_test and not any(self.collections[a.collection].inserted_by for a in atoms_of(part)):
+        if is_test and not any(
+            self.collections[atom.collection].inserted_by for atom in atoms_of(part)
+        ):
             return False  # the user's own test, in a rule that now sends to a protocol
         return bool(self.collections[part.head].inserted_by) or packs(self.collections, part)
 

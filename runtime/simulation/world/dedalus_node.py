@@ -48,7 +48,11 @@ def mentioned_nodes(program: ir.Program) -> tuple[str, ...]:
     `log(Y, P)@async :- bcast(X, P), node(X, Y);`.
     """
     specification = {PRE, POST, *read_only_by(program, (PRE, POST))}
-    places = {(one.name, 0) for one in program.collections if one.name not in specification}
+    places = {
+        (collection.name, 0)
+        for collection in program.collections
+        if collection.name not in specification
+    }
     places |= {("crash", 1), ("clock", 1)}
     rules = [list(_cells(rule)) for rule in program.rules]
     while more := {place for cells in rules for place in _copied(cells, places)} - places:

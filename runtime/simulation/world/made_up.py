@@ -21,7 +21,7 @@ OF_TYPE: Mapping[str, tuple[type, ...]] = {
     "str": (str,),
     "bytes": (bytes,),
     "Any": (int, float, str, bytes),
-    **{one.name: (one.cls,) for one in TABLE},
+    **{scalar.name: (scalar.cls,) for scalar in TABLE},
 }
 
 TURN = "turn"
@@ -156,7 +156,9 @@ def numbered_values(
         known = known or [1, 2, 3]
         if number < len(known):
             return known[number]
-        value = max(one for one in [0, *known] if isinstance(one, (int, float))) + number
+        value = (
+            max(constant for constant in [0, *known] if isinstance(constant, (int, float))) + number
+        )
         return float(value) if name == "float" else value
 
     return take
@@ -164,7 +166,7 @@ def numbered_values(
 
 def constants_of_type(name: ir.PlainName, constants: Collection[object]) -> list[object]:
     """Return the constants that a column of a plain type can hold."""
-    known = [one for one in constants if type(one) in OF_TYPE.get(name, ())]
+    known = [value for value in constants if type(value) in OF_TYPE.get(name, ())]
     if name == "float":
-        return [float(one) for one in known if isinstance(one, (int, float))]
+        return [float(value) for value in known if isinstance(value, (int, float))]
     return known

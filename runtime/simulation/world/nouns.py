@@ -45,13 +45,13 @@ class Nouns:
         self._amounts: list[Place] = []
         self._updated: list[Place] = []
         for program in self._programs:
-            collections = {one.name: one for one in program.collections}
+            collections = {collection.name: collection for collection in program.collections}
             for rule in program.rules:
                 if not is_shipped(rule.span, program) and not packs(collections, rule):
                     self._read(program, collections, rule)
             self._bridge_protocols(program)
         # The parts of a tuple keep their own nouns, unless a rule gets them out again.
-        while opened := [one for one in self._built if self._is_among(one[0], self._opened)]:
+        while opened := [key for key in self._built if self._is_among(key[0], self._opened)]:
             for built in opened:
                 self._built.remove(built)
                 self._join([built[0], *built[1]])
@@ -108,19 +108,21 @@ class Nouns:
                         if collection.kind == "input" and column.name not in _VAGUE:
                             of_inputs.setdefault(group, set()).add(column.name)
         nouns = {group: counts.most_common(1)[0][0] for group, counts in names.items()}
-        return nouns | {group: min(some) for group, some in of_inputs.items() if len(some) == 1}
+        return nouns | {
+            group: min(inputs) for group, inputs in of_inputs.items() if len(inputs) == 1
+        }
 
     def _bridge_protocols(self, program: ir.Program) -> None:
         """Join the columns with one name before and after an inserted protocol."""
         places: dict[ir.Column, list[tuple[ir.Collection, Place]]] = {}
-        for one in program.collections:
-            if not is_shipped(one.span, program) or one.inserted_by:
-                for number, column in enumerate(one.columns):
-                    place = column_place(program, one, number)
-                    places.setdefault(replace(column, key=False), []).append((one, place))
-        for some in places.values():
-            if any(one.inserted_by for one, _ in some):
-                self._join(place for _, place in some)
+        for collection in program.collections:
+            if not is_shipped(collection.span, program) or collection.inserted_by:
+                for number, column in enumerate(collection.columns):
+                    place = column_place(program, collection, number)
+                    places.setdefault(replace(column, key=False), []).append((collection, place))
+        for group_places in places.values():
+            if any(collection.inserted_by for collection, _ in group_places):
+                self._join(place for _, place in group_places)
 
     def _read(
         self, program: ir.Program, collections: dict[str, ir.Collection], rule: ir.Rule
@@ -196,7 +198,7 @@ def _is_sum(part: ir.HeadArg) -> bool:
 
 
 def _joins_texts(part: ir.Binary) -> bool:
-    return any(isinstance(one, ir.Const) and isinstance(one.value, str) for one in walk(part))
+    return any(isinstance(expr, ir.Const) and isinstance(expr.value, str) for expr in walk(part))
 
 
 def _holds_text(type_: ir.Type) -> bool:

@@ -69,10 +69,10 @@ def only(cluster: SimulatedCluster, kept: frozenset[NodeCollection]) -> Simulate
     members = []
     for member in cluster.members:
         names = frozenset(
-            c.name
-            for c in member.program.collections
-            if (member.node, c.name) in kept
-            or (c.kind == "channel" and (c.wire or c.name) in wires)
+            collection.name
+            for collection in member.program.collections
+            if (member.node, collection.name) in kept
+            or (collection.kind == "channel" and (collection.wire or collection.name) in wires)
         )
         key = (id(member.program), names)
         if key not in programs:
@@ -92,8 +92,12 @@ def _reads(rule: ir.Rule) -> Iterator[str]:
 def _reduced(program: ir.Program, names: frozenset[str]) -> ir.Program:
     return replace(
         program,
-        collections=tuple(c for c in program.collections if c.name in names),
+        collections=tuple(
+            collection for collection in program.collections if collection.name in names
+        ),
         rules=tuple(rule for rule in program.rules if rule.head in names),
         facts=tuple(facts for facts in program.facts if facts.collection in names),
-        assumptions=tuple(one for one in program.assumptions if one.collection in names),
+        assumptions=tuple(
+            assumption for assumption in program.assumptions if assumption.collection in names
+        ),
     )

@@ -35,8 +35,12 @@ class RisingTimes:
             if isinstance(part, ir.Binary) and part.op in ("//", "%", "/", "div")
             if isinstance(part.right, ir.Const)
         }
-        numbers = sorted(abs(float(x)) for x in divisors if isinstance(x, int | float | Decimal))
-        spans = sorted(abs(one) for one in divisors if isinstance(one, timedelta))
+        numbers = sorted(
+            abs(float(divisor))
+            for divisor in divisors
+            if isinstance(divisor, int | float | Decimal)
+        )
+        spans = sorted(abs(divisor) for divisor in divisors if isinstance(divisor, timedelta))
         self._chance = chance
         self._horizon = horizon
         self._number = chance.choice([*numbers, *numbers[-1:] * len(numbers)] or [3.0])

@@ -52,7 +52,7 @@ class Scenario(NamedTuple):
         for number, request in enumerate((*self.setup, *self.tested), 1):
             of_input[request.input] += 1
             inserts.append(request.input.insert(request, number, of_input[request.input]))
-        made = [one for one in inserts if one is not None]
+        made = [insert for insert in inserts if insert is not None]
         return made if len({*made}) == len(inserts) else None
 
 
@@ -67,7 +67,10 @@ class Input:
         nouns = cluster.nouns
         self._columns = collection.columns
         self.is_at_one_node = len(makers) == 1
-        places = [(self._maker.member.program, collection, n) for n in range(len(self._columns))]
+        places = [
+            (self._maker.member.program, collection, position)
+            for position in range(len(self._columns))
+        ]
         self._amounts = {place[2] for place in places if nouns.is_amount(*place)}
         self._row_ids = {place[2] for place in places if nouns.is_row_id(*place)}
         self._groups = [nouns.group(*place) for place in places]
@@ -76,7 +79,9 @@ class Input:
 
     def kinds(self) -> list[Request]:
         """Return the plainest request, and those that have other constants of the rules."""
-        first = tuple(self._groups[:n].count(group) for n, group in enumerate(self._groups))
+        first = tuple(
+            self._groups[:position].count(group) for position, group in enumerate(self._groups)
+        )
         known = {column: self._known(column) for column in self._free}
         unknown = tuple(value + known.get(column, 0) for column, value in enumerate(first))
         others = (
@@ -91,11 +96,13 @@ class Input:
         """Return requests at another node that agree with `request` in one column, or in more."""
         free = {*self._free}
         changes = (
-            *(free - {one} for one in self._free),
-            *({one} for one in self._free),
+            *(free - {position} for position in self._free),
+            *({position} for position in self._free),
             set[int](),
         )
-        return [*dict.fromkeys(self.changed(request, one)._replace(node=1) for one in changes)]
+        return [
+            *dict.fromkeys(self.changed(request, change)._replace(node=1) for change in changes)
+        ]
 
     def changed(
         self, request: Request, columns: Iterable[int] | None = None, by: int = 1
@@ -151,8 +158,8 @@ class Input:
         least = 1 if column in self._amounts else 0
         known = constants_of_type(type_, group.named | group.values)
         if type_ == "str":
-            return [one for one in known if one][:CONSTANTS]
-        numbers = (one for one in known if isinstance(one, (int, float)) and one > least)
+            return [value for value in known if value][:CONSTANTS]
+        numbers = (value for value in known if isinstance(value, (int, float)) and value > least)
         return [*islice(numbers, CONSTANTS)]
 
     def _value(self, column: int, number: int) -> PlainValues:
@@ -164,9 +171,13 @@ class Input:
                 shift = type_ == "Address"  # the first node gets the request itself
                 return numbered_values(self._nodes, (), number + shift, noun)(type_)
             known = self._constants(column, type_)
-            made = (f"{noun} {n}" if type_ == "str" else n * step for n in count(1))
+            made = (f"{noun} {serial}" if type_ == "str" else serial * step for serial in count(1))
             value = next(
-                islice(chain(known, (one for one in made if one not in known)), number, None)
+                islice(
+                    chain(known, (candidate for candidate in made if candidate not in known)),
+                    number,
+                    None,
+                )
             )
             return float(value) if type_ == "float" and isinstance(value, int) else value
 
@@ -179,13 +190,17 @@ def scenarios(cluster: SimulatedCluster) -> Iterator[Scenario]:
     for member, collection in external_collections(cluster):
         key = member.program.name, collection.name
         makers.setdefault(key, []).append(RowMaker(cluster, member, collection))
-    inputs = [Input(cluster, some) for some in makers.values()]
+    inputs = [Input(cluster, alike_makers) for alike_makers in makers.values()]
     limits = counted_limits(member.program for member in cluster.members)
     kinds = [
-        *(some for one in inputs for some in (_pairs(inputs, one, one), _alone(inputs, one))),
+        *(
+            family
+            for input_ in inputs
+            for family in (_pairs(inputs, input_, input_), _alone(inputs, input_))
+        ),
         *(_pairs(inputs, *two) for two in combinations(inputs, 2)),
         _in_turns(_updates(*two) for two in permutations(inputs, 2)),
-        *(_at_a_limit(inputs, one, limits) for one in inputs if limits),
+        *(_at_a_limit(inputs, input_, limits) for input_ in inputs if limits),
     ]
     return _in_turns(kinds)
 
@@ -195,17 +210,19 @@ def _alone(inputs: Sequence[Input], own: Input) -> Iterator[Scenario]:
         yield from (Scenario(setup, (request,)) for request in own.kinds())
 
 
-def _pairs(inputs: Sequence[Input], one: Input, other: Input) -> Iterator[Scenario]:
+def _pairs(inputs: Sequence[Input], input_: Input, other: Input) -> Iterator[Scenario]:
     def of(first: Request, second: Request) -> Iterator[Scenario]:
         rivals = other.rivals(second)
-        for setup in _setups(inputs, [one, other]):
-            ordered_rivals = rivals if one is other else rivals[::-1]
+        for setup in _setups(inputs, [input_, other]):
+            ordered_rivals = rivals if input_ is other else rivals[::-1]
             for rival in ordered_rivals:
                 yield Scenario(setup, (first, rival))
                 if not other.is_at_one_node:
                     yield Scenario(setup, (first, rival._replace(node=0)))
 
-    pairs = ((a, b) for m, a in enumerate(one.kinds()) for b in other.kinds()[m * (one is other) :])
+    pairs = (
+        (a, b) for m, a in enumerate(input_.kinds()) for b in other.kinds()[m * (input_ is other) :]
+    )
     plainest, *more = (of(*pair) for pair in pairs)
     return _in_turns([plainest, _in_turns(more)])
 
@@ -228,15 +245,21 @@ def _at_a_limit(inputs: Sequence[Input], own: Input, limits: Sequence[int]) -> I
 def _setups(inputs: Sequence[Input], tested: Sequence[Input]) -> list[tuple[Request, ...]]:
     """Return the rows that may have to come first.  Authors declare `open` before `transfer`."""
     earlier = inputs[: max(map(inputs.index, tested))]
-    firsts = {one: one.kinds()[0] for one in inputs}
+    firsts = {input_: input_.kinds()[0] for input_ in inputs}
     setups: list[tuple[Request, ...]] = []
-    for some in (earlier[:1], earlier):
-        setups.append(tuple(row for one in some for row in (firsts[one], one.changed(firsts[one]))))
-        setups.append(tuple(firsts[one] for one in some))
+    for inputs_before in (earlier[:1], earlier):
+        setups.append(
+            tuple(
+                row
+                for input_ in inputs_before
+                for row in (firsts[input_], input_.changed(firsts[input_]))
+            )
+        )
+        setups.append(tuple(firsts[input_] for input_ in inputs_before))
     setups.insert(1, ())
-    setups += ((firsts[one],) for one in inputs)
+    setups += ((firsts[input_],) for input_ in inputs)
     return [*dict.fromkeys(setups)]
 
 
 def _in_turns(lists: Iterable[Iterator[T]]) -> Iterator[T]:
-    return (one for some in zip_longest(*lists) for one in some if one is not None)
+    return (item for items in zip_longest(*lists) for item in items if item is not None)

@@ -176,7 +176,10 @@ class SimulatedCluster:
         """
         wires = set()
         for member in self.members:
-            names = {c.name: c.wire or c.name for c in member.program.collections}
+            names = {
+                collection.name: collection.wire or collection.name
+                for collection in member.program.collections
+            }
             wires |= {names[rule.head] for rule in member.program.rules if rule.op == "<~"}
         return wires
 
@@ -228,7 +231,11 @@ def cluster_of_target(
         if program.notation == "dedalus":
             return _cluster_of_dedalus(str(target.spec), program, nodes)
         if nodes := _names(program, nodes, several):
-            rosters = {c.role: tuple(nodes) for c in program.collections if c.kind == "roster"}
+            rosters = {
+                collection.role: tuple(nodes)
+                for collection in program.collections
+                if collection.kind == "roster"
+            }
             members = tuple(ClusterMember(node, program, compiled.externals) for node in nodes)
             return SimulatedCluster(str(target.spec), members, rosters)
     declared = roles(target)
@@ -259,13 +266,13 @@ def with_claims(cluster: SimulatedCluster, evaluator: str = "auto") -> Simulated
     if evaluator == "engine":
         logger.warning("the claims are not tested, because they need the reference evaluator")
         return cluster
-    programs = {one.name: Compiled(one.program, one.externals) for one in declared.roles}
+    programs = {role.name: Compiled(role.program, role.externals) for role in declared.roles}
     return replace(cluster, judge=Judge(claims, programs, cluster.rosters))
 
 
 def _names(program: ir.Program, given: Sequence[str], several: int) -> Sequence[str]:
     """Return the names of a program's nodes; `given` has names, or a number of nodes."""
-    if not given and any(one.kind == "roster" for one in program.collections):
+    if not given and any(collection.kind == "roster" for collection in program.collections):
         given = (str(several),)
     if len(given) != 1 or not given[0].isdecimal():
         return given

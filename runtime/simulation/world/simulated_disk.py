@@ -48,6 +48,10 @@ class SimulatedDisk:
 
     def stored(self, program: ir.Program) -> dict[str, list[Row]]:
         """Return the stored rows that a node with this program loads at its start."""
-        durable = (one.name for one in program.collections if one.kind == "table" and one.durable)
+        durable = (
+            collection.name
+            for collection in program.collections
+            if collection.kind == "table" and collection.durable
+        )
         empty: dict[str, list[Row]] = {name: [] for name in durable}
         return empty | {name: list(rows) for name, rows in self.tables().items()}

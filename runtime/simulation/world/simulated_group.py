@@ -96,8 +96,8 @@ class SimulatedGroup(SimulatedDisk):
         world, old, disk = self._reign
         writes, self._unsent = self._unsent, []
         middle = self._chance.randint(0, len(writes))
-        for some in (writes[:middle], writes[middle:]):
-            for packed in some:
+        for half in (writes[:middle], writes[middle:]):
+            for packed in half:
                 disk.apply(packed)
             disk.start_commit()
             _until(world, lambda: disk.follow(_head(world, old)))

@@ -70,7 +70,9 @@ class SimulatedNode:
         self._early: Frames = []
         self._new_core()
         self.repeats_messages = has_standing_sends(program) or self.delivery.sends
-        self.invariants = [c.name for c in program.collections if c.kind == "invariant"]
+        self.invariants = [
+            collection.name for collection in program.collections if collection.kind == "invariant"
+        ]
         self.commits_series = self.core.commits_series
         self._command_steps = command_steps(program)
         self._has_half = False
@@ -81,7 +83,7 @@ class SimulatedNode:
         self._draw_key()
 
     def _draw_key(self) -> None:
-        if any(one.name == DRAWN_KEY for one in self.member.program.collections):
+        if any(collection.name == DRAWN_KEY for collection in self.member.program.collections):
             self.evaluator.insert(DRAWN_KEY, [(TEST_KEY,)])
 
     def _new_core(self) -> None:

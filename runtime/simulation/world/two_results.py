@@ -46,9 +46,9 @@ class ResultWatcher:
     def watching(self, program: ir.Program, externals: Externals) -> Externals:
         """Return externals whose functions report to this watcher."""
         watched = {
-            one.name: _Watched(externals.functions[one.name], self)
-            for one in program.functions
-            if not one.path.startswith(OURS) and one.name in externals.functions
+            function.name: _Watched(externals.functions[function.name], self)
+            for function in program.functions
+            if not function.path.startswith(OURS) and function.name in externals.functions
         }
         return replace(externals, functions={**externals.functions, **watched})
 
@@ -74,7 +74,7 @@ class ResultWatcher:
                 self._known[function, shown] = arguments, result, text
         elif known[2] != text and known[1] != result and known[0] == arguments:
             if name not in self._reported:
-                call, first, second = (one[:SHOWN] for one in (shown, known[2], text))
+                call, first, second = (part[:SHOWN] for part in (shown, known[2], text))
                 self._found.setdefault(name, f"{name}({call}) {first}, and then {second}")
 
 

@@ -45,19 +45,25 @@ class Variations:
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._nodes = cluster.nodes
-        makers = [RowMaker(cluster, *one) for one in external_collections(cluster)]
+        makers = [RowMaker(cluster, *target) for target in external_collections(cluster)]
         self._drafts = [
-            Draft(one, tuple(self._numbered(one, column, 0) for column in range(len(one.nouns))))
-            for one in makers
+            Draft(
+                maker, tuple(self._numbered(maker, column, 0) for column in range(len(maker.nouns)))
+            )
+            for maker in makers
         ]
-        programs = [*{id(one.program): one.program for one in cluster.members}.values()]
+        programs = [*{id(member.program): member.program for member in cluster.members}.values()]
         self._large = min(10 ** len(str(int(max(_numbers(programs), default=1)))), 10**15)
         self._counted = max(counted_limits(programs), default=2) if _count(programs) else 0
 
     def inserts(self, variation: Sequence[Draft] = ()) -> list[Insert]:
         """Return the input with the rows of a variation."""
         rows = ((maker, maker.row(columns)) for maker, columns in (*self._drafts, *variation))
-        made = (Insert(0, m.member.node, m.collection.name, (row,)) for m, row in rows if row)
+        made = (
+            Insert(0, maker.member.node, maker.collection.name, (row,))
+            for maker, row in rows
+            if row
+        )
         return [*dict.fromkeys(made)]
 
     def keep(self, variation: Sequence[Draft]) -> None:
@@ -79,10 +85,10 @@ class Variations:
             first = next(iter(drafts)).maker
             for column in range(first.collection.kind == "channel", len(first.constants)):
                 for rank, values in enumerate(self._values(first, column)):
-                    same = (one for one in drafts if one.maker.collection == first.collection)
-                    varied = [new for one in same for new in self._varied(one, column, values)]
+                    same = (draft for draft in drafts if draft.maker.collection == first.collection)
+                    varied = [new for draft in same for new in self._varied(draft, column, values)]
                     found += [(rank, varied)] if varied else []
-        yield from (varied for _, varied in sorted(found, key=lambda one: one[0]))
+        yield from (varied for _, varied in sorted(found, key=lambda candidate: candidate[0]))
 
     def _values(self, maker: RowMaker, column: int) -> Iterator[list[PlainValues]]:
         """For each variation of a column, yield one value function per added row.
@@ -90,12 +96,12 @@ class Variations:
         The most promising variations come first.
         """
         constants = maker.constants[column].values
-        others = [self._numbered(maker, column, 1 + n) for n in range(OTHERS)]
+        others = [self._numbered(maker, column, 1 + number) for number in range(OTHERS)]
         yield others[:1]
         yield [self._extreme(1, others[0])]
         yield [self._new(number, maker.nouns[column]) for number in range(self._counted)]
         yield [self._extreme(-1, others[0])]
-        yield from ([one] for one in others[1 : len(constants)])
+        yield from ([other] for other in others[1 : len(constants)])
 
     def _numbered(self, maker: RowMaker, column: int, number: int) -> PlainValues:
         constants = maker.constants[column].values
@@ -147,19 +153,23 @@ class Variations:
 
 def counted_limits(programs: Iterable[ir.Program]) -> list[int]:
     """Return the small numbers with which some programs may compare a count."""
-    programs = [*{id(one): one for one in programs}.values()]
-    limits = {int(n) for n in _numbers(programs) if 2 <= n <= MOST_ROWS}
+    programs = [*{id(program): program for program in programs}.values()]
+    limits = {int(number) for number in _numbers(programs) if 2 <= number <= MOST_ROWS}
     return sorted(limits) if _count(programs) else []
 
 
 def _numbers(programs: Sequence[ir.Program]) -> list[float]:
-    facts = (row for program in programs for one in program.facts for row in one.rows)
+    facts = (
+        row for program in programs for table_facts in program.facts for row in table_facts.rows
+    )
     rules = (rule for program in programs for rule in program.rules)
-    return [*numbers_in(rules), *(x for row in facts for x in row if type(x) is int)]
+    return [*numbers_in(rules), *(value for row in facts for value in row if type(value) is int)]
 
 
 def _count(programs: Sequence[ir.Program]) -> bool:
-    return any(_counts(part) for one in programs for rule in one.rules for part in walk(rule))
+    return any(
+        _counts(part) for program in programs for rule in program.rules for part in walk(rule)
+    )
 
 
 def numbers_in(rules: Iterable[ir.Rule]) -> Iterator[float]:

@@ -69,7 +69,9 @@ def random_inserts(cluster: SimulatedCluster, seed: int, rows: int, horizon: int
         made = RowMaker(cluster, member, collection)
         key_columns = promised_key(collection)
         keys: set[Row] = set()
-        is_stream = any(collection.name in one.covered for one in watermarks(member.program))
+        is_stream = any(
+            collection.name in watermark.covered for watermark in watermarks(member.program)
+        )
         for number in range(rows * ROWS if is_stream else rows):
             row = made.row(
                 drawn_values(cluster.nodes, constants.values, chance, number, noun)
@@ -93,8 +95,10 @@ def random_inserts(cluster: SimulatedCluster, seed: int, rows: int, horizon: int
     ends = end_of_input_inserts(cluster, inserts, horizon)
     # Send the end-of-input rows again for nodes that were down, so that all results can be judged.
     if cluster.batch is not None:
-        ends += [replace(one, time=2 * horizon + 1) for one in ends]
-    inserts = sorted([*inserts, *marks], key=lambda one: (one.time, one.node, one.collection))
+        ends += [replace(insert, time=2 * horizon + 1) for insert in ends]
+    inserts = sorted(
+        [*inserts, *marks], key=lambda insert: (insert.time, insert.node, insert.collection)
+    )
     return [*inserts, *ends]
 
 
@@ -107,23 +111,34 @@ def _in_streams(
     only key.
     """
     programs = (
-        cluster.batch.before.values() if cluster.batch else [m.program for m in cluster.members]
+        cluster.batch.before.values()
+        if cluster.batch
+        else [member.program for member in cluster.members]
     )
-    stores = (c for one in programs for c in one.collections if c.kind in ("input", "table"))
-    keys = [[column.name for column in one.columns if column.key] for one in stores]
+    stores = (
+        collection
+        for program in programs
+        for collection in program.collections
+        if collection.kind in ("input", "table")
+    )
+    keys = [[column.name for column in collection.columns if column.key] for collection in stores]
     numbers = defaultdict[str, Iterator[int]](count)
-    for insert in sorted(inserts, key=lambda one: one.time):
+    for insert in sorted(inserts, key=lambda insert: insert.time):
         program = cluster.member(insert.node).program
         (row,) = map(list, insert.rows)
-        columns = next(c.columns for c in program.collections if c.name == insert.collection)
-        for one in watermarks(program):
-            if insert.collection not in one.covered:
+        columns = next(
+            collection.columns
+            for collection in program.collections
+            if collection.name == insert.collection
+        )
+        for watermark in watermarks(program):
+            if insert.collection not in watermark.covered:
                 continue
             number = next(numbers[insert.collection])
             for place, column in enumerate(columns):
                 if column.type == ir.Plain("int") and [column.name] in keys:
                     row[place] = number
-            row[one.covered[insert.collection]] = times.of_row(one.type, insert.time)
+            row[watermark.covered[insert.collection]] = times.of_row(watermark.type, insert.time)
         yield replace(insert, rows=(tuple(row),))
 
 
@@ -164,19 +179,19 @@ def overlapping_inserts(
     """
     inserts: list[Insert] = []
     last_number: dict[str, int] = {}
-    made = [RowMaker(cluster, *one) for one in external_collections(cluster)]
+    made = [RowMaker(cluster, *target) for target in external_collections(cluster)]
     for _ in range(rows):
-        for one in made:
-            name = one.collection.name
+        for maker in made:
+            name = maker.collection.name
             number = last_number[name] = last_number.get(name, -1) + 1
-            row = one.row(
+            row = maker.row(
                 numbered_values(cluster.nodes, known, place, noun)
                 for (known, place), noun in zip(
-                    one.numbered(number, all_numbers), one.nouns, strict=True
+                    maker.numbered(number, all_numbers), maker.nouns, strict=True
                 )
             )
             if row is not None:
-                inserts.append(Insert(0, one.member.node, name, (row,)))
+                inserts.append(Insert(0, maker.member.node, name, (row,)))
     return [*inserts, *end_of_input_inserts(cluster, inserts, 0)]
 
 
@@ -188,19 +203,19 @@ def meeting_inserts(
     No row says that the input has ended.  With `shares_ids`, two requests may have one id.
     """
     chance = random.Random(f"meeting/{seed}")
-    made = [RowMaker(cluster, *one) for one in external_collections(cluster)]
+    made = [RowMaker(cluster, *target) for target in external_collections(cluster)]
     chance.shuffle(made)
     inserts: dict[Insert, None] = {}
-    numbers = {one.collection.name: chance.choice(NUMBERS[: 1 + seed]) for one in made}
+    numbers = {maker.collection.name: chance.choice(NUMBERS[: 1 + seed]) for maker in made}
     for number in range(rows if made else 0):
-        one = made[number] if number < len(made) and seed % 2 else chance.choice(made)
-        row = one.row(
-            near_values(cluster.nodes, known.values, chance, numbers[one.collection.name], noun)
-            for known, noun in zip(one.constants, one.nouns, strict=True)
+        maker = made[number] if number < len(made) and seed % 2 else chance.choice(made)
+        row = maker.row(
+            near_values(cluster.nodes, known.values, chance, numbers[maker.collection.name], noun)
+            for known, noun in zip(maker.constants, maker.nouns, strict=True)
         )
         if row is not None:
-            row = row if shares_ids else one.with_id(row, number + 1)
-            inserts[Insert(0, one.member.node, one.collection.name, (row,))] = None
+            row = row if shares_ids else maker.with_id(row, number + 1)
+            inserts[Insert(0, maker.member.node, maker.collection.name, (row,))] = None
     return list(inserts)
 
 
@@ -208,8 +223,10 @@ def with_own_ids(cluster: SimulatedCluster, inserts: Sequence[Insert]) -> list[I
     """Return made-up rows in which the requests have the ids 1, 2, 3, and so on."""
     made = _makers(cluster)
     return [
-        replace(one, rows=(made[one.node, one.collection].with_id(one.rows[0], number),))
-        for number, one in enumerate(inserts, 1)
+        replace(
+            insert, rows=(made[insert.node, insert.collection].with_id(insert.rows[0], number),)
+        )
+        for number, insert in enumerate(inserts, 1)
     ]
 
 
@@ -217,16 +234,19 @@ def shares_an_id(cluster: SimulatedCluster, inserts: Sequence[Insert]) -> bool:
     """Return whether two made-up rows of one input have the same request id."""
     made = _makers(cluster)
     ids = [
-        (one.collection, one.rows[0][column])
-        for one in inserts
-        if (one.node, one.collection) in made
-        for column in made[one.node, one.collection].ids[:1]
+        (insert.collection, insert.rows[0][column])
+        for insert in inserts
+        if (insert.node, insert.collection) in made
+        for column in made[insert.node, insert.collection].ids[:1]
     ]
     return len({*ids}) < len(ids)
 
 
 def _makers(cluster: SimulatedCluster) -> dict[tuple[str, str], RowMaker]:
-    return {(m.node, c.name): RowMaker(cluster, m, c) for m, c in external_collections(cluster)}
+    return {
+        (member.node, collection.name): RowMaker(cluster, member, collection)
+        for member, collection in external_collections(cluster)
+    }
 
 
 class RowMaker:
@@ -241,11 +261,13 @@ class RowMaker:
             cluster.constants.of(member.program, collection, column)
             for column in range(len(collection.columns))
         ]
-        places = [(member.program, collection, n) for n in range(len(collection.columns))]
+        places = [
+            (member.program, collection, position) for position in range(len(collection.columns))
+        ]
         self.nouns = [cluster.nouns.of(*place) for place in places]
         self.ids = [place[2] for place in places if cluster.nouns.is_request_id(*place)]
         """The columns in which each request has an id of its own."""
-        self._carriers = {one.name: one.carrier for one in member.program.lattices}
+        self._carriers = {lattice.name: lattice.carrier for lattice in member.program.lattices}
         self._values = Values(member.program.lattices, member.externals.lattices)
 
     def row(self, columns: Iterable[PlainValues]) -> Row | None:

@@ -275,7 +275,9 @@ class World:
             self._retrying.add((node.name, node.incarnation))
             self.at(self.now + round(RETRY * SECOND), self._retry_suspended, node, node.incarnation)
         for name in node.invariants:
-            is_known = any(one.property == ("suspended:", name) for one in self.violations)
+            is_known = any(
+                violation.property == ("suspended:", name) for violation in self.violations
+            )
             if not is_known and (why := node.core.suspended.why(name)):
                 self._violated("suspended:", node, name, None, Message.of(why).headline)
 
@@ -378,8 +380,8 @@ class World:
                 self.at(self.now, self._switch_version, node, node.incarnation, version)
         if self.recorder is not None:
             self.recorder.ticked(node.name, tick, self.now)
-            for one in rejected:
-                text = f"{one.collection}{one.row!r}: {one.reason}"
+            for rejected_row in rejected:
+                text = f"{rejected_row.collection}{rejected_row.row!r}: {rejected_row.reason}"
                 self.recorder.happened("rejected", node.name, self.now, text)
         if frames:
             self._send(node, frames)
@@ -404,7 +406,9 @@ class World:
         """Note the claims about the cluster that these steps violate.  None is the start."""
         if self.cluster.judge is not None:
             self._claimed, found = self.cluster.judge.follow(self._claimed, steps)
-            violations = [Violation("claim violated:", "", *one, self.now) for one in found]
+            violations = [
+                Violation("claim violated:", "", *violation, self.now) for violation in found
+            ]
             self.violations += violations
             self.record_violations(violations)
 
@@ -417,9 +421,9 @@ class World:
     def record_violations(self, violations: Iterable[Violation]) -> None:
         """Write violations into the trace, if there is one."""
         if self.recorder is not None:
-            for one in violations:
-                node = one.node if one.node in self.nodes else ""
-                self.recorder.happened("violated", node, one.time, one.what)
+            for violation in violations:
+                node = violation.node if violation.node in self.nodes else ""
+                self.recorder.happened("violated", node, violation.time, violation.what)
 
     def _send(
         self, node: SimulatedNode, frames: Sequence[tuple[str, bytes]], resend: bool = False
