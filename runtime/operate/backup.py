@@ -113,7 +113,8 @@ class Replicas:
                 cure="list all groups; they are backed up and restored together",
             )
         groups = (
-            Group(one.name, one.nodes, version_of(one.program, one.externals)) for one in keeping
+            Group(role.name, role.nodes, version_of(role.program, role.externals))
+            for role in keeping
         )
         others = (role for role in declared.roles if role.durable and role not in keeping)
         return Replicas(tuple(groups), tuple(node for role in others for node in role.nodes))
@@ -222,7 +223,7 @@ async def fetch_all(
     paths: Sequence[Path],
     progress: Warn,
 ) -> None:
-    total = sum(sum(one.sizes) for one in copies if isinstance(one, OpenCopy))
+    total = sum(sum(copy.sizes) for copy in copies if isinstance(copy, OpenCopy))
     done = 0
 
     def arrived(size: int) -> None:
@@ -257,8 +258,8 @@ def _check(
                     f"{source.replica} has missed a migration, and has no tables yet",
                     cure="start the other replicas, and try again",
                 )
-        rows = sum(one.store.count() for one in sources)
-        position = position_of(sources[0].program, [one.store.lazy_rows() for one in sources])
+        rows = sum(backup.store.count() for backup in sources)
+        position = position_of(sources[0].program, [backup.store.lazy_rows() for backup in sources])
     for path in paths:
         require_whole(path, target)
         if saved_note(path, CLOSED) != YES:  # a restore would take it for a part of a store
@@ -272,7 +273,7 @@ def position_of(program: ir.Program, groups: Sequence[Mapping[str, Iterable[Any]
     def row(tables: Mapping[str, Iterable[Any]], name: str) -> Any:
         return max(tables.get(name, ()), default=(0.0,))
 
-    agreed = max(row(one, TIME)[0] - row(one, SETBACKS)[0] for one in groups)
+    agreed = max(row(tables, TIME)[0] - row(tables, SETBACKS)[0] for tables in groups)
     if (log := followed_log(program)) is None:
         return Position(agreed, "", 0, 0)
     (slot, base), (applied,), (_, version) = (
@@ -292,16 +293,19 @@ async def _source(
     names = [name for name in group.names if name in chosen] or group.names
     having = [
         node
-        for node, one in statuses.items()
-        if node.address in names and all(map(_has_state, one["logs"]))
+        for node, status in statuses.items()
+        if node.address in names and all(map(_has_state, status["logs"]))
     ]
     if not having:
         raise BloomishError(
             f"no replica with the state answers: {', '.join(names)}", cure="see `bloomish status`"
         )
     # A follower if possible, because the leader has more to do.
-    outvoted = {node.address for node, one in statuses.items() if one.get("outvoted")}
-    node = max(having, key=lambda one: (one.address not in outvoted, _merit(statuses[one])))
+    outvoted = {node.address for node, status in statuses.items() if status.get("outvoted")}
+    node = max(
+        having,
+        key=lambda candidate: (candidate.address not in outvoted, _merit(statuses[candidate])),
+    )
     differences = statuses[node].get("differences", {})
     if differences.keys() - outvoted and node.address not in chosen:
         warn(f"{node.address} {differences_text(differences)}; choose a replica with --node")
@@ -313,7 +317,7 @@ async def _source(
     if not await _catches_up(node, statuses):
         warn("no leader confirms that the backup has the latest acknowledged commands")
     if service is not None and (service.free or service.escrow):
-        flushed = {one.address for one, status in statuses.items() if status["flushed"]}
+        flushed = {candidate.address for candidate, status in statuses.items() if status["flushed"]}
         for name in statuses[node]["logs"][0]["members"]:
             if name not in flushed:
                 warn(f"{name} may have answered calls that are only on its own disk")
@@ -444,7 +448,8 @@ def require_one_moment(
 ) -> None:
     """Raise BloomishError unless the stores of several groups form a consistent cut."""
     by_role = {
-        role: cast(Tables, one.store.lazy_rows()) for role, one in zip(roles, sources, strict=True)
+        role: cast(Tables, backup.store.lazy_rows())
+        for role, backup in zip(roles, sources, strict=True)
     }
     if len(by_role) > 1 and (why := cuts.why_no_cut(by_role, pause)):
         raise BloomishError(

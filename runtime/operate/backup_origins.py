@@ -56,10 +56,10 @@ def _marks_of_logs(db: sqlite3.Connection) -> Iterator[str]:
         rows = db.execute(f"SELECT * FROM {quoted(table)}") if table in tables else ()
         return [str(row[0]) for row in rows]
 
-    for name_1_ in tables:
-        if not name_1_.endswith(DISK):
+    for table in tables:
+        if not table.endswith(DISK):
             continue
-        log = name_1_.removesuffix(DISK)
+        log = table.removesuffix(DISK)
         if log + CONFIGURATION in tables:
             yield from filter(None, values(log + IDENTITY) + values(log + ADOPTED))
             yield from values(log + SALT) or values(log + IDENTITY) or [UNSALTED]
@@ -80,15 +80,17 @@ def replace_backup(draft: Path, marks: Iterable[Marks], target: Path) -> Path | 
     sync_file(draft)
     if target.exists() and target.stat().st_size:
         ours, theirs = Marks().union(*distinct), _marks_in(target, draft.parent)
-        if theirs and all(one and ours and ours.isdisjoint(one) for one in theirs):
+        if theirs and all(
+            their_marks and ours and ours.isdisjoint(their_marks) for their_marks in theirs
+        ):
             raise BloomishError(
                 f"{target} is the backup of another cluster, so it is not replaced",
                 cure="check the cluster file and the nodes' `--data`.  If they are right, name "
                 "another file",
             )
-        if not (theirs and all((one & ours) - {UNSALTED} for one in theirs)):
+        if not (theirs and all((their_marks & ours) - {UNSALTED} for their_marks in theirs)):
             names = (place.with_name(f"{place.name}.kept-{number}") for number in count(1))
-            kept = place.rename(next(one for one in names if not os.path.lexists(one)))
+            kept = place.rename(next(path for path in names if not os.path.lexists(path)))
             sync_folder(place.absolute().parent)
     draft.replace(place)
     sync_folder(place.absolute().parent)

@@ -131,11 +131,11 @@ def _sources(
             cure="restore it with the program that wrote it",
         )
     old = [
-        stack.enter_context(opened_backup(one, backup, first, as_written=True)) for one in copies
+        stack.enter_context(opened_backup(path, backup, first, as_written=True)) for path in copies
     ]
     if saved.service.partition:
         require_one_moment(saved.service.partition.roles, old)
-    rows = [(one.program, one.store.lazy_rows()) for one in old]
+    rows = [(old_backup.program, old_backup.store.lazy_rows()) for old_backup in old]
     shares = regrouped(rows, [group.version for group in groups], backup)
     for group, tables in zip(groups, shares, strict=True):
         path = copies[0].with_name(f"new-{group.role}.sqlite")
@@ -152,13 +152,19 @@ def _new_stores(
     """Make a store for each replica.  The stores differ only in a few small tables."""
     version = group.version
     store = source.store
-    disks = {n: token_hex(8) for n in group.names}
+    disks = {name: token_hex(8) for name in group.names}
     program = version.program
     notes = {IDENTITY: identity, DISKS: json.dumps(disks)}
     tables = {} if store.is_new else cast(Tables, store.lazy_rows())
     # Read the changing tables now, because they cannot be read after the store is rewritten.
     made = [
-        (name, {n: some if some is tables.get(n) else [*some] for n, some in rows.items()})
+        (
+            name,
+            {
+                table: table_rows if table_rows is tables.get(table) else [*table_rows]
+                for table, table_rows in rows.items()
+            },
+        )
         for name, rows in restored(
             program, version.name, source.replica, tables, disks, identity, now, salt
         )

@@ -17,7 +17,7 @@ class FeedJumps:
     """Filters the rows of one feed.  Without a `bound`, or without a watermark, all rows pass."""
 
     def __init__(self, declared: Roles, node: str, input: str, bound: float | None) -> None:
-        covering = (one.covered for one in watermarks(declared.of(node).program))
+        covering = (watermark.covered for watermark in watermarks(declared.of(node).program))
         place = next((covered[input] for covered in covering if input in covered), None)
         self._place = None if bound is None else place
         self._jumps = Jumps(bound or 0)
@@ -26,7 +26,9 @@ class FeedJumps:
         """Take the next rows, and return those that are decided now."""
         if self._place is None:
             return rows, ()
-        return _sorted(one for row in rows for one in self._jumps.take(row[self._place], row))
+        return _sorted(
+            decision for row in rows for decision in self._jumps.take(row[self._place], row)
+        )
 
     def end(self) -> Sorted:
         """Return the rows that are still held at the end of the feed."""
@@ -35,5 +37,7 @@ class FeedJumps:
 
 def _sorted(decided: Iterable[tuple[Held, bool]]) -> Sorted:
     rows = [*decided]
-    passing = [one.item for one, is_plausible in rows if is_plausible]
-    return passing, [(one.item, one.doubt) for one, is_plausible in rows if not is_plausible]
+    passing = [held_row.item for held_row, is_plausible in rows if is_plausible]
+    return passing, [
+        (held_row.item, held_row.doubt) for held_row, is_plausible in rows if not is_plausible
+    ]

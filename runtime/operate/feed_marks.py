@@ -82,9 +82,13 @@ class FeedMarks:
         `say` is told of each feed's first late row.
         """
         times: list[tuple[_Watermark, Any]]
-        times = [(one, row[one.places[feed]]) for one in self._marks if feed in one.places]
-        for one, time in times:
-            newest = one.newest.get(feed, time)
+        times = [
+            (watermark, row[watermark.places[feed]])
+            for watermark in self._marks
+            if feed in watermark.places
+        ]
+        for watermark, time in times:
+            newest = watermark.newest.get(feed, time)
             if time < newest and _is_behind(time, newest, self._lateness):
                 given = self._feeds[feed]
                 input = given.selection.collection
@@ -94,38 +98,44 @@ class FeedMarks:
                         f"{given.name}: {row_text(input, row)} is the first late row: an earlier "
                         f"row has the time {value_text(newest)}"
                     )
-                if len(one.held) < MOST_HELD:
-                    heappush(one.held, (time, next(self._serial), nodes, input, row))
+                if len(watermark.held) < MOST_HELD:
+                    heappush(watermark.held, (time, next(self._serial), nodes, input, row))
                 return True
-        for one, time in times:
-            one.newest[feed] = max(time, one.newest.get(feed, time))
+        for watermark, time in times:
+            watermark.newest[feed] = max(time, watermark.newest.get(feed, time))
         return False
 
     def after(self, feed: int, has_ended: bool = False) -> list[Mark]:
         """Note that the nodes have the rows of a feed so far.  Return the watermarks that rise."""
         risen = []
-        for one in self._marks:
-            if feed not in one.places:
+        for watermark in self._marks:
+            if feed not in watermark.places:
                 continue
-            if feed in one.newest:
-                one.latest[feed] = one.newest[feed]
+            if feed in watermark.newest:
+                watermark.latest[feed] = watermark.newest[feed]
             if has_ended and self.closes:
-                del one.places[feed]
-            if one.places and one.latest.keys() >= one.places.keys():
+                del watermark.places[feed]
+            if watermark.places and watermark.latest.keys() >= watermark.places.keys():
                 with suppress(OverflowError):  # a date before the year 1
-                    time = _earlier(min(one.latest[each] for each in one.places), self._lateness)
-                    if (one.sent is None or time > one.sent) and (row := one.end.row((time,))):
-                        one.sent = time
-                        marks = {(node, one.end.collection.name): [row] for node in one.nodes}
-                        risen.append(Mark(marks, _taken(one, time)))
+                    time = _earlier(
+                        min(watermark.latest[place] for place in watermark.places), self._lateness
+                    )
+                    if (watermark.sent is None or time > watermark.sent) and (
+                        row := watermark.end.row((time,))
+                    ):
+                        watermark.sent = time
+                        marks = {
+                            (node, watermark.end.collection.name): [row] for node in watermark.nodes
+                        }
+                        risen.append(Mark(marks, _taken(watermark, time)))
         return risen
 
     def rest(self) -> Inserts:
         """Return the late rows that still wait.  Insert them after the last watermark."""
         rows: Inserts = {}
-        for one in self._marks:
-            for place, some in _taken(one, None).items():
-                rows.setdefault(place, []).extend(some)
+        for watermark in self._marks:
+            for place, taken_rows in _taken(watermark, None).items():
+                rows.setdefault(place, []).extend(taken_rows)
         return rows
 
     def late_by_input(self) -> Counter[str]:
@@ -155,14 +165,16 @@ def _is_behind(time: Any, newest: Any, lateness: float) -> bool:
 def _watermarks(declared: Roles, feeds: Sequence[Feed]) -> Iterator[_Watermark]:
     for role in declared.roles:
         fed = {
-            n: one.selection.collection
-            for n, one in enumerate(feeds)
-            if one.selection.nodes[0] in role.nodes
+            index: input_file.selection.collection
+            for index, input_file in enumerate(feeds)
+            if input_file.selection.nodes[0] in role.nodes
         }
         for end in end_inputs(role.program):
             if end.watermark is not None and end.collection.name not in fed.values():
                 covered = end.watermark.covered
-                if places := {n: covered[name] for n, name in fed.items() if name in covered}:
+                if places := {
+                    index: covered[name] for index, name in fed.items() if name in covered
+                }:
                     yield _Watermark(end, role.nodes, places)
 
 

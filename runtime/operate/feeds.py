@@ -99,10 +99,10 @@ def select(text: str, declared: Roles, kinds: Sequence[str], what: str) -> Selec
     if not having:
         choices = sorted(
             {
-                f"{role.name}:{c.name}"
+                f"{role.name}:{declaration.name}"
                 for role in declared.roles
-                for c in role.program.collections
-                if c.kind in kinds
+                for declaration in role.program.collections
+                if declaration.kind in kinds
             }
         )
         listed = ", ".join(choices) or "none"
@@ -128,7 +128,9 @@ def _role(text: str, name: str, declared: Roles, having: Sequence[Role]) -> Role
     for role in having:
         if role.name == name:
             return role
-    choices = ", ".join([role.name for role in having] + [n for r in having for n in r.nodes])
+    choices = ", ".join(
+        [role.name for role in having] + [node for role in having for node in role.nodes]
+    )
     known = any(role.name == name or name in role.nodes for role in declared.roles)
     wrong = "has no such collection" if known else "is not a role or node of this cluster"
     raise BadOption(f"{text!r}: {name} {wrong}", cure=f"choose one of: {choices}")

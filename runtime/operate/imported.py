@@ -117,8 +117,10 @@ def require_own_rows(
         is_own &= _rows(ours) == _rows(theirs)
         # An export of an earlier release has the disk in its middle.  The user may delete rows of
         # their own tables, so look at the last table of a protocol.
-        last = [one for one in stored if one in tables or one.startswith(f"{SERVING}.")][-1:]
-        is_cut = bool(ours) and any(given[one] < stored[one] for one in last)
+        last = [table for table in stored if table in tables or table.startswith(f"{SERVING}.")][
+            -1:
+        ]
+        is_cut = bool(ours) and any(given[table] < stored[table] for table in last)
     except (BloomishError, StoreError):  # there is no store to compare with
         is_own &= any("node" in line for line in theirs)
     if theirs and not is_own:

@@ -69,7 +69,7 @@ class RunningLog:
     async def members(self) -> Disks:
         """Return the current members; none if the node has not heard of them yet."""
         rows: list[Any] = await self.node.contents(self.path + CONFIGURATION)
-        return dict(member for (one,) in rows for member in Configuration(*one).members)
+        return dict(member for (fields,) in rows for member in Configuration(*fields).members)
 
     async def state(self) -> LogStatus:
         """Return the `LogState`."""
@@ -146,8 +146,8 @@ async def _logs_at(
     seconds: float,
 ) -> list[RunningLog]:
     found: dict[tuple[str, str, str], RunningLog] = {}
-    fellows = (one for name, one in nodes.items() if role_name(name) == role_name(leave_out))
-    is_of_group = any(HOSTED_PROGRAM in one.collections for one in fellows)
+    fellows = (node for name, node in nodes.items() if role_name(name) == role_name(leave_out))
+    is_of_group = any(HOSTED_PROGRAM in node.collections for node in fellows)
     for name, node in [(name, nodes[name]) for name in file.nodes if name in nodes]:
         has_groups = not node.collections.keys().isdisjoint((f"{SERVING}.groups", HOSTED_PROGRAM))
         group = role_name(name) if has_groups else ""
@@ -330,7 +330,9 @@ async def _catch_up(
             return ""
         except NodeUnavailable:
             return f"{name} to load the state"
-        own = next(one for one in status["logs"] if one["path"] == theirs["path"])
+        own = next(
+            log_status for log_status in status["logs"] if log_status["path"] == theirs["path"]
+        )
         if not can_learn or own["version"] != theirs["version"]:
             return ""
         progress.note(snapshot := status["snapshot"])
@@ -362,7 +364,7 @@ async def _check_disk(file: ClusterFile, log: RunningLog, name: str) -> None:
             cure = foreign_disk_cure(name)
             raise BloomishError(f"{name} has a disk of another cluster", cure=cure)
         status = await node.status()
-        if any(one.get("stale") for one in status["logs"]):
+        if any(log_status.get("stale") for log_status in status["logs"]):
             cure = stale_disk_cure(name, status)
             raise BloomishError(f"{name} runs with an older copy of its disk", cure=cure)
 

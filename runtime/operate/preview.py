@@ -111,7 +111,7 @@ class Preview:
 
     def findings(self) -> list[str]:
         """Return the names of the findings that can be accepted, such as `clients:pay`."""
-        names = (f"{kind}:{_subject(one)}" for kind in ACCEPTABLE for one in getattr(self, kind))
+        names = (f"{kind}:{_subject(line)}" for kind in ACCEPTABLE for line in getattr(self, kind))
         return [*dict.fromkeys(names)]
 
     def accept(self, finding: str) -> None:
@@ -123,7 +123,7 @@ class Preview:
                 cure=f"write one of {', '.join(ACCEPTABLE)}, a colon and a name: `clients:pay`",
             )
         lines = getattr(self, kind)
-        for line in [one for one in lines if _subject(one) == subject]:
+        for line in [line for line in lines if _subject(line) == subject]:
             self.accepted.append(f"{kind}: {line}")
             if isinstance(lines, Counter):
                 del lines[line]
@@ -216,10 +216,12 @@ async def _copies(file: ClusterFile, folder: Path) -> list[Path]:
             with suppress(RequestFailed, TimeoutError):
                 async with asyncio.timeout(ANSWER), opened(name) as node:
                     statuses[name] = await node.status()
-        ready = [name for name, one in statuses.items() if not one["why_not_ready"]]
+        ready = [name for name, status in statuses.items() if not status["why_not_ready"]]
         if not ready:
             raise BloomishError(f"no node of {role} is ready", cure="see `bloomish status`")
-        name = min(ready, key=lambda one: any(log["leads"] for log in statuses[one]["logs"]))
+        name = min(
+            ready, key=lambda candidate: any(log["leads"] for log in statuses[candidate]["logs"])
+        )
         if statuses[name]["store_bytes"]:
             copies.append(folder / f"{name}.sqlite")
             async with opened(name) as node:
@@ -241,7 +243,7 @@ def _compare(found: Preview, old: ir.Program, version: Version, tables: Tables |
     _extend(found.tables, changed_tables(old, new))
     _extend(found.calls, changed_calls(old, new))
     _extend(found.classes, changed_classes(old, new))
-    _extend(found.migrations, (one.name for one in new_migrations(old, new)))
+    _extend(found.migrations, (migration.name for migration in new_migrations(old, new)))
     _extend(found.clients, broken_clients(old, new))
     _extend(found.tasks, rekeyed_tasks(old, new))
     _extend(found.functions, _changed_functions(old, version, is_source, goes_back))
@@ -284,25 +286,29 @@ def _changed_functions(
     present = [*new.externals.functions.values(), *new.externals.lattices.values()]
     # The old source is loaded, too.  So if no new rule calls a function, look it up by name in the
     # new source.
-    files = {one.span.file for one in new.program.collections if "." not in one.name}
-    modules = [name for name, one in sys.modules.items() if getattr(one, "__file__", "") in files]
+    files = {
+        collection.span.file for collection in new.program.collections if "." not in collection.name
+    }
+    modules = [
+        name for name, module in sys.modules.items() if getattr(module, "__file__", "") in files
+    ]
     declared: list[ir.FunctionDecl | ir.LatticeDecl] = [*old.functions, *old.lattices]
-    for one in declared:
-        if not one.digest or one.path.startswith(OURS):
+    for declaration in declared:
+        if not declaration.digest or declaration.path.startswith(OURS):
             continue
-        module, _, name = one.path.partition(":")
+        module, _, name = declaration.path.partition(":")
         is_shared = (
             not is_source or getattr(sys.modules.get(module), "__file__", "") != old.span.file
         )
         candidates = list(present)
         for home in [*modules, *[module] * is_shared]:
             with suppress(AttributeError, ImportError):
-                candidates.append(find_external(replace(one, path=f"{home}:{name}")))
+                candidates.append(find_external(replace(declaration, path=f"{home}:{name}")))
         # For a rollback or a reload, a function may be missing from the source, because the
         # replicas keep its code.
         is_kept = goes_back and len(candidates) == len(present)
-        is_kept |= is_reloading() and isinstance(one, ir.FunctionDecl)
-        if not is_kept and with_digest(one, one.digest, candidates) is None:
+        is_kept |= is_reloading() and isinstance(declaration, ir.FunctionDecl)
+        if not is_kept and with_digest(declaration, declaration.digest, candidates) is None:
             yield name
 
 
@@ -315,7 +321,9 @@ def _try(found: Preview, old: ir.Program, new: Version, tables: Mapping[str, lis
     try:
         between, moved = migrated(old, new.program, tables, new.externals)
         rows = upgraded(between, new.program, moved, new.values, Path())
-        after = {name: list(some) for name, some in rows.items() if not name.startswith(OWN)}
+        after = {
+            name: list(table_rows) for name, table_rows in rows.items() if not name.startswith(OWN)
+        }
         violations = _violations(old, new, after)
         _extend(found.tasks, _rekeyed_work(old, new, tables, after))
     except UpgradeRefused as refusal:
@@ -340,17 +348,30 @@ def _violations(old: ir.Program, new: Version, tables: Mapping[str, list[Row]]) 
 
     def meaning(service: Written, name: str) -> set[object]:
         rules = [*service.rules_below([name])]
-        read = [service.collections[atom.collection] for one in rules for atom in atoms_of(one)]
-        consts = {one.name for one in read if one.kind == "const"}
-        facts = (one for one in service.program.facts if one.collection in consts)
+        read = [service.collections[atom.collection] for rule in rules for atom in atoms_of(rule)]
+        consts = {collection.name for collection in read if collection.kind == "const"}
+        facts = (
+            table_facts for table_facts in service.program.facts if table_facts.collection in consts
+        )
         return {
-            *((one.head, one.args, one.body) for one in rules),
-            *((one.name, one.columns, *(column.was for column in one.columns)) for one in read),
-            *((one.collection, row) for one in facts for row in one.rows),
+            *((rule.head, rule.args, rule.body) for rule in rules),
+            *(
+                (
+                    collection.name,
+                    collection.columns,
+                    *(column.was for column in collection.columns),
+                )
+                for collection in read
+            ),
+            *((table_facts.collection, row) for table_facts in facts for row in table_facts.rows),
         }
 
     has_migrated = bool(new_migrations(old, new.program))
-    names = [n for n in after.invariants if has_migrated or meaning(before, n) != meaning(after, n)]
+    names = [
+        invariant
+        for invariant in after.invariants
+        if has_migrated or meaning(before, invariant) != meaning(after, invariant)
+    ]
     evaluator = _with_views(after, names, new, tables)
     return {name: evaluator.count(name) for name in names}
 
@@ -364,10 +385,10 @@ def _rekeyed_work(
     for name, task in services[0].operations.items():
         if task.function and name in services[1].operations:
             due = part(name, DUE)
-            called = (one for rule in services[0].rules_below([due]) for one in walk(rule))
+            called = (expr for rule in services[0].rules_below([due]) for expr in walk(rule))
             if any(
-                isinstance(one, ir.Call) and one.function not in new.externals.functions
-                for one in called
+                isinstance(arg, ir.Call) and arg.function not in new.externals.functions
+                for arg in called
             ):
                 yield f"{name} may get other keys, because a function of its `due` rules is gone"
                 continue
@@ -386,12 +407,24 @@ def _with_views(
     rules = tuple(service.rules_below(names))
     used = {*names, *(atom.collection for rule in rules for atom in atoms_of(rule))}
     collections = (
-        replace(one, durable=one.kind == "table", kind="scratch" if one.name in names else one.kind)
-        for one in service.program.collections
-        if one.name in used
+        replace(
+            collection,
+            durable=collection.kind == "table",
+            kind="scratch" if collection.name in names else collection.kind,
+        )
+        for collection in service.program.collections
+        if collection.name in used
     )
-    facts = (one for one in service.program.facts if one.collection in used - tables.keys())
-    functions = (one for one in service.program.functions if one.name in new.externals.functions)
+    facts = (
+        table_facts
+        for table_facts in service.program.facts
+        if table_facts.collection in used - tables.keys()
+    )
+    functions = (
+        function
+        for function in service.program.functions
+        if function.name in new.externals.functions
+    )
     views = replace(
         service.program,
         collections=tuple(collections),

@@ -69,8 +69,8 @@ def regrouped(
             cure="take a new backup when all groups have switched",
         )
     groups = [tables for _, tables in old]
-    whole = Version(_as_one_log([one.program for one in new]), first.externals)
-    before = _as_one_log([one for one, _ in old])
+    whole = Version(_as_one_log([version.program for version in new]), first.externals)
+    before = _as_one_log([old_program for old_program, _ in old])
     convert = converter(before, whole.program, first.values, whole.restored, backup)
     tables = convert(_united(program, groups))
     _require_room(first.program, tables)
@@ -78,8 +78,10 @@ def regrouped(
     for number, version in enumerate(new):
         own = _tables_of_group(version.program, number, tables)
         yield {
-            name: own.get(name, start.get(name) or first_rows(version.program, one, first.values))
-            for name, one in durable_tables(version.program).items()
+            name: own.get(
+                name, start.get(name) or first_rows(version.program, collection, first.values)
+            )
+            for name, collection in durable_tables(version.program).items()
         }
 
 
@@ -98,7 +100,12 @@ def _as_one_log(groups: Sequence[ir.Program]) -> ir.Program:
     source = program.service.source
     source = replace(source, service=replace(program.service.source.service, partition=None))
     stored = {name for name in durable_tables(program) if _is_of_user(name)}
-    others = (facts for one in groups[1:] for facts in one.facts if facts.collection in stored)
+    others = (
+        facts
+        for group_program in groups[1:]
+        for facts in group_program.facts
+        if facts.collection in stored
+    )
     service = replace(program.service, partition=None, source=source)
     return replace(program, facts=(*program.facts, *others), service=service)
 
@@ -125,7 +132,7 @@ def _united(program: ir.Program, groups: Sequence[Tables]) -> dict[str, Iterable
         EARLIER: _signatures(groups, time),
         SECRET_KEY: [*rows(SECRET_KEY)][:1],
     }
-    return {name: some for name, some in united.items() if name in declared}
+    return {name: table_rows for name, table_rows in united.items() if name in declared}
 
 
 def _of(tables: Tables, name: str) -> Iterable[Any]:
@@ -187,7 +194,9 @@ def _start_of_log(old: ir.Program, groups: Sequence[Tables], new: ir.Program) ->
     (was,) = log_prefixes(old)
     (log,) = log_prefixes(new)
     start = {log + name: [*_of(groups[0], was + name)] for name in (CONFIGURATION, IDENTITY, SALT)}
-    return start | {log + APPLIED: [max(row for one in groups for row in _of(one, was + APPLIED))]}
+    return start | {
+        log + APPLIED: [max(row for tables in groups for row in _of(tables, was + APPLIED))]
+    }
 
 
 # -- from one log to the new groups

@@ -63,7 +63,11 @@ def own_counts(program: ir.Program) -> Iterator[str]:
     With the stamp of another replica, a replica would send each row twice.  With the old counts, a
     full outbox would wait for ever, because the messages in it are not restored.
     """
-    own = {one.name for one in program.collections if one.columns[:1] == (REPLICA,)}
+    own = {
+        collection.name
+        for collection in program.collections
+        if collection.columns[:1] == (REPLICA,)
+    }
     for channel in program.collections:
         path = channel.name.rpartition(".")[0]
         for wire, names in OWN_COUNTS.items():

@@ -65,15 +65,15 @@ def _read_for(rule: ir.Rule, value: ir.HeadArg) -> set[Place]:
 
 def _computed(migration: ir.Migration, before: Written, after: Written) -> Iterator[Place]:
     """Yield the columns that a migration fills with anything but their own old values."""
-    shapes = {one.name: one for one in old_tables(migration)}
+    shapes = {table.name: table for table in old_tables(migration)}
     for rule in migration.rules:
         if (name := written_table(after.service, rule.head)) not in after.tables:
             continue
         table = after.collections[name]
-        atoms = [one for one in atoms_of(rule) if not one.negated]
-        own = [one for one in atoms if one.collection in shapes]
+        atoms = [atom for atom in atoms_of(rule) if not atom.negated]
+        own = [atom for atom in atoms if atom.collection in shapes]
         if name in before.tables:  # otherwise the rows move here from another table
-            own = [one for one in own if stored_name(one.collection) == name]
+            own = [atom for atom in own if stored_name(atom.collection) == name]
         copied = {
             (column.name, column.type, arg)
             for atom in own * (len(own) == 1)

@@ -102,7 +102,7 @@ async def take_whole_backup(
 
 def _sources(declared: Roles, statuses: Statuses) -> tuple[list[str], list[str]]:
     """Return the processes whose stores are copied, and the replicas that are left out."""
-    up = {name: one for name, one in statuses.items() if not isinstance(one, str)}
+    up = {name: status for name, status in statuses.items() if not isinstance(status, str)}
     sources = list[str]()
     absent = list[str]()
     for role in declared.roles:
@@ -127,7 +127,7 @@ def _sources(declared: Roles, statuses: Statuses) -> tuple[list[str], list[str]]
 
 def _require_majority(who: str, members: Sequence[str], up: Sequence[str]) -> None:
     if 2 * len({*members}.intersection(up)) <= len(members):
-        missing = ", ".join(one for one in members if one not in up) or "its replicas"
+        missing = ", ".join(member for member in members if member not in up) or "its replicas"
         raise BloomishError(
             f"{who} have no majority without {missing}",
             cure=f"{SEE_STATUS}, or a majority of its group",
@@ -147,7 +147,9 @@ def _has_store(role: Role, name: str, status: Status | str) -> bool:
         if role.durable:
             raise BloomishError(f"{name} does not answer: {status}", cure=SEE_STATUS)
         return False
-    has_tables = any(one.durable and one.kind == "table" for one in role.program.collections)
+    has_tables = any(
+        collection.durable and collection.kind == "table" for collection in role.program.collections
+    )
     if status["disk_free_bytes"] is None and has_tables:
         raise BloomishError(
             f"{name} keeps its durable tables in memory", cure="start it with `--data DIR`"
@@ -161,10 +163,12 @@ async def _copy(file: ClusterFile, sources: Sequence[str], folder: Path, progres
         nodes = await _connections(file, sources, stack)
         offers = await asyncio.gather(*(_asked(node, "hold") for node in nodes))
         pairs = zip(nodes, offers, strict=True)
-        copies = {node: OpenCopy(*one) for node, one in pairs if isinstance(one, tuple)}
+        copies = {node: OpenCopy(*answer) for node, answer in pairs if isinstance(answer, tuple)}
         for node, copy in copies.items():
             stack.push_async_callback(close_copy, node, copy)
-        ends = await asyncio.gather(*(_asked(one, "release", copies[one].name) for one in copies))
+        ends = await asyncio.gather(
+            *(_asked(node, "release", copies[node].name) for node in copies)
+        )
         lasted = dict(zip(copies, ends, strict=True))
         for node, offer in zip(nodes, offers, strict=True):
             if isinstance(answer := lasted.get(node, offer), BloomishError):
@@ -275,12 +279,16 @@ def restore_whole(backup: Path, declared: Roles, data: str, progress: Say) -> Re
         for node, draft in drafts.items():
             progress(f"writing the store of {node}")
             _renew(draft, backup, declared.of(node), identity)
-        filled = {one: folders[one] for one in folders if declared.node_of(one) in drafts}
+        filled = {
+            address: folders[address] for address in folders if declared.node_of(address) in drafts
+        }
         places = {(declared.node_of(name), folder) for name, folder in filled.items()}
         stores = {folder / f"{node}.sqlite": drafts[node] for node, folder in sorted(places)}
         place_stores(stores, shutil.copy)
-    replicas = (one for role in declared.roles if log_prefixes(role.program) for one in role.nodes)
-    return Restored(identity, filled, [one for one in replicas if one not in drafts])
+    replicas = (
+        node for role in declared.roles if log_prefixes(role.program) for node in role.nodes
+    )
+    return Restored(identity, filled, [replica for replica in replicas if replica not in drafts])
 
 
 def send_whole(

@@ -185,7 +185,11 @@ class RunningCluster:
         """Return whether all running processes have answered, and each group that can run does."""
         up = {*self.running}
         groups = self.roles.groups.items()
-        able = (node for node, some in groups if 2 * len(up.intersection(some)) > len(some))
+        able = (
+            node
+            for node, processes in groups
+            if 2 * len(up.intersection(processes)) > len(processes)
+        )
         return statuses.keys() >= {*up, *able}
 
     @asynccontextmanager
@@ -317,7 +321,11 @@ class RunningCluster:
                 async with asyncio.timeout(NEWS_EVERY):
                     if all(log["votes"] for log in (await client.status())["logs"]):
                         return
-                    others = (self.members[one].client for one in replicas if one != member.name)
+                    others = (
+                        self.members[replica].client
+                        for replica in replicas
+                        if replica != member.name
+                    )
                     for other, log in product(filter(None, others), logs):
                         ((disk,),) = await client.contents(log + DISK)
                         await other.insert(log + ADD, [(member.name, disk)])
@@ -464,7 +472,9 @@ class RunningCluster:
         """
         names = self.running
         answers = await asyncio.gather(*(self.status_of(name, patience) for name in names))
-        found = {name: one for name, one in zip(names, answers, strict=True) if one is not None}
+        found = {
+            name: status for name, status in zip(names, answers, strict=True) if status is not None
+        }
         return found | hosted_nodes(found)
 
     async def status_of(self, name: str, patience: float = 5.0) -> Status | None:
@@ -488,7 +498,7 @@ class RunningCluster:
         while True:
             before = loop.time()
             statuses = await self.status()
-            nodes = {name: one for name, one in statuses.items() if "group" not in one}
+            nodes = {name: status for name, status in statuses.items() if "group" not in status}
             if (
                 all(member.state != "starting" for member in self.members.values())
                 and self._are_all(statuses)
@@ -509,7 +519,9 @@ class RunningCluster:
         """Tell every node to stop, and kill any that still runs after `patience` seconds."""
         self._closing.set()
         members = self.members.values()
-        await asyncio.gather(*(_end(one.process, patience) for one in members if one.process))
+        await asyncio.gather(
+            *(_end(member.process, patience) for member in members if member.process)
+        )
         for member in members:
             member.place.close()
         if self._tasks:

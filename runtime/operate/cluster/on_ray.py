@@ -79,7 +79,9 @@ class _Role:
         """Return a label selector for the machines without another node of this role, if any."""
         taken = {machine for other, machine in self.machines.items() if other != node}
         usable = {
-            one["NodeID"] for one in ray.nodes() if one["Alive"] and "CPU" in one["Resources"]
+            ray_node["NodeID"]
+            for ray_node in ray.nodes()
+            if ray_node["Alive"] and "CPU" in ray_node["Resources"]
         }
         if not taken or usable <= taken:
             return {}

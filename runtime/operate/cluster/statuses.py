@@ -127,10 +127,14 @@ def _with_context(name: str, statuses: Statuses) -> Status | str:
 
 def _loading(name: str, statuses: Statuses) -> Loading | None:
     """Return the latest notice of a node that another one has; see `status/loading.py`."""
-    known = (one.get("loading", {}) for one in statuses.values() if not isinstance(one, str))
-    if not (notices := [one[name] for one in known if name in one]):
+    known = (
+        status.get("loading", {}) for status in statuses.values() if not isinstance(status, str)
+    )
+    if not (
+        notices := [notices_by_node[name] for notices_by_node in known if name in notices_by_node]
+    ):
         return None
-    last = min(notices, key=lambda one: one["seconds"])
+    last = min(notices, key=lambda notice: notice["seconds"])
     return Loading(
         f"has been checking and loading {last['what']} of {in_bytes(last['bytes'])} for "
         f"{last['seconds']:.0f} s",
@@ -141,14 +145,16 @@ def _loading(name: str, statuses: Statuses) -> Loading | None:
 async def answering(file: ClusterFile, names: Collection[str] | None = None) -> dict[str, Status]:
     """Return the status of each node that answers.  With `names`, ask only these nodes."""
     statuses = await statuses_of(file, names=names)
-    return {name: one for name, one in statuses.items() if not isinstance(one, str)}
+    return {name: status for name, status in statuses.items() if not isinstance(status, str)}
 
 
 async def ready_replicas(file: ClusterFile) -> dict[str, Status]:
     """Return one ready replica of each group of a service, with its status; raise BloomishError."""
     statuses = await answering(file)
-    replicas = {name: one for name, one in statuses.items() if one.get("service")}
-    ready = {role_name(name): name for name, one in replicas.items() if not one["why_not_ready"]}
+    replicas = {name: status for name, status in statuses.items() if status.get("service")}
+    ready = {
+        role_name(name): name for name, status in replicas.items() if not status["why_not_ready"]
+    }
     if not ready:
         raise BloomishError("no replica of a service is ready", cure="see `bloomish status`")
     # If no node of a role answers, that role may still be a group of the service.
@@ -194,9 +200,9 @@ def state_of(status: Status | str) -> str:
 def led_services(statuses: Statuses) -> dict[str, ServiceStatus]:
     """Return each leader's status of its service.  Only leaders know which rows are due."""
     return {
-        name: service_of(one)
-        for name, one in statuses.items()
-        if not isinstance(one, str) and state_of(one) == "leads"
+        name: service_of(status)
+        for name, status in statuses.items()
+        if not isinstance(status, str) and state_of(status) == "leads"
     }
 
 
@@ -213,7 +219,9 @@ def escrow_rights(statuses: Statuses) -> Iterator[dict[str, Any]]:
 
 def upgrades(statuses: Statuses) -> Iterator[str]:
     """Yield which replicas still lack a new program version, unless the upgrade is cancelled."""
-    services = {name: service_of(one) for name, one in statuses.items() if not isinstance(one, str)}
+    services = {
+        name: service_of(status) for name, status in statuses.items() if not isinstance(status, str)
+    }
     logs = logs_in(statuses)
     for (_, path), states in logs.items():
         offers: dict[str, list[str]] = {}
@@ -227,7 +235,9 @@ def upgrades(statuses: Statuses) -> Iterator[str]:
             first = services[names[0]]
             if (mark := first.get("offered_mark")) and not first["migrating"]:
                 # All groups migrate together.
-                groups = (one for (_, other), one in logs.items() if other == path)
+                groups = (
+                    log_statuses for (_, other), log_statuses in logs.items() if other == path
+                )
                 needed = needed.union(*map(members_in, groups))
                 having |= {name for name in services if services[name].get("offered_mark") == mark}
             if missing := sorted(needed - having):

@@ -138,22 +138,22 @@ class Index:
         """Return the segments that continue a copy."""
         found = []
         slot = copy.slot
-        for one in self.segments:
-            if one.cluster == copy.cluster and one.first <= slot <= one.end:
-                found.append(one)
-                slot = one.end
+        for segment in self.segments:
+            if segment.cluster == copy.cluster and segment.first <= slot <= segment.end:
+                found.append(segment)
+                slot = segment.end
         return found
 
     def reach(self, copy: Copy) -> float:
         """Return the latest moment that can be restored from a copy and its chain."""
-        return max([copy.time, *(one.until for one in self.chain(copy))])
+        return max([copy.time, *(segment.until for segment in self.chain(copy))])
 
     def leads_to(self, copy: Copy, event: Event) -> bool:
         """Return whether a copy and its chain can restore the state just before an event."""
         return (
             copy.cluster == event.cluster
             and (copy.slot, copy.rank) <= (event.slot, event.rank)
-            and any((one.end, 0) >= (event.slot, event.rank) for one in self.chain(copy))
+            and any((segment.end, 0) >= (event.slot, event.rank) for segment in self.chain(copy))
         )
 
 
@@ -183,8 +183,8 @@ class Folder:
             content = whole["content"]
             disposable = whole.get("disposable", _with_checksum([]))
             is_whole = all(
-                one["checksum"] == _with_checksum(one["content"])["checksum"]
-                for one in (whole, disposable)
+                part["checksum"] == _with_checksum(part["content"])["checksum"]
+                for part in (whole, disposable)
             )
         except FileNotFoundError:
             raise Damaged(path / INDEX, "is missing", alone) from None
@@ -197,24 +197,24 @@ class Folder:
                 f"{path} was written by a later release of bloomish", cure="install that release"
             )
         for name, kind in (("copies", Copy), ("segments", Segment), ("events", Event)):
-            content[name] = [kind(**one) for one in content[name]]
+            content[name] = [kind(**fields) for fields in content[name]]
         return Folder(path, Index(**content), disposable["content"])
 
-    def require_there(self, one: Copy | Segment, cure: str = "") -> Path:
+    def require_there(self, entry: Copy | Segment, cure: str = "") -> Path:
         """Return the path of a file that is not missing, and is long enough."""
-        path = self.path / one.file
+        path = self.path / entry.file
         if not path.is_file():
             raise Damaged(path, "is missing", cure)
-        if (size := path.stat().st_size) < one.size:
+        if (size := path.stat().st_size) < entry.size:
             raise Damaged(
-                path, f"is damaged: it has {size:,} of {one.size:,} bytes", cure, one.size
+                path, f"is damaged: it has {size:,} of {entry.size:,} bytes", cure, entry.size
             )
         return path
 
     def checked(self, copy: Copy) -> Path:
         """Return the path of a full copy, after checking that the file is unchanged."""
         cure = ""
-        if earlier := [one for one in self.index.copies if one.file < copy.file]:
+        if earlier := [older for older in self.index.copies if older.file < copy.file]:
             cure = f", or begin at the copy before: name {self.path / earlier[-1].file} as BACKUP"
         if checksum_of(path := self.require_there(copy, cure)) != copy.checksum:
             raise Damaged(path, "is damaged: it does not match its checksum", cure)
@@ -248,8 +248,8 @@ class Folder:
 
     def strangers(self) -> list[str]:
         """Return the files that are named like the follower's, and that the index does not know."""
-        known = self._disposable.union(one.file for one in self.index.listed())
-        names = (one.name for one in self.path.iterdir() if one.name not in known)
+        known = self._disposable.union(entry.file for entry in self.index.listed())
+        names = (path.name for path in self.path.iterdir() if path.name not in known)
         return sorted(filter(_NUMBERED.fullmatch, names))
 
     # -- writing
@@ -288,13 +288,13 @@ class Folder:
         self.save()
         return path
 
-    def add(self, one: Copy | Segment) -> None:
+    def add(self, entry: Copy | Segment) -> None:
         """Make a file from `new_file` a part of the backup."""
-        self._disposable.discard(one.file)
-        if isinstance(one, Copy):
-            self.index.copies.append(one)
+        self._disposable.discard(entry.file)
+        if isinstance(entry, Copy):
+            self.index.copies.append(entry)
         else:
-            self.index.segments.append(one)
+            self.index.segments.append(entry)
 
     def begin_segment(self, cluster: str, slot: int, version: str, until: float) -> Segment:
         """Add an empty segment."""
@@ -340,17 +340,18 @@ class Folder:
         if not gone:
             return
         begin = index.copies[0]
-        first = min([begin.file, *(one.file for one in index.chain(begin))])
+        first = min([begin.file, *(segment.file for segment in index.chain(begin))])
         while len(index.segments) > 1 and index.segments[0].file < first:
             gone.append(index.segments.pop(0))
-        clusters = {one.cluster for one in index.segments}
+        clusters = {segment.cluster for segment in index.segments}
         index.events = [
-            one
-            for one in index.events
-            if one.cluster in clusters and (one.cluster != begin.cluster or one.slot >= begin.slot)
+            event
+            for event in index.events
+            if event.cluster in clusters
+            and (event.cluster != begin.cluster or event.slot >= begin.slot)
         ]
-        self._unsynced.difference_update(one.file for one in gone)
-        self.discard([one.file for one in gone])
+        self._unsynced.difference_update(entry.file for entry in gone)
+        self.discard([entry.file for entry in gone])
 
     def discard(self, names: Sequence[str]) -> None:
         """Delete files of the follower that are no part of the backup."""

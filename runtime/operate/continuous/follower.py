@@ -66,8 +66,8 @@ class Follower:
         try:
             for copy in index.copies[-1:]:
                 self.folder.require_there(copy)
-                for one in index.chain(copy):
-                    self.folder.require_there(one)
+                for segment in index.chain(copy):
+                    self.folder.require_there(segment)
         except Damaged as damage:
             self._warn(f"{damage.problem}, so a new full copy is taken now")
             self._is_damaged = True
@@ -177,7 +177,10 @@ class Follower:
         for event in events_in(piece, segment, report.epoch, report.setback):
             if event.kind == "upgrade":
                 segment.version = event.id
-            elif any((one.id, one.cluster) == (event.id, segment.cluster) for one in index.events):
+            elif any(
+                (known_event.id, known_event.cluster) == (event.id, segment.cluster)
+                for known_event in index.events
+            ):
                 continue  # the log may have a command twice
             new.append(self._add(event, segment))
         return new

@@ -52,7 +52,9 @@ def spans(index: Index) -> list[tuple[float, float]]:
 
 def listed_events(index: Index) -> list[Event]:
     """Return the events before which a restore can stop."""
-    return [one for one in index.events if any(index.leads_to(c, one) for c in index.copies)]
+    return [
+        event for event in index.events if any(index.leads_to(copy, event) for copy in index.copies)
+    ]
 
 
 @dataclass(frozen=True)
@@ -76,7 +78,7 @@ class Moment:
         The restore begins at the latest full copy that fits, or at the copy in `file`.
         """
         index = folder.index
-        copies = [one for one in index.copies if file in ("", one.file)]
+        copies = [copy for copy in index.copies if file in ("", copy.file)]
         look = f"  help: `bloomish restore {folder.path} --list` shows what there is"
         if not copies:
             raise BloomishError(f"{folder.path} has no full copy {file or 'yet'}\n{look}")
@@ -93,7 +95,7 @@ class Moment:
         for copy in reversed(copies):
             if max(copy.time, copy.agreed) <= until:
                 return Moment(folder, copy, until)
-        first = min(max(one.time, one.agreed) for one in copies)
+        first = min(max(copy.time, copy.agreed) for copy in copies)
         raise BloomishError(f"{folder.path} has nothing before {time_text(first, up=True)}\n{look}")
 
     @property
@@ -116,15 +118,23 @@ class Moment:
         """
         index = self.folder.index
         start = (self.copy.slot, self.copy.rank)
-        events = [one for one in index.events if one.cluster == self.copy.cluster]
+        events = [event for event in index.events if event.cluster == self.copy.cluster]
         # After `reset-time`, the same timestamps can occur twice in the log.  So find the last
         # reset.
-        resets = (one for one in events if one.kind == "reset-time" and one.time <= self.until)
-        last_reset = max(((one.slot, one.rank) for one in resets), default=start)
+        resets = (
+            event for event in events if event.kind == "reset-time" and event.time <= self.until
+        )
+        last_reset = max(((event.slot, event.rank) for event in resets), default=start)
         # An upgrade has no timestamp in the log, so use the time of its event.
-        upgrades = (one for one in events if one.kind == "upgrade" and one.time >= self.until)
-        ends = (one for one in (*upgrades, self.before) if one and index.leads_to(self.copy, one))
-        end = min(((one.slot, one.rank) for one in ends), default=(inf, 0))
+        upgrades = (
+            event for event in events if event.kind == "upgrade" and event.time >= self.until
+        )
+        ends = (
+            event
+            for event in (*upgrades, self.before)
+            if event and index.leads_to(self.copy, event)
+        )
+        end = min(((event.slot, event.rank) for event in ends), default=(inf, 0))
         for entry in self._chain(end):
             if self.until == inf and entry.slot < end[0]:
                 yield entry
@@ -168,7 +178,7 @@ class Moment:
     def _gap(self) -> BloomishError:
         index = self.folder.index
         last = time_text(index.reach(self.copy))
-        later = [time_text(one.time, up=True) for one in index.copies if one.time > self.until]
+        later = [time_text(copy.time, up=True) for copy in index.copies if copy.time > self.until]
         if not later:
             return BloomishError(
                 f"{self.folder.path} ends at {last}, so it may lack calls from before "

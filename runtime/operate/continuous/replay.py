@@ -77,7 +77,7 @@ def advance(
     assert program is not None
     with without_warnings(), closing(Store(path, node, program, newest.values, TABLES)) as store:
         tables = store.lazy_rows()
-        times = (_value(tables, f"{SERVING}.{one}", 0.0) for one in ("agreed", "setbacks"))
+        times = (_value(tables, f"{SERVING}.{table}", 0.0) for table in ("agreed", "setbacks"))
         entries = moment.entries(*times)
         demanded = Configuration(*_value(tables, f"{followed_log(program)}{CONFIGURATION}")).version
     for entry in entries:  # one turn for each version that has an entry to apply
@@ -96,7 +96,9 @@ def advance(
     with without_warnings(), closing(Store(path, node, program, newest.values, TABLES)) as store:
         tables = store.lazy_rows()
         own = (*_OWN_CALLS, *(f"{sender}kept" for sender in senders(program)))
-        store.apply(pack_changes({one: ([*tables[one]], []) for one in own if tables.get(one)}))
+        store.apply(
+            pack_changes({table: ([*tables[table]], []) for table in own if tables.get(table)})
+        )
         store.commit()
 
 
@@ -170,9 +172,11 @@ class _Replica:
         self._stalls = Stalls(version.program, self._evaluator)
         self._stalls.watch.seconds = inf  # no time limit: each command has ended at some replica
         # The copy may have entries beyond the moment, and promises about them.
-        self._unused = {log + one for one in (ENTRIES, GIVEN_UP, RENOUNCED)}
+        self._unused = {log + suffix for suffix in (ENTRIES, GIVEN_UP, RENOUNCED)}
         used = durable_tables(version.program).keys() - self._unused
-        self._evaluator.load({n: rows for n, rows in (store.rows() or {}).items() if n in used})
+        self._evaluator.load(
+            {table: rows for table, rows in (store.rows() or {}).items() if table in used}
+        )
         for input in (RUNS, OFFERS):
             self._evaluator.insert(log + input, [(name,)])
         self._settle()
@@ -184,9 +188,9 @@ class _Replica:
         version = self._name
         done = 0
         while version == self._name and (some := self._next_entries(entries)):
-            if given_up := [(*row, one.slot) for one in some for row in one.given_up]:
+            if given_up := [(*row, entry.slot) for entry in some for row in entry.given_up]:
                 insert(log + LEAVE_OUT, given_up)
-            insert(f"{log}entry", [(self._node, one.slot, one.batch) for one in some])
+            insert(f"{log}entry", [(self._node, entry.slot, entry.batch) for entry in some])
             self._settle()
             if (slot := self._evaluator.contents(log + CURRENT)[0][0]) != some[-1].slot + 1:
                 raise self._failed(f"the rules stop at slot {slot}")
@@ -224,7 +228,13 @@ class _Replica:
                 except TickFailed as failure:
                     done = self._recovered(failure)
                 evaluator.frames()
-                self._store.apply({n: c for n, c in done.packed.items() if n not in self._unused})
+                self._store.apply(
+                    {
+                        name: changes
+                        for name, changes in done.packed.items()
+                        if name not in self._unused
+                    }
+                )
                 again = done.again
         finally:
             WATCH.reset(watching)

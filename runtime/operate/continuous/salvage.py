@@ -83,7 +83,7 @@ def _from_whole_copy(
             return moment, damages
         except Damaged as damage:
             damages.append(damage)
-        copies = [one for one in folder.index.copies if one is not moment.copy]
+        copies = [copy for copy in folder.index.copies if copy is not moment.copy]
         folder = Folder(folder.path, replace(folder.index, copies=copies))
 
 

@@ -30,7 +30,7 @@ def _below(
         return
     for rule in service.views.get(name, ()):
         values = {rule.args[place]: value for place, value in known.items()}
-        if any(isinstance(arg, ir.Const) and arg.value != v for arg, v in values.items()):
+        if any(isinstance(arg, ir.Const) and arg.value != value for arg, value in values.items()):
             continue
         for atom in atoms_of(rule):
             pattern = {
@@ -63,7 +63,9 @@ def grouping_columns(service: Written, invariant: str) -> dict[str, tuple[int, .
     marks = [object() for _ in service.collections[invariant].columns]
     for rule in service.rules_below([invariant]):
         read = {
-            atom.collection for one in service.rules_below([rule.head]) for atom in atoms_of(one)
+            atom.collection
+            for view_rule in service.rules_below([rule.head])
+            for atom in atoms_of(view_rule)
         }
         has_constant = any(isinstance(arg, ir.Const) for arg in rule.args)
         if has_constant or service.merges(rule.head) or rule.head in read:

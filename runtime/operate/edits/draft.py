@@ -50,20 +50,26 @@ class Draft:
     def whole_row(self, table: str, cells: Mapping[int, object]) -> Row:
         """Return a row with these cells, and with defaults in its other columns."""
         columns = self._service.collections[table].columns
-        if missing := [c.name for at, c in enumerate(columns) if at not in cells and not c.default]:
+        if missing := [
+            column.name
+            for at, column in enumerate(columns)
+            if at not in cells and not column.default
+        ]:
             raise BloomishError(
                 f"a new row of {table} lacks {', '.join(missing)}",
                 cure="give a value for each column that has no `Default`",
             )
         return tuple(
-            cells[at] if at in cells else self.cell(table, at, one.default[0])
-            for at, one in enumerate(columns)
+            cells[at] if at in cells else self.cell(table, at, column.default[0])
+            for at, column in enumerate(columns)
         )
 
     def place(self, table: str, column: str) -> int:
         """Return the position of a column by name, ignoring case, or raise BloomishError."""
-        names = [one.name for one in self._service.collections[table].columns]
-        similar = [one for one in names if one.lower() == column.lower()]
+        names = [
+            declared_column.name for declared_column in self._service.collections[table].columns
+        ]
+        similar = [name for name in names if name.lower() == column.lower()]
         name = similar[0] if len(similar) == 1 else column
         return self.editor.source.column(table, name)[0]
 
@@ -78,9 +84,12 @@ class Draft:
                     f"{name} depends on {changed[0]}, which an earlier statement changes",
                     cure="read the tables instead, or change the order of the statements",
                 )
-        asked = [one._replace(limit=None) if one[0] in self._pairs else one for one in wanted]
+        asked = [
+            selection._replace(limit=None) if selection[0] in self._pairs else selection
+            for selection in wanted
+        ]
         found = await self.editor.source.rows(asked, self.seconds)
-        return [self._after(one, rows) for one, rows in zip(wanted, found, strict=True)]
+        return [self._after(selection, rows) for selection, rows in zip(wanted, found, strict=True)]
 
     def _after(self, wanted: Selection, stored: list[Row]) -> list[Row]:
         table = wanted.collection
@@ -98,7 +107,7 @@ class Draft:
         ]
         wanted = wanted if len(rows) <= BY_KEY else [Selection(table)]
         found = await self.rows(wanted) if wanted else []
-        return {self.key(table, row): row for some in found for row in some}
+        return {self.key(table, row): row for found_rows in found for row in found_rows}
 
     # -- changing
 

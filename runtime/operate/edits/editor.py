@@ -47,7 +47,7 @@ def note_of(summary: str, text: str = "") -> Note:
     except (KeyError, OSError):  # in a container, a user may have no name
         user = str(os.getuid())
     fields = (user, socket.gethostname(), summary, text)
-    return Note(*(one.encode(errors="replace").decode()[:1000] for one in fields))
+    return Note(*(field.encode(errors="replace").decode()[:1000] for field in fields))
 
 
 class PackedChange(NamedTuple):
@@ -76,8 +76,8 @@ class PackedChange(NamedTuple):
     def parts(self) -> Iterator[PackedChange]:
         """Yield the same rows in changes that fit into a command."""
         table, old, new = self
-        yield from (PackedChange(table, old[some], ()) for some, _ in pieces(map(len, old)))
-        yield from (PackedChange(table, (), new[some]) for some, _ in pieces(map(len, new)))
+        yield from (PackedChange(table, old[piece], ()) for piece, _ in pieces(map(len, old)))
+        yield from (PackedChange(table, (), new[piece]) for piece, _ in pieces(map(len, new)))
 
 
 def pieces(sizes: Iterable[int], size: int = LARGEST) -> Iterator[tuple[slice, int]]:
@@ -127,8 +127,8 @@ class Editor:
     def table(self, name: str) -> str:
         """Return the declared name of a table, ignoring case, or raise BloomishError."""
         tables = self.service.tables
-        found = [one for one in tables if one == name] or [
-            one for one in tables if one.lower() == name.lower()
+        found = [table for table in tables if table == name] or [
+            table for table in tables if table.lower() == name.lower()
         ]
         if len(found) != 1:
             raise BloomishError(
@@ -170,13 +170,13 @@ class Editor:
 
     async def _send(self, kind: str, changes: Sequence[PackedChange], note: Note) -> None:
         parts = []
-        if sum(one.size for one in changes) > LARGEST:
-            for one_1_ in changes:
-                for part in one_1_.parts():
+        if sum(change.size for change in changes) > LARGEST:
+            for change in changes:
+                for part in change.parts():
                     ahead = part.as_sent()
                     parts.append(await self._call(Edit(PART, self.version, note, [ahead], ())))
-            changes = [PackedChange(one.table, (), ()) for one in changes]
-        sent = [one.as_sent() for one in changes]
+            changes = [PackedChange(change.table, (), ()) for change in changes]
+        sent = [change.as_sent() for change in changes]
         await self._call(Edit(kind, self.version, note, sent, parts))
 
     async def _call(self, edit: Edit) -> str:

@@ -138,10 +138,10 @@ def read_files(
                 file.groups.extend(group_of(row[0] if is_split else (), groups) for row in rows)
             if len(file.rows) % PROGRESS < len(rows):
                 progress(f"{file.path}: {len(file.rows):,} rows read")
-    for table in dict.fromkeys(one.table for one in files):
-        _check_keys(service, [one for one in files if one.table == table])
+    for table in dict.fromkeys(loaded_file.table for loaded_file in files):
+        _check_keys(service, [loaded_file for loaded_file in files if loaded_file.table == table])
     order = _tables_in_order(service)
-    return sorted(files, key=lambda one: order.index(one.table))
+    return sorted(files, key=lambda loaded_file: order.index(loaded_file.table))
 
 
 def _check_keys(service: Written, files: Sequence[File]) -> None:
@@ -173,7 +173,7 @@ def _tables_in_order(service: Written) -> list[str]:
         curing = curing_tables(service, invariant)
         for table in service.tables_below(invariant) - curing:
             needs[table] += sorted(curing)
-    return [table for some in components(service.tables, needs) for table in some]
+    return [table for component in components(service.tables, needs) for table in component]
 
 
 class Load:
@@ -183,7 +183,7 @@ class Load:
         self._files = files
         self._skips = skips
         self._progress = progress
-        self.total = sum(len(one.rows) for one in files)
+        self.total = sum(len(file.rows) for file in files)
         self.loaded = self.skipped = 0
         self._grouped: list[str] = []
         """The invariants for which the rows were regrouped.  The last one decides the present order
@@ -205,7 +205,7 @@ class Load:
             if self._skips:
                 numbers = await self._new_keys(editor, file, numbers)
             sizes = file.rows.sizes(numbers)
-            left += (_Piece(file, numbers[some], size) for some, size in pieces(sizes, STEP))
+            left += (_Piece(file, numbers[piece], size) for piece, size in pieces(sizes, STEP))
         self._grouped.clear()
         while left:
             if refusal := (await editor.node.status()).get("memory_refusal"):
@@ -217,7 +217,9 @@ class Load:
         size = editor.service.key_size(file.table)
         await editor.catch_up()
         taken = {pack(row[:size]) for row in await editor.node.contents(file.table)}
-        new = array("q", (one for one in numbers if pack(file.rows[one][:size]) not in taken))
+        new = array(
+            "q", (number for number in numbers if pack(file.rows[number][:size]) not in taken)
+        )
         self.skipped += len(numbers) - len(new)
         return new
 
@@ -234,10 +236,10 @@ class Load:
             step = left[:end]
             self._progress(f"{self.loaded:,} of {self.total:,} rows loaded")
             try:
-                await editor.write_packed([one.change for one in step], note_of(_summary(step)))
+                await editor.write_packed([piece.change for piece in step], note_of(_summary(step)))
             except Refused as refusal:
                 curing = curing_tables(editor.service, refusal.reason)
-                helping = [at for at, one in enumerate(left) if one.file.table in curing]
+                helping = [at for at, piece in enumerate(left) if piece.file.table in curing]
                 if max(helping, default=0) < end or self._grouped[-1:] == [refusal.reason]:
                     raise LoadRefused(_blamed(editor, step, refusal)) from None
                 columns = grouping_columns(editor.service, refusal.reason)
@@ -247,32 +249,35 @@ class Load:
                     return 0
                 end = helping[-1] + 1
             else:
-                self.loaded += sum(len(one.numbers) for one in step)
+                self.loaded += sum(len(piece.numbers) for piece in step)
                 return end
 
 
 def _regrouped(left: Sequence[_Piece], columns: Mapping[str, Sequence[int]]) -> list[_Piece]:
     """Split the rows into new pieces, so that rows which agree in `columns` share a step."""
     groups: dict[object, list[tuple[File, int]]] = {}
-    for one_1_ in left:
-        if one_1_.file.table not in columns:
+    for left_piece in left:
+        if left_piece.file.table not in columns:
             continue
-        file, numbers, *_ = one_1_
+        file, numbers, *_ = left_piece
         for number in numbers:
             key = order_key(tuple(map(file.rows[number].__getitem__, columns[file.table])))
             groups.setdefault(key, []).append((file, number))
     whole = [*groups.values()]
     found: list[_Piece] = []
-    sizes = (sum(size for file, n in one for size in file.rows.sizes([n])) for one in whole)
-    for some, size in pieces(sizes, STEP):
+    sizes = (
+        sum(size for file, number in numbered_rows for size in file.rows.sizes([number]))
+        for numbered_rows in whole
+    )
+    for piece, size in pieces(sizes, STEP):
         by_file: dict[int, _Piece] = {}
-        for file, number in chain.from_iterable(whole[some]):
+        for file, number in chain.from_iterable(whole[piece]):
             if id(file) not in by_file:
                 by_file[id(file)] = _Piece(file, [], 0 if by_file else size, bool(by_file))
             cast(list[int], by_file[id(file)].numbers).append(number)
         found += by_file.values()
-    last = max(at for at, one in enumerate(left) if one.file.table in columns)
-    before = [one for one in left[:last] if one.file.table not in columns]
+    last = max(at for at, piece in enumerate(left) if piece.file.table in columns)
+    before = [piece for piece in left[:last] if piece.file.table not in columns]
     return [*before, *found, *left[last + 1 :]]
 
 
@@ -281,7 +286,8 @@ def _summary(step: Sequence[_Piece]) -> str:
     for file, numbers, *_ in step:
         counts[file.table, file.path] = counts.get((file.table, file.path), 0) + len(numbers)
     loaded = (
-        f"{counted(n, 'row')} from {path} into {table}" for (table, path), n in counts.items()
+        f"{counted(count, 'row')} from {path} into {table}"
+        for (table, path), count in counts.items()
     )
     return f"loaded {', '.join(loaded)}"
 
@@ -317,7 +323,11 @@ def _blamed(editor: Editor, step: Sequence[_Piece], refusal: Refused) -> str:
         return f"the rows {span} are refused: {editor.explained(refusal)}"
     found.sort(key=itemgetter(0, 1))
     *_, evidence = found[0]
-    places = [*dict.fromkeys(step[at].file.place(n) for at, n, one in found if one == evidence)]
+    places = [
+        *dict.fromkeys(
+            step[at].file.place(number) for at, number, value in found if value == evidence
+        )
+    ]
     said = [f"{places[0]}: {editor.explained(Refused(reason, [evidence]))}"]
     if others_ := places[1:]:
         more = f" and {len(others_) - SHOWN:,} more" * (len(others_) > SHOWN)

@@ -40,7 +40,7 @@ class _Write(NamedTuple):
 async def run_rules(draft: Draft, texts: Sequence[str]) -> None:
     """Add the changes of some rules to a draft."""
     writes = [await _derived(draft, text) for text in texts]
-    stored = [await _stored(draft, one) for one in writes]
+    stored = [await _stored(draft, write) for write in writes]
     cells_of_sets: dict[tuple[str, object], tuple[Row, Cells]] = {}
     for (table, operator, rows), found in zip(writes, stored, strict=True):
         for cells, row in zip(rows, found, strict=True):
@@ -73,7 +73,7 @@ def _key(draft: Draft, table: str, cells: Cells) -> Row:
 
 
 def _with(row: Row, cells: Cells) -> Row:
-    return tuple(cells.get(at, one) for at, one in enumerate(row))
+    return tuple(cells.get(at, cell) for at, cell in enumerate(row))
 
 
 def _has(row: Row | Cells, cells: Cells) -> bool:
@@ -122,9 +122,13 @@ def _arguments(
     service = draft.editor.service
     given = [
         *enumerate(args),
-        *((draft.place(table, one.arg or ""), one.value) for one in keywords),
+        *((draft.place(table, keyword.arg or ""), keyword.value) for keyword in keywords),
     ]
-    given = [(at, one) for at, one in given if not (isinstance(one, ast.Name) and one.id == "_")]
+    given = [
+        (at, argument)
+        for at, argument in given
+        if not (isinstance(argument, ast.Name) and argument.id == "_")
+    ]
     _check_places(draft, table, [at for at, _ in given], len(service.collections[table].columns))
     yield from given
 
@@ -132,7 +136,7 @@ def _arguments(
 def _check_places(draft: Draft, table: str, places: Sequence[int], width: int) -> None:
     key = range(draft.editor.service.key_size(table))
     if len({*places}) < len(places) or not {*key} <= {*places} <= {*range(width)}:
-        names = ", ".join(one.name for one in draft.editor.service.collections[table].columns)
+        names = ", ".join(column.name for column in draft.editor.service.collections[table].columns)
         raise BloomishError(
             f"a head must give the key of {table}({names}), and each column at most once\n  {_HELP}"
         )

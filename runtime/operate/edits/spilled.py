@@ -75,7 +75,7 @@ def repeated(lists: Sequence[array[int]]) -> set[int]:
     parts = [array("q") for _ in range(count)]
     for number in chain(*lists):
         parts[number % count].append(number)
-    for some in parts:
-        if len({*some}) < len(some):
-            found.update(number for number, times in Counter(some).items() if times > 1)
+    for part in parts:
+        if len({*part}) < len(part):
+            found.update(number for number, times in Counter(part).items() if times > 1)
     return found

@@ -63,7 +63,7 @@ def _table(draft: Draft, target: exp.Expr) -> str:
 
 
 def _places(draft: Draft, table: str, names: Sequence[exp.Expr]) -> list[int]:
-    places = [draft.place(table, one.name) for one in names]
+    places = [draft.place(table, expr.name) for expr in names]
     if len(set(places)) < len(places):
         raise BloomishError(f"a column of {table} is named twice\n  {_HELP}")
     return places
@@ -100,14 +100,16 @@ async def _change(draft: Draft, tree: exp.Expr) -> None:
     """Run an UPDATE or a DELETE."""
     table = _table(draft, tree.this)
     settings = tree.expressions
-    if not all(isinstance(one, exp.EQ) and isinstance(one.this, exp.Column) for one in settings):
+    if not all(
+        isinstance(setting, exp.EQ) and isinstance(setting.this, exp.Column) for setting in settings
+    ):
         raise BloomishError(f"SET takes one column at a time\n  {_HELP}")
     if isinstance(tree, exp.Update) and not settings:
         raise BloomishError(f"this UPDATE sets no column\n  {_HELP}")
-    places = _places(draft, table, [one.this for one in settings])
+    places = _places(draft, table, [setting.this for setting in settings])
     number = exp.column(_NUMBER.name, exp.to_identifier(tree.this.alias_or_name, quoted=True))
     query = exp.Select(
-        expressions=[*(one.expression for one in settings), number],
+        expressions=[*(setting.expression for setting in settings), number],
         from_=exp.From(this=tree.this),
         where=tree.args.get("where"),
     )
@@ -120,7 +122,7 @@ async def _change(draft: Draft, tree: exp.Expr) -> None:
     if settings:
         for *cells, at in answer:
             changed = _cells(draft, table, places, cells)
-            new.append(tuple(changed.get(place, one) for place, one in enumerate(read[at])))
+            new.append(tuple(changed.get(place, cell) for place, cell in enumerate(read[at])))
     draft.remove(table, (read[at] for at in dict.fromkeys(row[-1] for row in answer)))
     # A row that keeps its key also keeps its hidden columns.
     stays = [
@@ -157,7 +159,7 @@ async def _answer(
     if numbered and select.answer([[] for _ in select.needed], draft.seconds)[1]:
         raise BloomishError("SET has an aggregate", cure="put it into a subquery: `(SELECT ...)`")
     found = await draft.rows(select.needed) if select.needed else []
-    if untyped := [at for at, one in enumerate(columns) if sql_type(one.type) == "Any"]:
+    if untyped := [at for at, column in enumerate(columns) if sql_type(column.type) == "Any"]:
         # In an UPDATE, only the SET clause decides the values.  In an INSERT, any part of the query
         # may decide them.
         parts = [query.expressions[at] for at in untyped] if numbered else [query]
@@ -167,13 +169,17 @@ async def _answer(
     numbers: dict[str, tuple[int, Row]] = {}
     for wanted, rows in zip(select.needed, found, strict=True):
         if wanted.collection == numbered:
-            rows[:] = [(*r, numbers.setdefault(repr(r), (len(numbers), r))[0]) for r in rows]
+            rows[:] = [
+                (*row, numbers.setdefault(repr(row), (len(numbers), row))[0]) for row in rows
+            ]
     return select.answer(found, draft.seconds)[1], [row for _, row in numbers.values()]
 
 
 def _check_copies(parts: Sequence[exp.Expr], select: Select, found: Sequence[list[Row]]) -> None:
     """Raise BloomishError if SQL would change the type of a value on its way to an `Any` column."""
-    names = {one.name.lower() for part in parts for one in part.find_all(exp.Column, exp.Star)}
+    names = {
+        column.name.lower() for part in parts for column in part.find_all(exp.Column, exp.Star)
+    }
     for wanted, rows in zip(select.needed, found, strict=True):
         for at, column in enumerate(select.tables[wanted.collection].columns):
             if column is _NUMBER or names.isdisjoint((column.name.lower(), "*")):

@@ -134,7 +134,9 @@ class Companions:
         container = {
             "name": name.removeprefix("bloomish-"),
             "image": self.image,
-            "args": [one.replace("$", "$$") for one in arguments],  # Kubernetes expands `$(NAME)`
+            "args": [
+                argument.replace("$", "$$") for argument in arguments
+            ],  # Kubernetes expands `$(NAME)`
             "env": [{"name": key, "value": value} for key, value in settings.items()],
             "resources": {"requests": {"cpu": "50m", "memory": memory}},
             "terminationMessagePolicy": "FallbackToLogsOnError",
@@ -144,7 +146,8 @@ class Companions:
                 "capabilities": {"drop": ["ALL"]},
             },
             "volumeMounts": [
-                {"name": one, "mountPath": places.get(one, f"{FILES}/{one}")} for one in volumes
+                {"name": volume, "mountPath": places.get(volume, f"{FILES}/{volume}")}
+                for volume in volumes
             ],
         }
         spec = {
@@ -156,7 +159,7 @@ class Companions:
                 "seccompProfile": {"type": "RuntimeDefault"},
             },
             "containers": [container],
-            "volumes": [{"name": one, **source} for one, source in volumes.items()],
+            "volumes": [{"name": volume, **source} for volume, source in volumes.items()],
         }
         return {"metadata": {"labels": _labels(name)}, "spec": spec}
 

@@ -50,7 +50,10 @@ def _is_installed(module: str, file: Path, project: Path) -> bool:
     """Return whether a module belongs to Python's environment, which may be inside the project."""
     if "site-packages" in file.parts:
         return True
-    places = (Path(sysconfig.get_path(one)).resolve() for one in ("stdlib", "purelib", "scripts"))
+    places = (
+        Path(sysconfig.get_path(path_name)).resolve()
+        for path_name in ("stdlib", "purelib", "scripts")
+    )
     is_ours = module.partition(".")[0] in ("bloomish", "__main__", "__mp_main__")
     return file.parent != project and (is_ours or any(map(file.is_relative_to, places)))
 
@@ -75,7 +78,7 @@ def function_files(function: str, folder: str, texts: dict[str, str]) -> str:
         if texts.setdefault(file.name, text) != text:
             raise BloomishError(f"two different files are called {file.name}", cure="rename one")
         beside = (file.with_name(f"{module}.py") for module in _imported(text, file))
-        files += [one for one in beside if one.is_file() and one not in files]
+        files += [path for path in beside if path.is_file() and path not in files]
     return f"{folder}/{files[0].name}:{name}"
 
 
@@ -84,7 +87,7 @@ def _imported(text: str, file: Path) -> list[str]:
         nodes = list(ast.walk(ast.parse(text)))
     except SyntaxError as fault:
         raise BloomishError(f"{file}:{fault.lineno}: {fault.msg}") from None
-    names = {one.name for node in nodes if isinstance(node, ast.Import) for one in node.names}
+    names = {alias.name for node in nodes if isinstance(node, ast.Import) for alias in node.names}
     names |= {node.module for node in nodes if isinstance(node, ast.ImportFrom) and node.module}
     return sorted(names)
 
@@ -110,7 +113,7 @@ def certificate_files(folder: str, *names: str) -> dict[str, str]:
     """Return the certificates and keys of these nodes, but not the key of the authority."""
     files = {}
     for name in names:
-        one = Credentials.of(folder, name)
-        for path in map(Path, (one.authority, one.certificate, one.key)):
+        credentials = Credentials.of(folder, name)
+        for path in map(Path, (credentials.authority, credentials.certificate, credentials.key)):
             files[f"certificates/{path.name}"] = path.read_text("utf-8")
     return files

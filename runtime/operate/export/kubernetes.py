@@ -152,7 +152,8 @@ def kubernetes_files(
         certificates = certificate_files(file.tls, *services, "client")
         export.generate("secret", "certificates", certificates, hashed=True)
         client |= {
-            Path(path).name: one for path, one in certificate_files(file.tls, "client").items()
+            Path(path).name: content
+            for path, content in certificate_files(file.tls, "client").items()
         }
     export.generate("secret", CLIENT, _below("client", client))
     companions = Companions(image, maps)

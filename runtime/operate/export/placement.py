@@ -22,7 +22,9 @@ HOST = re.compile(r"\w[\w.-]*|[0-9a-fA-F:]*:[0-9a-fA-F]*:[0-9a-fA-F]+", re.ASCII
 
 def _replicas(declared: Roles) -> list[list[str]]:
     """Return the replicas of each role that keeps a log, the leader first."""
-    return [sorted(one.nodes) for one in declared.roles if one.nodes and log_prefixes(one.program)]
+    return [
+        sorted(role.nodes) for role in declared.roles if role.nodes and log_prefixes(role.program)
+    ]
 
 
 def placed(declared: Roles, machines: Sequence[str]) -> dict[str, HostPort]:
@@ -46,9 +48,9 @@ def placed(declared: Roles, machines: Sequence[str]) -> dict[str, HostPort]:
     leaders = [replicas[0] for replicas in logs]
     found: dict[str, HostPort] = {}
     load: Counter[str] = Counter()
-    for node in (*leaders, *(one for one in declared.nodes if one not in leaders)):
-        taken = Counter(found[one][0] for one in declared.of(node).nodes if one in found)
-        machine = min(machines, key=lambda one: (taken[one], load[one]))
+    for node in (*leaders, *(node for node in declared.nodes if node not in leaders)):
+        taken = Counter(found[peer][0] for peer in declared.of(node).nodes if peer in found)
+        machine = min(machines, key=lambda candidate: (taken[candidate], load[candidate]))
         found[node] = machine, FIRST_PORT + load[machine]
         load[machine] += 1
     return {node: found[node] for node in declared.nodes}
@@ -62,7 +64,7 @@ def crowded(declared: Roles, nodes: Mapping[str, HostPort]) -> Iterator[str]:
     logs = _replicas(declared)
     for machine in sorted(machines):
         for replicas in logs:
-            if len(there := [one for one in replicas if nodes[one][0] == machine]) > 1:
+            if len(there := [replica for replica in replicas if nodes[replica][0] == machine]) > 1:
                 yield f"{', '.join(there)} are replicas of one log, and all fail with {machine}"
         leaders = [first for first, *_ in logs if nodes[first][0] == machine]
         if len(leaders) > ceil(len(logs) / len(machines)):

@@ -30,7 +30,7 @@ def own_wheel() -> tuple[str, bytes]:
     tag = f"cp311-abi3-linux_{platform.machine()}" if has_engine else "py3-none-any"
     name = f"bloomish-{version.__version__}"
     about = ["Metadata-Version: 2.1", "Name: bloomish", f"Version: {version.__version__}"]
-    about += [f"Requires-Dist: {one}" for one in requirements()]
+    about += [f"Requires-Dist: {requirement}" for requirement in requirements()]
     texts = {
         "METADATA": about,
         "WHEEL": ["Wheel-Version: 1.0", "Root-Is-Purelib: false", f"Tag: {tag}"],
@@ -63,8 +63,11 @@ def requirements() -> list[str]:
     if (PACKAGE / "runtime").is_symlink():  # In a clone, the installed metadata may be out of date.
         project = tomllib.loads((PACKAGE.parent / "pyproject.toml").read_text("utf-8"))["project"]
         return [*project["dependencies"], *project["optional-dependencies"]["api"]]
-    listed = (one.removesuffix('; extra == "api"') for one in metadata.requires("bloomish") or ())
-    return [one for one in listed if "extra ==" not in one]
+    listed = (
+        requirement.removesuffix('; extra == "api"')
+        for requirement in metadata.requires("bloomish") or ()
+    )
+    return [requirement for requirement in listed if "extra ==" not in requirement]
 
 
 def _text(lines: list[str]) -> bytes:

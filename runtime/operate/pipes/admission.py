@@ -99,18 +99,18 @@ class Batch:
     @property
     def size(self) -> int:
         """The number of all rows."""
-        return len(self.rows) + sum(one.rows for one in self.packed)
+        return len(self.rows) + sum(batch.rows for batch in self.packed)
 
     def earliest(self, time: int) -> Any:
         """Return the least value that a row has in its time column, or None."""
-        times = chain(map(itemgetter(time), self.rows), (one.least for one in self.packed))
+        times = chain(map(itemgetter(time), self.rows), (batch.least for batch in self.packed))
         return min(times, default=None)
 
     def all_rows(self) -> bytes:
         """Return all rows as an array in MessagePack."""
         header = Packer().pack_array_header
         others = pack(self.rows).removeprefix(header(len(self.rows)))
-        return b"".join([header(self.size), others, *(one.data for one in self.packed)])
+        return b"".join([header(self.size), others, *(batch.data for batch in self.packed)])
 
     def all_spans(self) -> bytes:
         """Return where `all_rows` were read, as an array in MessagePack."""
@@ -223,7 +223,9 @@ class Admission:
 
     def _readers_of(self, header: str) -> tuple[RecordReader, Any]:
         if header not in self._readers:
-            given = [one for one in self._input.columns if one.name != self._reading.id_column]
+            given = [
+                column for column in self._input.columns if column.name != self._reading.id_column
+            ]
             times = self._reading.times
             reader = RecordReader(self._source, self._input.name, given, times, header)
             self._readers[header] = reader, reader.native(self._input.columns, self._time)
@@ -237,7 +239,7 @@ class Admission:
     def _with_ids(self, state: Partition, rows: list[Any]) -> list[Any]:
         if not self._reading.id_column:
             return rows
-        at = [one.name for one in self._input.columns].index(self._reading.id_column)
+        at = [column.name for column in self._input.columns].index(self._reading.id_column)
         return [
             (*row[:at], number, *row[at:]) if type(row) is tuple else row
             for row, number in zip(rows, count(self._next_id(state)), strict=False)
@@ -273,11 +275,11 @@ class Admission:
     def _with_decided(
         self, state: Partition, decided: Iterable[tuple[Held, bool]], batch: Batch
     ) -> Partition:
-        for one, is_plausible in decided:
-            time = one.time
-            row, place = one.item
+        for held_row, is_plausible in decided:
+            time = held_row.time
+            row, place = held_row.item
             if not is_plausible:
-                self._set_aside(batch, state, row, place, "implausible", one.doubt)
+                self._set_aside(batch, state, row, place, "implausible", held_row.doubt)
             elif state.mark is not None and time < state.mark:
                 why = f"an earlier row has the time {value_text(state.newest)}"
                 self._set_aside(batch, state, row, place, "late", why)

@@ -107,8 +107,11 @@ class _TableSink(Sink):
         self._columns = columns
         self._target = self._table or output
         self._name = ".".join(map(_quoted, self._table.split(".") if self._table else [output]))
-        types = (self.TYPES.get(_kind(one.type), self.TYPES[JSON]) for one in columns)
-        listed = ", ".join(f"{_quoted(c.name)} {t}" for c, t in zip(columns, types, strict=True))
+        types = (self.TYPES.get(_kind(column.type), self.TYPES[JSON]) for column in columns)
+        listed = ", ".join(
+            f"{_quoted(column.name)} {column_type}"
+            for column, column_type in zip(columns, types, strict=True)
+        )
         self._creation = f"CREATE TABLE IF NOT EXISTS {self._name} ({listed})"
         with self._transaction() as database:
             self._create("bloomish_cursors", CURSORS)
@@ -156,7 +159,7 @@ class _TableSink(Sink):
 
     def write(self, results: Results, cursors: Sequence[Cursor]) -> None:
         mark = self.MARK
-        names = ", ".join(_quoted(one.name) for one in self._columns)
+        names = ", ".join(_quoted(column.name) for column in self._columns)
         with self._transaction() as database:
             delete = f"DELETE FROM bloomish_cursors WHERE target = {mark} RETURNING "
             found = database.execute(delete + "node, identity, number, since", [self._target])
@@ -167,7 +170,7 @@ class _TableSink(Sink):
                 )
             self._check_table()
             insert = f"INSERT INTO bloomish_cursors VALUES ({', '.join([mark] * 5)})"
-            database.cursor().executemany(insert, [(self._target, *one) for one in cursors])
+            database.cursor().executemany(insert, [(self._target, *cursor) for cursor in cursors])
             if results.rows:
                 self._insert(f"{self._name} ({names})", self._prepared(results.rows))
         self._cursors = {*cursors}
@@ -177,10 +180,12 @@ class _TableSink(Sink):
         for place, column in enumerate(self._columns):
             kind = _kind(column.type)
             if kind == JSON or kind not in self.TYPES:
-                values = (json_value(one, column.type) for one in columns[place])
-                columns[place] = [None if one is None else json.dumps(one) for one in values]
+                values = (json_value(value, column.type) for value in columns[place])
+                columns[place] = [None if value is None else json.dumps(value) for value in values]
             elif convert := self._converter(kind):
-                columns[place] = [None if one is None else convert(one) for one in columns[place]]
+                columns[place] = [
+                    None if value is None else convert(value) for value in columns[place]
+                ]
         return zip(*columns, strict=True)
 
     def close(self) -> None:

@@ -127,10 +127,14 @@ def _hash(data: bytes) -> str:
 
 def json_objects(columns: Sequence[ir.Column], results: Results) -> list[dict[str, Any]]:
     """Return each result as the JSON object that a sink writes."""
-    names = [one.name for one in columns]
+    names = [column.name for column in columns]
     rows: Any = results.rows
-    if not {one.type for one in columns} <= {ir.Plain("int"), ir.Plain("str"), ir.Plain("bool")}:
-        rows = (map(json_value, row, (one.type for one in columns)) for row in rows)
+    if not {column.type for column in columns} <= {
+        ir.Plain("int"),
+        ir.Plain("str"),
+        ir.Plain("bool"),
+    }:
+        rows = (map(json_value, row, (column.type for column in columns)) for row in rows)
     return [dict(zip(names, row, strict=True)) for row in rows]
 
 

@@ -99,7 +99,9 @@ class _Topic:
         if file := self.settings.pop("settings", ""):
             lines = (line.partition("=") for line in Path(file).read_text().splitlines())
             pairs = ((name.strip(), value.strip()) for name, equals, value in lines if equals)
-            self.settings = {n: v for n, v in pairs if not n.startswith("#")} | self.settings
+            self.settings = {
+                name: value for name, value in pairs if not name.startswith("#")
+            } | self.settings
         self.partitions: str = self.settings.pop("partitions", "")
         self.settings |= {"bootstrap.servers": parts.netloc, "enable.metrics.push": False}
         self.settings.setdefault("log_level", 2)  # errors come as events, too
@@ -184,9 +186,9 @@ class KafkaSource(Source):
                     "the partitions of the old source idle",
                 )
             wanted = {*map(int, filter(None, self._topic.partitions.split(",")))}
-            if missing := wanted - {one.id for one in described.partitions}:
+            if missing := wanted - {partition.id for partition in described.partitions}:
                 raise BloomishError(f"the topic {self._topic.name} has no partition {min(missing)}")
-            for number in sorted(wanted or {one.id for one in described.partitions}):
+            for number in sorted(wanted or {partition.id for partition in described.partitions}):
                 self._positions[number] = stored.get(number) or _Position(None, self._id)
             starts = [self._start(number) for number in self._positions]
             self._consumer = self._topic.consumer()
@@ -225,7 +227,7 @@ class KafkaSource(Source):
             described = asked.result()
             if str(described.topic_id) != self._id:
                 raise Unreachable(f"the topic {self._topic.name} was made anew")
-            numbers = {one.id for one in described.partitions}
+            numbers = {partition.id for partition in described.partitions}
             if not self._topic.partitions and numbers - self._positions.keys():
                 raise Unreachable(f"the topic {self._topic.name} has new partitions")
         elif self._asked is None and time.monotonic() - self._refreshed > REFRESH:
@@ -389,7 +391,7 @@ class KafkaSink(Sink):
                             "warning: the topic %s was made anew, so it lacks the earlier results",
                             self._topic.name,
                         )
-                    return [Cursor(*one) for one in json.loads(last)]
+                    return [Cursor(*fields) for fields in json.loads(last)]
                 elif error.code() not in (*UNKNOWN_TOPIC, KafkaError._UNKNOWN_PARTITION):
                     raise KafkaException(error)  # a topic that was just made may be unknown
             raise Unreachable(f"Kafka does not deliver the topic {self._cursor_topic}")
@@ -398,12 +400,12 @@ class KafkaSink(Sink):
 
     def write(self, results: Results, cursors: Sequence[Cursor]) -> None:
         producer = self._producer
-        keys = [one.name for one in self._columns if one.key]
+        keys = [column.name for column in self._columns if column.key]
         with self._topic.errors():
             producer.begin_transaction()
-            for one in json_objects(self._columns, results):
-                key = json.dumps({name: one[name] for name in keys}) if keys else None
-                producer.produce(self._topic.name, json.dumps(one), key)
+            for record in json_objects(self._columns, results):
+                key = json.dumps({name: record[name] for name in keys}) if keys else None
+                producer.produce(self._topic.name, json.dumps(record), key)
             headers: dict[str, Any] = {TOPIC_ID: self._topic_id}
             producer.produce(self._cursor_topic, json.dumps(cursors), "cursors", 0, headers=headers)
             producer.commit_transaction(PATIENCE)

@@ -108,7 +108,9 @@ class Nodes:
                     if name == members[-1]:
                         raise
             if is_group:
-                self.names = [*dict.fromkeys(group if n in members else n for n in self.names)]
+                self.names = [
+                    *dict.fromkeys(group if name in members else name for name in self.names)
+                ]
 
     async def having(self, who: str, what: str, has: Callable[[RemoteNode], bool]) -> list[str]:
         """Return the nodes of the one role that `has` something.  `who` names a node or a role."""

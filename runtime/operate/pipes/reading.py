@@ -86,12 +86,12 @@ async def run_sources(
     """
     notes = Notes(say)
     nodes = Nodes(file, notes)
-    readers = [_Reader(one, nodes, notes, stop, counts) for one in feedings]
+    readers = [_Reader(feeding, nodes, notes, stop, counts) for feeding in feedings]
     tasks: list[asyncio.Task[None]] = []
     try:
         for reader in readers:
             await reader.prepare(reading)
-        if len({(one.node, one.name) for one in readers}) < len(readers):
+        if len({(reader.node, reader.name) for reader in readers}) < len(readers):
             raise BloomishError(
                 "two sources of one input have the same name", cure="rename one of the files"
             )
@@ -160,8 +160,15 @@ class _Reader:
             )
         (self.node,) = found
         program = from_json(await self._nodes.patiently(program_text))
-        input = next(one for one in program.collections if one.name == name)
-        self._time = next((x.covered[name] for x in watermarks(program) if name in x.covered), None)
+        input = next(collection for collection in program.collections if collection.name == name)
+        self._time = next(
+            (
+                watermark.covered[name]
+                for watermark in watermarks(program)
+                if name in watermark.covered
+            ),
+            None,
+        )
         _check(reading, input, self._time is not None, self._stop)
         self._admission = Admission(self._source, input, self._time, reading)
 
@@ -185,7 +192,9 @@ class _Reader:
         if self._is_open:
             self._is_open = False
             await self._in_thread(self._source.close)
-        positions = {name: json.loads(one.position) for name, one in self._partitions.items()}
+        positions = {
+            name: json.loads(partition.position) for name, partition in self._partitions.items()
+        }
         await self._in_thread(self._source.open, positions)
         self._is_open = True
 
@@ -226,7 +235,9 @@ class _Reader:
             self._lags[chunk.partition] = chunk.lag
         is_read = bool(self._lags) and not any(self._lags.values())
         if is_read and self._stop.ends_input:
-            partitions = {name: admission.end(one, batch) for name, one in partitions.items()}
+            partitions = {
+                name: admission.end(partition, batch) for name, partition in partitions.items()
+            }
         elif is_read:
             partitions = self._with_first_rows(partitions, batch)
         if partitions != self._partitions:
@@ -244,19 +255,21 @@ class _Reader:
         self, partitions: dict[str, Partition], batch: Batch
     ) -> dict[str, Partition]:
         """Let the only row of a partition pass if the other partitions are near its time."""
-        times = [one.newest for one in partitions.values() if one.newest is not None]
+        times = [
+            partition.newest for partition in partitions.values() if partition.newest is not None
+        ]
         return {
-            name: self._admission.release(one, max(times), batch)
-            if times and one.newest is None
-            else one
-            for name, one in partitions.items()
+            name: self._admission.release(partition, max(times), batch)
+            if times and partition.newest is None
+            else partition
+            for name, partition in partitions.items()
         }
 
     def _note_held_rows(self) -> None:
-        for one in self._partitions.values():
-            name = partition_name(self.name, one.name)
-            if one.held and one.newest is not None:
-                _, (row, place), _ = one.held[0]
+        for partition in self._partitions.values():
+            name = partition_name(self.name, partition.name)
+            if partition.held and partition.newest is not None:
+                _, (row, place), _ = partition.held[0]
                 what = f"{self._source.place_name} {place}: {row_text(self._feeding.input, row)}"
                 self._notes.once(
                     f"held {name}",
@@ -335,7 +348,7 @@ def _check(reading: Reading, input: ir.Collection, has_watermark: bool, stop: St
             f"{input.name} has a watermark, so the source must know how late a row may be",
             cure="add `--lateness NUMBER`; 0 if the rows come in the order of their times",
         )
-    numbers = [one.name for one in input.columns if one.type == ir.Plain("int")]
+    numbers = [column.name for column in input.columns if column.type == ir.Plain("int")]
     if reading.id_column and reading.id_column not in numbers:
         raise BloomishError(
             f"--id: {input.name} has no int column {reading.id_column!r}",

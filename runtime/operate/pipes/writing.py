@@ -105,10 +105,10 @@ class _Writer:
             self._cursors = {}  # the file was removed for a new start, but its cursors were not
             why = await nodes.patiently(self._misfit)
         if why:
-            if not since or any(one.since == since for one in self._cursors.values()):
+            if not since or any(cursor.since == since for cursor in self._cursors.values()):
                 raise self._refusal(why)
         elif self._cursors:
-            if since and any(one.since != since for one in self._cursors.values()):
+            if since and any(cursor.since != since for cursor in self._cursors.values()):
                 self._notes.say("NOTE: --from is ignored, because the sink knows this cluster")
             return
         await self._write(Results(), await nodes.patiently(lambda: self._first_cursors(since)))
@@ -118,7 +118,7 @@ class _Writer:
             self._is_open = False
             await self._in_thread(self._sink.close)
         cursors = await self._in_thread(self._sink.open, self._output, self._columns)
-        self._cursors = {one[0]: Cursor(*one) for one in cursors}
+        self._cursors = {cursor[0]: Cursor(*cursor) for cursor in cursors}
         self._is_open = True
 
     def close(self) -> None:
@@ -136,7 +136,7 @@ class _Writer:
 
     def _cursor(self, name: str) -> Cursor:
         """Return a node's cursor.  A file may know only the nodes that have had a result."""
-        since = next((one.since for one in self._cursors.values()), "")
+        since = next((cursor.since for cursor in self._cursors.values()), "")
         return self._cursors.get(name) or Cursor(name, "", 0, since)
 
     def _refusal(self, why: str) -> Incomplete:
@@ -199,7 +199,7 @@ class _Writer:
         numbers: Sequence[int] = range(cursor.number + 1, cursor.number + len(rows) + 1)
         moved = cursor._replace(identity=identity, number=numbers[-1])
         if is_wanted := _is_wanted(cursor.since, self._columns):
-            numbers = [n for n, row in zip(numbers, rows, strict=True) if is_wanted(row)]
+            numbers = [number for number, row in zip(numbers, rows, strict=True) if is_wanted(row)]
             rows = [*filter(is_wanted, rows)]
         await self._write(Results(name, identity, numbers, rows), self._cursors | {name: moved})
         self._counts.update(stored=len(rows), skipped=moved.number - cursor.number - len(rows))
@@ -210,8 +210,8 @@ class _Writer:
         with suppress(NodeUnavailable):
             asked = time.monotonic()
             statuses = {name: await self._nodes.ask(name, "status") for name in self._nodes.names}
-            own = (one for name in self._names for one in statuses[name]["sinks"])
-            is_empty = not any(one["lag"] for one in own if one["output"] == self._output)
+            own = (sink for name in self._names for sink in statuses[name]["sinks"])
+            is_empty = not any(sink["lag"] for sink in own if sink["output"] == self._output)
             if not (rest.is_reached(statuses, asked, time.monotonic()) and is_empty):
                 return False
             for name in statuses:
@@ -239,7 +239,7 @@ def _is_wanted(since: str, columns: Sequence[ir.Column]) -> Callable[[Any], bool
     if not since:
         return None
     name, _, text = since.partition("=")
-    names = [one.name for one in columns]
+    names = [column.name for column in columns]
     try:
         if name not in names or not text:
             raise ValueError(f"it is not COLUMN=VALUE\n  help: the columns are {', '.join(names)}")
