@@ -73,7 +73,9 @@ def plan_for_export(newest: Target, file: ClusterFile, name: str, tables: Set[st
 
     plans = [*_plans(newest, file)]
     planned = {table for plan in plans for table in tables_of(plan.target)}
-    own = {one.name for one in _program_of(load(file.spec.text), file, name).collections}
+    own = {
+        collection.name for collection in _program_of(load(file.spec.text), file, name).collections
+    }
     if tables.isdisjoint(planned - own):
         return plans[0]
     return min(plans, key=lambda plan: len(tables ^ tables_of(plan.target)))

@@ -164,9 +164,9 @@ class Node:
         context.loop = loop
         context.clients = loop.audience = clients
         self._periodics = [
-            Periodic(c.period, partial(loop.fired, c.name))
-            for c in program.collections
-            if c.kind == "periodic"
+            Periodic(collection.period, partial(loop.fired, collection.name))
+            for collection in program.collections
+            if collection.kind == "periodic"
         ]
 
     def begin(self) -> None:

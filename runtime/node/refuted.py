@@ -11,7 +11,11 @@ from bloomish.targets.load import Target, load
 def unrefuted(target: Target) -> Target:
     """Return a loaded target.  Raise CannotBeCoordinated if runs contradict its plan."""
     spec = target.spec
-    if not spec.coordinate or spec == SPEC or any(one.program.service for one in target.programs):
+    if (
+        not spec.coordinate
+        or spec == SPEC
+        or any(compiled.program.service for compiled in target.programs)
+    ):
         return target
 
     def why() -> str:

@@ -203,16 +203,16 @@ def make_node(
     if disk is not None:
         context.primary = Primary(disk.reign, process)
 
-    def evaluator_of(one: Version) -> tuple[Evaluator, SuspendedViews]:
-        rules, suspended = _shared_rules(one.program)
+    def evaluator_of(rules_version: Version) -> tuple[Evaluator, SuspendedViews]:
+        rules, suspended = _shared_rules(rules_version.program)
         made = make_evaluator(
             rules,
-            one.externals,
+            rules_version.externals,
             node=name,
             rosters=declared,
             seed=options.seed,
             which=options.evaluator,
-            plans=SharedPlans(declared, one.name),
+            plans=SharedPlans(declared, rules_version.name),
         )
         return made, replace(suspended, views={})
 
@@ -228,7 +228,7 @@ def make_node(
         evaluator.keep_to_itself()
     is_empty = store is None or store.is_new
     insert_start(program, evaluator, time.time(), token_hex(8) if is_empty else "")
-    if any(one.name == DRAWN_KEY for one in program.collections):
+    if any(collection.name == DRAWN_KEY for collection in program.collections):
         evaluator.insert(DRAWN_KEY, [(new_key(),)])
         context.log.addFilter(blank_keys_in)
     if version is not newest:
@@ -319,8 +319,8 @@ def node_program(
     declared = roles(timers.target, tuple(file.nodes))
     role = declared.of(declared.node_of(name))
     newest = replace(version_of(role.program, role.externals), remark=timers.remark)
-    for one in declared.roles:
-        require_replicable(one)
+    for declared_role in declared.roles:
+        require_replicable(declared_role)
     if role.groups:
         if refusal is not None:
             raise refusal
@@ -355,7 +355,8 @@ def _open_store(
     if options.in_memory:
         return newest, None
     if is_coordinated and not any(
-        c.durable and c.kind == "table" for c in newest.program.collections
+        collection.durable and collection.kind == "table"
+        for collection in newest.program.collections
     ):
         logging.getLogger("bloomish.coordination").warning(
             "%s keeps its unsent messages in memory, so a crash may lose them\n"
@@ -539,7 +540,9 @@ async def keep_running(
     # Load the program only once, because somebody may replace its files while the node runs.
     declared, newest = program or node_program(file, name, options.data)
     loaded = dict(declared.rosters), newest
-    logs = [tuple(one.nodes) for one in declared.roles if one.nodes and log_prefixes(one.program)]
+    logs = [
+        tuple(role.nodes) for role in declared.roles if role.nodes and log_prefixes(role.program)
+    ]
     role = declared.of(group := declared.node_of(name))
     needs = Needs(
         needs_its_disk(role.program), fixed_rosters(declared, role), frozenset(declared.groups)
@@ -714,7 +717,7 @@ def _start_tasks(
 ) -> list[asyncio.Task[None]]:
     """Begin to run the tasks of a service, if it has any."""
     service = node.program.service
-    if service is None or all(one.kind != "task" for one in service.operations):
+    if service is None or all(operation.kind != "task" for operation in service.operations):
         return []
     # These take long to import, and few need them.
     from bloomish.runtime.client.local import in_loop, local_connection

@@ -102,7 +102,11 @@ class Administration:
     def table_sizes(self) -> dict[str, int]:
         """Return the number of rows in each table."""
         count = self._node.core.evaluator.count
-        return {c.name: count(c.name) for c in self._program.collections if c.kind == "table"}
+        return {
+            collection.name: count(collection.name)
+            for collection in self._program.collections
+            if collection.kind == "table"
+        }
 
     def status(self) -> Status:
         """Return counters and queues, and whether the node has work to do."""
@@ -117,7 +121,7 @@ class Administration:
         service = self._program.service
         usage = self._node.memory.usage
         sources = self.sources()
-        peers = [one for one in transport.outbound.items() if one[0] not in context.departed]
+        peers = [entry for entry in transport.outbound.items() if entry[0] not in context.departed]
         if self._recorder is not None:
             context.counters.trace_records_lost = self._recorder.file.lost
         status: Status = {
@@ -212,7 +216,7 @@ class Administration:
     ) -> None:
         """Insert rows for the rules of `learners.py`.  Reply whether the log has these rules."""
         evaluator = self._node.core.evaluator
-        names = (one.name for one in evaluator.program.collections)
+        names = (collection.name for collection in evaluator.program.collections)
         is_known = input in (name for name in names if name.endswith((INVITE, KEEP)))
         if is_known:
             evaluator.insert(input, rows)

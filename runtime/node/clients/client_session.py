@@ -97,7 +97,12 @@ class ClientSession:
             if len(rows) > 1 and client.reads_batches:
                 self.send_all((_answers_message(output, numbers, rows),))
             else:
-                self.send_all([_reply(output, *one) for one in zip(numbers, rows, strict=True)])
+                self.send_all(
+                    [
+                        _reply(output, *numbered_row)
+                        for numbered_row in zip(numbers, rows, strict=True)
+                    ]
+                )
 
     def _next_answers(self) -> tuple[str, list[int], list[bytes]]:
         """Take from `unsent` as many answers of one output as fit into a message.

@@ -29,7 +29,10 @@ class Description:
             "collections": {
                 collection.name: [
                     collection.kind,
-                    [[c.name, _plain_type(c.type, carriers), c.key] for c in collection.columns],
+                    [
+                        [column.name, _plain_type(column.type, carriers), column.key]
+                        for column in collection.columns
+                    ],
                 ]
                 for collection in program.collections
             },
@@ -42,21 +45,26 @@ def _declared_parameters(program: ir.Program) -> dict[str, dict[str, list[Any]]]
     found: dict[str, dict[str, list[Any]]] = {}
     if not source:
         return found
-    for one in source.collections:
-        if one.kind == "input" or one.name.endswith(f".{ANSWER}"):
-            for column in one.columns:
+    for collection in source.collections:
+        if collection.kind == "input" or collection.name.endswith(f".{ANSWER}"):
+            for column in collection.columns:
                 if not column.default and not column.was:
                     continue
                 default = [*map(encode_value, column.default)]
-                found.setdefault(one.name, {})[column.name] = [json.dumps(default), column.was]
+                found.setdefault(collection.name, {})[column.name] = [
+                    json.dumps(default),
+                    column.was,
+                ]
     return found
 
 
 def _long_calls(program: ir.Program) -> dict[str, float]:
     """Return the calls that may keep the node busy, each with its time limit; 0 if it has none."""
     seconds = program.service.seconds if program.service else 0.0
-    facts = (one for one in program.facts if one.collection == MAY_TAKE_LONG)
-    names = [str(name) for one in facts for (name,) in one.rows]
+    facts = (
+        table_facts for table_facts in program.facts if table_facts.collection == MAY_TAKE_LONG
+    )
+    names = [str(name) for table_facts in facts for (name,) in table_facts.rows]
     return dict.fromkeys((*names, *map(page_input, names), *map(boundary_input, names)), seconds)
 
 

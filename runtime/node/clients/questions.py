@@ -56,18 +56,20 @@ class Questions:
         self, program: ir.Program, views: Container[str], latency: Histogram, traffic: Traffic
     ) -> None:
         answering = [
-            one.name
-            for one in program.collections
-            if one.kind == "output" and one.columns[0].name == REQUEST
+            collection.name
+            for collection in program.collections
+            if collection.kind == "output" and collection.columns[0].name == REQUEST
         ]
         self.outputs = tuple(answering)
         """The outputs that may have answers."""
         self._program = program
         self._views = [name for name in answering if name in views]
         self.inputs = frozenset(
-            one.name
-            for one in program.collections
-            if one.kind == "input" and one.columns and one.columns[0].name == REQUEST
+            collection.name
+            for collection in program.collections
+            if collection.kind == "input"
+            and collection.columns
+            and collection.columns[0].name == REQUEST
         )
         """The inputs that take questions."""
         self.asked: Asked = {}
@@ -87,9 +89,9 @@ class Questions:
     def answering(self, question: str) -> list[str]:
         """Return the outputs into which rules can carry a request id from the input `question`."""
         carriers = {
-            one.name
-            for one in self._program.collections
-            if any(column.name == REQUEST for column in one.columns)
+            collection.name
+            for collection in self._program.collections
+            if any(column.name == REQUEST for column in collection.columns)
         }
         reached = {question}
         before = 0
@@ -98,7 +100,10 @@ class Questions:
             reached |= carriers.intersection(
                 rule.head
                 for rule in self._program.rules
-                if any(isinstance(one, ir.Atom) and one.collection in reached for one in rule.body)
+                if any(
+                    isinstance(literal, ir.Atom) and literal.collection in reached
+                    for literal in rule.body
+                )
             )
         return [output for output in self.outputs if output in reached]
 
@@ -135,7 +140,7 @@ class Questions:
 
     def count_of(self, session: ClientSession) -> int:
         """Return how many questions of a session have no answer."""
-        return sum(one is session for one, _, _ in self.asked.values())
+        return sum(asker is session for asker, _, _ in self.asked.values())
 
     def give_up(self, session: ClientSession, number: int) -> None:
         """Forget a question of a session."""
@@ -144,7 +149,7 @@ class Questions:
 
     def forget(self, session: ClientSession) -> None:
         """Forget all questions and answers of a session."""
-        for name in [name for name, (one, _, _) in self.asked.items() if one is session]:
+        for name in [name for name, (asker, _, _) in self.asked.items() if asker is session]:
             self.fail(name, _GIVEN_UP)
         self._behind.pop(session, None)
         session.unsent.clear()

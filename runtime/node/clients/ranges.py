@@ -202,7 +202,7 @@ class Ranges:
         name, key = (column.type for column in declared.columns[:2])
         try:
             lift = self._values.lift
-            sides = (None if one is None else lift(one, key) for one in values[1:])
+            sides = (None if value is None else lift(value, key) for value in values[1:])
             return Range(view, lift(values[0], name), *sides)
         except Misfit as misfit:
             raise RequestError(f"{view}: {misfit}") from None

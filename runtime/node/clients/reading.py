@@ -65,8 +65,8 @@ def read_selections(
             f"a query can have {SELECTIONS} selections, and this one has {len(asked):,}"
         )
     found = []
-    for one in asked:
-        match one:
+    for selection in asked:
+        match selection:
             case (str(name), (), None) if name.startswith(SIZE):
                 find(name.removeprefix(SIZE))
                 found.append(Selection(name))
@@ -77,7 +77,7 @@ def read_selections(
                     )
                 collection = find(name)
                 found.append(
-                    Selection(name, tuple(_test(t, collection, values) for t in tests), limit)
+                    Selection(name, tuple(_test(test, collection, values) for test in tests), limit)
                 )
             case _:
                 raise RequestError(
@@ -94,7 +94,7 @@ def _test(test: object, collection: ir.Collection, values: Values) -> Comparison
                 if op in HOLDS:
                     return Comparison(place, op, values.lift(value, column.type))
                 if op == AMONG and isinstance(value, tuple) and not has_any(column.type):
-                    items = frozenset(values.lift(one, column.type) for one in value)
+                    items = frozenset(values.lift(item, column.type) for item in value)
                     return Comparison(place, op, items)
             except Misfit as misfit:
                 raise RequestError(f"{collection.name}.{column.name}: {misfit}") from None

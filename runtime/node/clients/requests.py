@@ -196,7 +196,9 @@ class ClientRequests:
         self.traffic = traffic
         self.questions = Questions(program, self._views, traffic.latencies.answer, traffic)
         outputs = (
-            c.name for c in program.collections if c.kind == "output" and not self._is_traced
+            collection.name
+            for collection in program.collections
+            if collection.kind == "output" and not self._is_traced
         )
         self._watchable = frozenset(outputs).difference(self.questions.outputs, observer.outputs)
         """The outputs that answer no question, so that only watching clients need their rows."""
@@ -284,7 +286,9 @@ class ClientRequests:
                 session.forgetting = loop.call_later(REMEMBERED, self._forget, session)
             else:
                 self._forget(session)
-        self._undecided = [one for one in self._undecided if one.client is not client]
+        self._undecided = [
+            undecided for undecided in self._undecided if undecided.client is not client
+        ]
         self._watched_queries.remove_client(client)
         self._postponed = deque(entry for entry in self._postponed if entry[0] is not client)
         for watchers in tuple(self._watchers.values()):
@@ -570,7 +574,7 @@ class ClientRequests:
     def _send_program(self, client: ClientConnection, request: int) -> None:
         async def send() -> None:
             pieces = await self._reading.program()
-            steps = (self.replies.send_rows(client, request, [one]) for one in pieces)
+            steps = (self.replies.send_rows(client, request, [piece]) for piece in pieces)
             await self._reading.send(client, steps)
 
         self.replies.reply_later(client, request, send())
@@ -579,7 +583,11 @@ class ClientRequests:
     def _feeds_a_queue(self) -> bool:
         """Whether the node has a queue, or sends on a durable channel that may lead to one."""
         program = self._program
-        durable = {one.name for one in program.collections if one.kind == "channel" and one.durable}
+        durable = {
+            collection.name
+            for collection in program.collections
+            if collection.kind == "channel" and collection.durable
+        }
         has_queue = any(LOCAL_ORDER in guard.by for guard in program.guards)
         return has_queue or any(rule.head in durable for rule in program.rules)
 
@@ -590,7 +598,9 @@ class ClientRequests:
             raise RequestError(
                 "this node sends nothing to a log: an insert is safe when it returns"
             )
-        _check_room(sum(one.client is client for one in self._undecided), "`decided` requests")
+        _check_room(
+            sum(undecided.client is client for undecided in self._undecided), "`decided` requests"
+        )
         messages = core.delivery.last_numbers() if core.delivery.sends else {}
         self._undecided.append(_Undecided(client, request, core.logs.next_numbers(), messages))
         self._answer_decided()
@@ -604,12 +614,14 @@ class ClientRequests:
         waiting = []
         decided = []
         oldest = self._core.delivery.unacknowledged()
-        for one in self._undecided:
-            is_under_way = any(oldest.get(to, inf) <= last for to, last in one.messages.items())
-            if is_under_way or self._core.logs.is_undecided(one.commands):
-                waiting.append(one)
+        for undecided in self._undecided:
+            is_under_way = any(
+                oldest.get(to, inf) <= last for to, last in undecided.messages.items()
+            )
+            if is_under_way or self._core.logs.is_undecided(undecided.commands):
+                waiting.append(undecided)
             else:
-                decided.append((one.client, one.request))
+                decided.append((undecided.client, undecided.request))
         self._undecided = waiting
         return decided
 

@@ -94,7 +94,7 @@ class WatchedQueries:
 
     def remove_client(self, client: ClientConnection) -> None:
         """Forget all requests of a client."""
-        for waiter in [one for one in self._interests if one[0] is client]:
+        for waiter in [interest for interest in self._interests if interest[0] is client]:
             self.remove(waiter)
         del self._held[client]
 
@@ -102,7 +102,9 @@ class WatchedQueries:
         """Return the waiters that these changes of tables concern, and forget them."""
         watched = {name: packed[name] for name in packed.keys() & {PENDING, *self._waiters}}
         found: set[Waiter] = set()
-        for name in [one for one in watched if one != PENDING and len(watched[one]) > LARGE]:
+        for name in [
+            table for table in watched if table != PENDING and len(watched[table]) > LARGE
+        ]:
             del watched[name]
             found.update(self._concerned_by(name, ()))
         if watched:
@@ -119,7 +121,7 @@ class WatchedQueries:
         """Yield the waiters that a row may concern.  `row` may have only its first columns."""
         for place, waiters in self._waiters.get(table, {}).items():
             if place >= len(row):
-                yield from (waiter for some in waiters.values() for waiter in some)
+                yield from (waiter for waiter_set in waiters.values() for waiter in waiter_set)
             else:
                 yield from waiters.get(None if place == WHOLE else row[place], ())
 
@@ -161,8 +163,12 @@ class WatchedQueries:
             columns = service.collections[access.table].columns
             for place, origins in enumerate(access.columns):
                 type_ = exact(columns[place].type, EXACT)
-                if origins and type_ and all(exact(o.type, EXACT) == type_ for o in origins):
-                    found += [(access.table, place, one.route) for one in origins]
+                if (
+                    origins
+                    and type_
+                    and all(exact(origin.type, EXACT) == type_ for origin in origins)
+                ):
+                    found += [(access.table, place, origin.route) for origin in origins]
                     break
             else:
                 found.append((access.table, WHOLE, ("const", None)))
@@ -171,5 +177,5 @@ class WatchedQueries:
 
 def _reads_clock(service: Written, query: str) -> bool:
     rules = service.rules_of(query)
-    read = (one.collection for rule in rules for one in atoms_of(rule))
+    read = (atom.collection for rule in rules for atom in atoms_of(rule))
     return any(mentions(rule, ir.Now) for rule in (*rules, *service.rules_below(read)))

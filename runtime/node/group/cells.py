@@ -96,8 +96,14 @@ class Writes:
     """The changes of a program's durable tables, as cells.  The group has the `journal` already."""
 
     def __init__(self, program: ir.Program, journal: Iterable[bytes] = ()) -> None:
-        tables = (one for one in (*program.collections, *TABLES) if one.kind == "table")
-        self._tables = {one.name: stored_table(one, "", None) for one in tables if one.durable}
+        tables = (
+            collection
+            for collection in (*program.collections, *TABLES)
+            if collection.kind == "table"
+        )
+        self._tables = {
+            table.name: stored_table(table, "", None) for table in tables if table.durable
+        }
         self._journal = [*journal]
         self._pack = msgpack.Packer(default=_extension).pack
         self.contents: dict[bytes, bytes] = {}
@@ -111,7 +117,7 @@ class Writes:
         places = [0] if table == NOTES else self._tables[table].key_places
         for rows, stay in ((removed, False), (added, True)):
             for row in rows:
-                key = _key(name + pack([row[n] for n in places]))
+                key = _key(name + pack([row[place] for place in places]))
                 contents[key] = name + pack(row) if stay else b""
 
     def append(self, joined: bytes) -> None:

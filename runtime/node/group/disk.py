@@ -80,7 +80,7 @@ class GroupDisk:
             self._writes.change(name, (), rows)
         contents = dict.fromkeys(old.contents, b"") | self._writes.contents
         self._writes.contents = {
-            k: one for k, one in contents.items() if old.contents.get(k) != one
+            key: content for key, content in contents.items() if old.contents.get(key) != content
         }
 
     def begin_with(self, seed: Stored) -> None:

@@ -74,7 +74,7 @@ def hosted_version(declared: Roles, role: Role) -> Version:
 
 def text_of(program: ir.Program) -> str:
     """Return a hosted program without the parts that may differ between machines."""
-    collections = tuple(replace(one, doc="") for one in program.collections)
+    collections = tuple(replace(collection, doc="") for collection in program.collections)
     return stored_text(replace(program, collections=collections, doc="", classes=(), modules=()))
 
 
@@ -86,9 +86,11 @@ def portable_name(version: Version) -> str:
 def keeper_of(hosted: Version) -> Version:
     """Return the program with which the members of a group host a program."""
     program = remembered_object("the keeper of a group", _keeper)
-    functions = {one.name: find_external(one) for one in program.functions}
-    functions |= {_PREFIX + name: one for name, one in hosted.externals.functions.items()}
-    carried = (replace(one, name=_PREFIX + one.name) for one in hosted.program.functions)
+    functions = {function.name: find_external(function) for function in program.functions}
+    functions |= {_PREFIX + name: function for name, function in hosted.externals.functions.items()}
+    carried = (
+        replace(function, name=_PREFIX + function.name) for function in hosted.program.functions
+    )
     text = ir.Collection(PROGRAM, "const", (ir.Column("text", ir.Plain("str")),))
     program = replace(
         program,
@@ -110,7 +112,7 @@ def _keeper() -> ir.Program:
 
 def hosted_text(keeper: ir.Program) -> str:
     """Return the text of the program that a keeper hosts; "" if it is no keeper."""
-    is_keeper = any(one.name.startswith(LOG) for one in keeper.collections)
+    is_keeper = any(collection.name.startswith(LOG) for collection in keeper.collections)
     found = (facts.rows[0][0] for facts in keeper.facts if facts.collection == PROGRAM)
     return str(next(found, "")) if is_keeper else ""
 
@@ -118,8 +120,8 @@ def hosted_text(keeper: ir.Program) -> str:
 def hosted_by(keeper: Version, newest: Version) -> Version:
     """Return the program that a keeper hosts.  That is `newest`, unless an upgrade is under way."""
     functions: Mapping[str, Any] = {
-        name.removeprefix(_PREFIX): one
-        for name, one in keeper.externals.functions.items()
+        name.removeprefix(_PREFIX): function
+        for name, function in keeper.externals.functions.items()
         if name.startswith(_PREFIX)
     }
     externals = Externals(functions, keeper.externals.lattices)

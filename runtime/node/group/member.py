@@ -202,7 +202,7 @@ class Member:
         keeper = self._keeper
         hosting = self._hosting
         self._has_ended = asyncio.Event()
-        wires = {one.name: one.wire for one in keeper.program.collections}
+        wires = {collection.name: collection.wire for collection in keeper.program.collections}
         bundles = Bundles(keeper.address, wires[ACCEPT], wires[DECIDE], self._write)
         keeper.sender.bundles = bundles
         watching = asyncio.create_task(self._watch_commits(bundles))
@@ -259,7 +259,7 @@ class Member:
 
         name = self._keeper.address
         node = self._hosting.node
-        others = [one for one in self._hosting.members if one != name]
+        others = [member for member in self._hosting.members if member != name]
         answers = await ask_all(self._keeper.transport.context, others, has_seed)
         for other in filter(answers.get, answers):
             raise BloomishError(

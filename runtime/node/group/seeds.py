@@ -48,8 +48,10 @@ def require_no_group(data: Path, node: str, listed: tuple[str, ...]) -> None:
 
     `listed` has the nodes of the cluster, whose names may look like those of members.
     """
-    stores = (one for one in data.glob(f"{node}-*.sqlite") if one.stem.rpartition("-")[0] == node)
-    member = next((one for one in stores if one.stem not in listed), None)
+    stores = (
+        path for path in data.glob(f"{node}-*.sqlite") if path.stem.rpartition("-")[0] == node
+    )
+    member = next((path for path in stores if path.stem not in listed), None)
     if member is not None and not (data / f"{node}.sqlite").exists():
         raise BloomishError(
             f"{member} is the store of a member of the group {node}, but the role is not "

@@ -48,9 +48,11 @@ def as_single(store: Path, folder: Path) -> Path:
     path = folder / f"{node}.sqlite"
     program = stored_program(stored.notes[PROGRAM])
     durable = [
-        one for one in (*program.collections, *TABLES) if one.kind == "table" and one.durable
+        collection
+        for collection in (*program.collections, *TABLES)
+        if collection.kind == "table" and collection.durable
     ]
-    rows = {one.name: stored.tables.get(one.name, ()) for one in durable}
+    rows = {collection.name: stored.tables.get(collection.name, ()) for collection in durable}
     replace_store(
         path, node, program, _values(program), TABLES, rows, 0, {NOTE: stored.notes[NOTE]}
     )

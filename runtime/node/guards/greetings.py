@@ -65,9 +65,11 @@ def loss_text(witnesses: Sequence[str], is_guarded: bool) -> str:
     return f"has lost its disk: it had another one when it met {', '.join(witnesses)}, {effect}"
 
 
-def history_text(one: str, other: str) -> str:
+def history_text(first: str, second: str) -> str:
     """Return what is wrong with two nodes whose disks have different histories."""
-    return f"the disks of {one} and {other} are not from the same restore, so they exchange no rows"
+    return (
+        f"the disks of {first} and {second} are not from the same restore, so they exchange no rows"
+    )
 
 
 def loss_cure(name: str) -> str:
@@ -132,7 +134,11 @@ class Greetings:
 
     @property
     def _peers(self) -> list[str]:
-        return [one for one in self._context.directory.addresses if one != self._context.address]
+        return [
+            address
+            for address in self._context.directory.addresses
+            if address != self._context.address
+        ]
 
     def _save(self) -> None:
         """Write down what the node knows.  Raise StoreError if that fails."""

@@ -52,7 +52,9 @@ Rosters = dict[str, list[str]]
 
 def needs_its_disk(program: ir.Program) -> bool:
     """Return whether a program has no log, but a queue, a commit or a window."""
-    sources = {one.source for one in program.modules} | {one.source for one in program.classes}
+    sources = {module.source for module in program.modules} | {
+        class_.source for class_ in program.classes
+    }
     # Only the guards name the protocols that a module embeds in its turn.
     exempt = {module.path for module in program.modules if module.source in REPLY_RECEIVERS}
     guards = [guard for guard in program.guards if guard.scope not in exempt]
@@ -70,7 +72,10 @@ def fixed_rosters(declared: Roles, own: Role) -> Rosters:
         node
         for role in declared.roles
         if not log_prefixes(role.program)
-        if any(one.kind == "table" and one.durable for one in role.program.collections)
+        if any(
+            collection.kind == "table" and collection.durable
+            for collection in role.program.collections
+        )
         for node in role.nodes
     }
     placing = {name for name, nodes in declared.rosters.items() if keeping.intersection(nodes)}
@@ -88,21 +93,37 @@ def fixed_rosters(declared: Roles, own: Role) -> Rosters:
 
 def _awaited_roles(program: ir.Program) -> set[str]:
     """Return the roles whose rosters decide a frontier of the program."""
-    heads = {f"{m.path}.{AWAITED[m.source]}" for m in program.modules if m.source in AWAITED}
+    heads = {
+        f"{module.path}.{AWAITED[module.source]}"
+        for module in program.modules
+        if module.source in AWAITED
+    }
     filling = (rule for rule in program.rules if rule.head in heads)
     read = {atom.collection for rule in filling for atom in atoms_of(rule)}
-    return {one.role for one in program.collections if one.kind == "roster" and one.name in read}
+    return {
+        collection.role
+        for collection in program.collections
+        if collection.kind == "roster" and collection.name in read
+    }
 
 
 def is_ranked(program: ir.Program, role: str) -> bool:
     """Return whether a rule ranks, counts or negates the roster of a role, or a view of it."""
-    rosters = {one.name for one in program.collections if one.kind == "roster" and one.role == role}
+    rosters = {
+        collection.name
+        for collection in program.collections
+        if collection.kind == "roster" and collection.role == role
+    }
     if not rosters:
         return False
     address = [ir.Plain("Address")]
-    lists = {one.name for one in program.collections if [c.type for c in one.columns] == address}
+    lists = {
+        collection.name
+        for collection in program.collections
+        if [column.type for column in collection.columns] == address
+    }
     views = _Views(lists, {name: {0} for name in rosters})
-    sent = {one.name for one in program.collections if one.kind == "channel"}
+    sent = {collection.name for collection in program.collections if collection.kind == "channel"}
     local = [rule for rule in program.rules if rule.head not in sent and rule.op != "<-"]
     while sum(map(views.extend, local)):
         continue
@@ -180,7 +201,10 @@ class _Views:
             if variables_of(literal) & ranging and not is_list:
                 return False
         aggregates = (arg for arg in rule.args if isinstance(arg, ir.Aggregate))
-        return all(one.name == "min" and isinstance(one.value, ir.Var) for one in aggregates)
+        return all(
+            aggregate.name == "min" and isinstance(aggregate.value, ir.Var)
+            for aggregate in aggregates
+        )
 
 
 def _computed_from(rule: ir.Rule, names: set[str]) -> Iterator[str]:

@@ -21,11 +21,11 @@ SAME_NODES = (
 )
 
 
-def difference(one: Rosters, other: Rosters) -> tuple[str, str] | None:
+def difference(first: Rosters, second: Rosters) -> tuple[str, str] | None:
     """Return how each side describes the first roster in which they differ, if there is one."""
-    for role in sorted(one.keys() & other.keys()):
-        if one[role] != other[role]:
-            return _described(role, one[role]), _described(role, other[role])
+    for role in sorted(first.keys() & second.keys()):
+        if first[role] != second[role]:
+            return _described(role, first[role]), _described(role, second[role])
     return None
 
 

@@ -40,7 +40,7 @@ BEHIND = "late: a client has inserted it behind the watermark, or after the end 
 
 def with_pipes(program: ir.Program, declared: Roles) -> ir.Program:
     """Return a program with the tables for sources and sinks, if it is part of a pipeline."""
-    sinks = [one for one in program.collections if one.sink]
+    sinks = [collection for collection in program.collections if collection.sink]
     if log_prefixes(program) or program.service:
         if sinks:
             raise BloomishError(
@@ -48,11 +48,11 @@ def with_pipes(program: ir.Program, declared: Roles) -> ir.Program:
                 cure="send the results to a role without a log, and declare the sink there",
             )
         return program
-    if any(one.name == POSITIONS for one in program.collections):
+    if any(collection.name == POSITIONS for collection in program.collections):
         return _with_dropping(program)  # it is the program of a store
-    feeds_a_sink = any(c.sink for role in declared.roles for c in role.program.collections) and any(
-        one.durable or one.sink for one in program.collections
-    )
+    feeds_a_sink = any(
+        collection.sink for role in declared.roles for collection in role.program.collections
+    ) and any(collection.durable or collection.sink for collection in program.collections)
     if feeds_a_sink or {LATE, ORDER} & inserted_paths(program):
         program = _with_dropping(_with_sources(program))
     for output in sinks:
@@ -71,17 +71,19 @@ def _with_module(
 
 
 def _with_rules(program: ir.Program, path: str, *rules: ir.Rule) -> ir.Program:
-    named = (replace(rule, name=f"{path}.added_rule_{n}") for n, rule in enumerate(rules, 1))
+    named = (
+        replace(rule, name=f"{path}.added_rule_{number}") for number, rule in enumerate(rules, 1)
+    )
     return replace(program, rules=(*program.rules, *named))
 
 
 def _cells(collection: ir.Collection) -> tuple[ir.Var, ...]:
-    return tuple(ir.Var(f"cell_{n}") for n in range(len(collection.columns)))
+    return tuple(ir.Var(f"cell_{number}") for number in range(len(collection.columns)))
 
 
 def _with_sources(program: ir.Program) -> ir.Program:
     """Keep the positions of sources, and set aside each row that the node refuses as late."""
-    names = {one.name for one in program.collections}
+    names = {collection.name for collection in program.collections}
     rules = []
     for input in program.collections:
         if input.kind != "input":
@@ -157,7 +159,11 @@ def _with_outbox(program: ir.Program, output: ir.Collection, is_coordinated: boo
     row = _cells(output)
     shown = ir.Atom(output.name, row)
     new = ir.Atom(f"{path}.new", row)
-    lasting = [x for x in program.rules if x.head == output.name and not is_ephemeral(program, x)]
+    lasting = [
+        rule
+        for rule in program.rules
+        if rule.head == output.name and not is_ephemeral(program, rule)
+    ]
     keeping = [_keeping_table(program, rule) for rule in lasting]
     program = _with_module(program, path, "Outbox", output.columns)
     if all(keeping):
@@ -170,7 +176,7 @@ def _with_outbox(program: ir.Program, output: ir.Collection, is_coordinated: boo
             f"{output.name} is a view, so its sink might get rows that are taken back later",
             cure="add `--coordinate`, or `coordinate = true` in the cluster file",
         )
-    columns = tuple(ir.Column(one.name, one.type) for one in output.columns)
+    columns = tuple(ir.Column(column.name, column.type) for column in output.columns)
     seen = ir.Collection(f"{path}.seen", "table", columns, durable=True)
     return _with_rules(
         replace(program, collections=(*program.collections, seen)),

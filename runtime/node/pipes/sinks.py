@@ -37,8 +37,12 @@ class Sinks:
         self._core = core
         self._evaluator = core.evaluator
         self._clients = clients
-        names = {one.name for one in program.collections}
-        paths = {one.name: outbox(one.name) for one in program.collections if one.sink}
+        names = {collection.name for collection in program.collections}
+        paths = {
+            collection.name: outbox(collection.name)
+            for collection in program.collections
+            if collection.sink
+        }
         self._paths = {name: path for name, path in paths.items() if f"{path}.started" in names}
         self._has_queue = f"{ORDER}.ripe" in names
         self._heard: dict[str, float] = {}
@@ -78,7 +82,7 @@ class Sinks:
         """
         path = self._path(output)
         tests = ((">=", number), ("<=", number + MOST))
-        wanted = Selection(f"{path}.waiting", tuple(Comparison(0, *one) for one in tests))
+        wanted = Selection(f"{path}.waiting", tuple(Comparison(0, *test) for test in tests))
         (steps,) = self._evaluator.select([wanted])
         rows: list[Any] = sorted((row for step in steps for row in step), key=itemgetter(0))
         if rows and rows[0][:2] == (number, identity):

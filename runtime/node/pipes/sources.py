@@ -100,7 +100,7 @@ class Sources:
     def __init__(self, program: ir.Program, evaluator: Evaluator, clients: ClientRequests) -> None:
         self._evaluator = evaluator
         self._clients = clients
-        self._names = {one.name for one in program.collections}
+        self._names = {collection.name for collection in program.collections}
         self._ends = [(end, _covered(program, end)) for end in end_inputs(program)]
         self._heard: dict[str, tuple[float, str, Mapping[str, int]]] = {}
         """For each source: when it has reported its lag, the unit, and the lag by partition."""
@@ -153,7 +153,10 @@ class Sources:
         fed = {input for _, input, _ in states}
         awaited = {name for _, inputs in self._ends if inputs & fed for name in inputs}
         states += [(input, input, Partition("")) for input in sorted(awaited - fed)]
-        return [_Feeder(n, input, one, (n, one.records) in idle) for n, input, one in states]
+        return [
+            _Feeder(name, input, partition, (name, partition.records) in idle)
+            for name, input, partition in states
+        ]
 
     def _passed(self, end: EndInput) -> Any:
         """Return the time of a watermark, or None."""
@@ -164,7 +167,7 @@ class Sources:
     def _floor(self, input: str) -> Any:
         """Return the time below which the node refuses the rows of an input, or None."""
         times = (self._passed(end) for end, inputs in self._ends if input in inputs)
-        return next((one for one in times if one is not None), None)
+        return next((feeder_time for feeder_time in times if feeder_time is not None), None)
 
     def _marks(self, feeders: Sequence[_Feeder], input: str) -> Iterator[tuple[str, list[Row]]]:
         """Yield the watermark of an input if it rises, or the row that ends the input."""
@@ -172,7 +175,7 @@ class Sources:
             if input not in pair[1]:
                 continue
             end, inputs = pair
-            own = [one for one in feeders if one.input in inputs]
+            own = [feeder for feeder in feeders if feeder.input in inputs]
             part: Row | None = () if _has_ended(own) else None
             if end.watermark is not None:
                 mark = _watermark(own, end.watermark.type)
@@ -226,10 +229,10 @@ class Sources:
         """Put all these rows into the next tick, or none."""
         before = self._evaluator.arrivals()
         try:
-            for one_1_ in inserts:
-                if not one_1_[1]:
+            for insert in inserts:
+                if not insert[1]:
                     continue
-                collection, rows = one_1_
+                collection, rows = insert
                 self._clients.put(collection, rows)
         except Exception:
             self._evaluator.set_arrivals(before)
@@ -240,7 +243,7 @@ class Sources:
     ) -> None:
         """Note how much a source has yet to read."""
         if source in self._positions():
-            self._heard[source] = time.monotonic(), str(unit), {k: int(lags[k]) for k in lags}
+            self._heard[source] = time.monotonic(), str(unit), {key: int(lags[key]) for key in lags}
         reply(client, request, None)
 
     def _declare_idle(self, session: ClientSession, request: int, name: str) -> None:
@@ -248,7 +251,9 @@ class Sources:
         self._require_tables()
         positions = self._positions()
         idle = self._rows(IDLE, DECLARE_IDLE)
-        found = next((one for one in self._feeders(positions, idle) if one.name == name), None)
+        found = next(
+            (feeder for feeder in self._feeders(positions, idle) if feeder.name == name), None
+        )
         if found is None:
             raise RequestError(f"this node has no source or partition {name!r}")
         row = name, found.state.records
@@ -262,29 +267,29 @@ class Sources:
             return []
         feeders = self._feeders(self._positions(), self._rows(IDLE, DECLARE_IDLE))
         holding = {
-            one.name
+            feeder.name
             for end, inputs in self._ends
-            for one in _holders([x for x in feeders if x.input in inputs])
+            for feeder in _holders([other for other in feeders if other.input in inputs])
             if end.watermark is not None
         }
-        return [self._described(one, one.name in holding) for one in feeders]
+        return [self._described(feeder, feeder.name in holding) for feeder in feeders]
 
-    def _described(self, one: _Feeder, holds_back: bool) -> SourceStatus:
-        state = one.state
-        source = one.name.removesuffix(f"/{state.name}") if state.name else one.name
+    def _described(self, feeder: _Feeder, holds_back: bool) -> SourceStatus:
+        state = feeder.state
+        source = feeder.name.removesuffix(f"/{state.name}") if state.name else feeder.name
         heard, unit, lags = self._heard.get(source, (None, "", {}))
-        marks = (end for end, inputs in self._ends if end.watermark and one.input in inputs)
+        marks = (end for end, inputs in self._ends if end.watermark and feeder.input in inputs)
         return {
-            "name": one.name,
+            "name": feeder.name,
             "source": source,
             "watermark": next((flat(end.collection.name) for end in marks), None),
-            "input": one.input,
+            "input": feeder.input,
             "records": state.records,
             "time": None if state.newest is None else time_text(state.newest),
             "lag": lags.get(state.name),
             "lag_unit": unit,
             "silent_seconds": None if heard is None else time.monotonic() - heard,
-            "state": "ended" if state.has_ended else "idle" if one.is_idle else "open",
+            "state": "ended" if state.has_ended else "idle" if feeder.is_idle else "open",
             "held": len(state.held),
             "late": state.late,
             "implausible": state.implausible,
@@ -298,8 +303,10 @@ def _covered(program: ir.Program, end: EndInput) -> set[str]:
     read = {atom.collection for rule in program.rules for atom in atoms_of(rule)}
     if end.watermark is not None:
         return read.intersection(end.watermark.covered)
-    ends = {one.collection.name for one in end_inputs(program)}
-    inputs = {one.name for one in program.collections if one.kind == "input"} - ends
+    ends = {end_input.collection.name for end_input in end_inputs(program)}
+    inputs = {
+        collection.name for collection in program.collections if collection.kind == "input"
+    } - ends
     return set() if end.key else {name for name in inputs & read if not name.startswith(PREFIX)}
 
 
@@ -308,17 +315,20 @@ def _has_ended(feeders: Sequence[_Feeder]) -> bool:
 
     Only a source or an input that has never had a record can be left behind in that way.
     """
-    are_over = (one.state.has_ended or (one.is_idle and not one.state.records) for one in feeders)
-    return any(one.state.has_ended for one in feeders) and all(are_over)
+    are_over = (
+        feeder.state.has_ended or (feeder.is_idle and not feeder.state.records)
+        for feeder in feeders
+    )
+    return any(feeder.state.has_ended for feeder in feeders) and all(are_over)
 
 
 def _holders(feeders: Sequence[_Feeder]) -> list[_Feeder]:
     """Return the partitions without a mark, or else those with the least one."""
-    active = [one for one in feeders if one.is_active]
-    if silent := [one for one in active if one.state.mark is None]:
+    active = [feeder for feeder in feeders if feeder.is_active]
+    if silent := [feeder for feeder in active if feeder.state.mark is None]:
         return silent
-    least = min((one.state.mark for one in active), default=None)
-    return [one for one in active if one.state.mark == least]
+    least = min((feeder.state.mark for feeder in active), default=None)
+    return [feeder for feeder in active if feeder.state.mark == least]
 
 
 def _watermark(feeders: Sequence[_Feeder], type_: ir.Type) -> Any:
@@ -326,8 +336,10 @@ def _watermark(feeders: Sequence[_Feeder], type_: ir.Type) -> Any:
     if holders := _holders(feeders):
         return holders[0].state.mark
     if not _has_ended(feeders):
-        return max((one.state.mark for one in feeders if one.state.mark is not None), default=None)
-    times = [one.state.newest for one in feeders if one.state.newest is not None]
+        return max(
+            (feeder.state.mark for feeder in feeders if feeder.state.mark is not None), default=None
+        )
+    times = [feeder.state.newest for feeder in feeders if feeder.state.newest is not None]
     return beyond(max(times) if times else _present(type_))
 
 

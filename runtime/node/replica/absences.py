@@ -44,14 +44,14 @@ def with_absences(program: ir.Program) -> ir.Program:
 def _with_absence(program: ir.Program, log: str) -> ir.Program:
     def patient(rule: ir.Rule) -> ir.Rule:
         body = (
-            replace(one, collection=log + GONE)
-            if isinstance(one, ir.Atom) and one.collection == log + SUSPECT
-            else one
-            for one in rule.body
+            replace(literal, collection=log + GONE)
+            if isinstance(literal, ir.Atom) and literal.collection == log + SUSPECT
+            else literal
+            for literal in rule.body
         )
         return replace(rule, body=tuple(body))
 
-    if log + SUSPECT not in (one.name for one in program.collections):
+    if log + SUSPECT not in (collection.name for collection in program.collections):
         return program
     node = (ir.Var("node"),)
     column = ir.Column("node", ir.Plain("Address"))
@@ -77,7 +77,7 @@ class Absences:
 
     def __init__(self, program: ir.Program, evaluator: Evaluator) -> None:
         self._evaluator = evaluator
-        names = {one.name for one in evaluator.program.collections}
+        names = {collection.name for collection in evaluator.program.collections}
         self._logs = [log for log in log_prefixes(program) if log + AWAIT in names]
         self._written = 0
         """How many bytes were written while some member was away."""

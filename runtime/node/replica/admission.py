@@ -38,7 +38,9 @@ def adding_operations(service: Written, deletes: bool) -> list[str]:
         if operation.kind != "operation" or operation.function:
             continue
         if deletes == any(rule.op == "<-" for rule in rules):
-            puts = (one.op != "<-" and not one.sets and one.head in service.tables for one in rules)
+            puts = (
+                rule.op != "<-" and not rule.sets and rule.head in service.tables for rule in rules
+            )
             found += [name] if (any(puts) if deletes else rules) else []
     return found
 
@@ -75,9 +77,11 @@ def with_admission(program: ir.Program) -> ir.Program:
     result = ir.TupleExpr((ir.Const(NO_MEMORY), why, ir.Const(())))
     rule(has("local_result", request, result), "<=", refused)
 
-    def gated(one: ir.Rule) -> ir.Rule:
-        if one.head != f"{SERVING}.fresh_request" or isinstance(one.args[0], ir.Aggregate):
-            return one
-        return replace(one, body=(*one.body, lacks(_TURNED_AWAY, one.args[0])))
+    def gated(original: ir.Rule) -> ir.Rule:
+        if original.head != f"{SERVING}.fresh_request" or isinstance(
+            original.args[0], ir.Aggregate
+        ):
+            return original
+        return replace(original, body=(*original.body, lacks(_TURNED_AWAY, original.args[0])))
 
     return replace(new.program(map(gated, program.rules)), facts=tuple(facts))

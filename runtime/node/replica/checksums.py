@@ -65,7 +65,7 @@ Sums = Mapping[str, str]
 def with_pauses(program: ir.Program) -> ir.Program:
     """Add rules with which each log can pause before a round."""
     logs = log_prefixes(program)
-    names = {one.name for one in program.collections}
+    names = {collection.name for collection in program.collections}
     if not all(names >= {log + ROUND, log + STEP} for log in logs):
         return program
     return reduce(_with_pause, logs, program)
@@ -102,9 +102,10 @@ def determined(program: ir.Program, tables: Collection[str]) -> list[str]:
     scopes = tuple(guard.scope and f"{guard.scope}." for guard in program.guards)
     readers = defaultdict(set)
     local = [
-        one.name
-        for one in program.collections
-        if one.kind == "periodic" or (one.kind in SOURCES and not one.name.startswith(scopes))
+        collection.name
+        for collection in program.collections
+        if collection.kind == "periodic"
+        or (collection.kind in SOURCES and not collection.name.startswith(scopes))
     ]
     for rule in program.rules:
         if not rule.head.startswith(scopes):
@@ -114,7 +115,7 @@ def determined(program: ir.Program, tables: Collection[str]) -> list[str]:
                 readers[atom.collection].add(rule.head)
     for name in local:  # the loop also visits the readers that it appends
         local += readers.pop(name, ())
-    return sorted(one for one in set(tables).difference(local) if not one.startswith(scopes))
+    return sorted(table for table in set(tables).difference(local) if not table.startswith(scopes))
 
 
 def differences_text(differences: Mapping[str, Sequence[str]]) -> str:
@@ -131,7 +132,9 @@ class Checksums:
         self._evaluator = evaluator
         self._has_disk = has_disk
         self._logs = log_prefixes(program)
-        self._pauses = any(one.name.endswith(AIM) for one in evaluator.program.collections)
+        self._pauses = any(
+            collection.name.endswith(AIM) for collection in evaluator.program.collections
+        )
         self.signals = [log + PAUSED for log in self._logs if self._pauses]
         """The node need only call `serve` while one of these collections has rows, and once more
         after they are empty again.
@@ -142,7 +145,9 @@ class Checksums:
         """For each member whose rows differ from this replica's: the tables that differ."""
         self.is_outvoted = False
         """Whether a majority agrees on other rows, which this replica may then adopt."""
-        self._may_repair = all(one.snapshot_loses_nothing for one in behind_logs(program).values())
+        self._may_repair = all(
+            behind_log.snapshot_loses_nothing for behind_log in behind_logs(program).values()
+        )
         self._is_summing = False
         self._is_corrected = False
         """Whether a scan has ended since the last checksum."""
@@ -225,7 +230,7 @@ class Checksums:
         count = self._evaluator.count
         stops = [self._cell(log + APPLIED) + count(log + ROUND) for log in self._logs]
         if goal is not None:
-            is_round = (type(one) is int and 0 <= one < 1 << 63 for one in goal)
+            is_round = (type(number) is int and 0 <= number < 1 << 63 for number in goal)
             if len(goal) != len(stops) or not all(is_round):
                 raise ValueError(f"a goal has the number of a round for each of {len(stops)} logs")
             stops = [*map(max, stops, goal)]
@@ -290,7 +295,9 @@ class Checksums:
 
     def _is_between_rounds(self) -> bool:
         count = self._evaluator.count
-        return not any(count(log + one) for log in self._logs for one in (ROUND, BUSY, INSTALLED))
+        return not any(
+            count(log + suffix) for log in self._logs for suffix in (ROUND, BUSY, INSTALLED)
+        )
 
     def _is_scan_due(self) -> bool:
         """Return whether to scan the tables again: periodically, or while replicas differ.
@@ -317,8 +324,14 @@ class Checksums:
 
     def wanted(self, members: Collection[str]) -> list[str]:
         """Return the members whose checksums this replica should get now."""
-        others = [one for one in sorted(members) if one != self._evaluator.node and self.sums]
-        return others if self.differences else [one for one in others if self._asked[one] < TRIES]
+        others = [
+            member for member in sorted(members) if member != self._evaluator.node and self.sums
+        ]
+        return (
+            others
+            if self.differences
+            else [member for member in others if self._asked[member] < TRIES]
+        )
 
     def compare(self, others: Mapping[str, Mapping[str, Sums]], members: Collection[str]) -> None:
         """Compare this replica's checksums with those of some members, given by position."""

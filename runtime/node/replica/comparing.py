@@ -58,7 +58,7 @@ def _timed(node: Node, work: Callable[[], bool]) -> bool:
 
 
 def _heard(node: Node, members: Iterable[str]) -> list[str]:
-    silent = {one for log in node.core.logs.states() for one in log.silent}
+    silent = {member for log in node.core.logs.states() for member in log.silent}
     return sorted({*members} - {node.address, *silent})
 
 
@@ -80,11 +80,11 @@ async def _meet(node: Node) -> None:
         own = node.core.checksums.pause(goal)
         node.loop.wake()
         theirs = await asyncio.gather(*(pause(other, goal) for other in others))
-        stops = [own, *(one for one in theirs if len(one) == len(own))]
+        stops = [own, *(digests for digests in theirs if len(digests) == len(own))]
         return [*map(max, zip(*stops, strict=True))]
 
     heard = _heard(node, node.core.members)
-    if node.core.checksums.unmet <= sum(one < node.address for one in heard):
+    if node.core.checksums.unmet <= sum(member < node.address for member in heard):
         return
     async with all_dialled(node.transport.context, heard) as others:
         if others:

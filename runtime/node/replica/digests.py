@@ -43,7 +43,7 @@ def known_digests(external: Any) -> tuple[str, str]:
     """
     seen: set[object] = set()
     code = [*_code(external, seen)]
-    scalars = sorted(one for one in seen if isinstance(one, str))
+    scalars = sorted(item for item in seen if isinstance(item, str))
     return PREFIX + digest("\n".join(code + scalars)), PREFIX + digest("\n".join(code))
 
 

@@ -49,7 +49,7 @@ class Erasures:
     def __init__(self, program: ir.Program, evaluator: Evaluator) -> None:
         service = program.service
         self._evaluator = evaluator
-        self._names = {one.name for one in program.collections}
+        self._names = {collection.name for collection in program.collections}
         self._tables = frozenset(
             (*Written(service.source or program).tables, HIDDEN_ROWS) if service else ()
         )
@@ -76,12 +76,16 @@ class Erasures:
             ends = {holder: end for holder, (first, end) in spans.items() if first < end}
             self._removals.append(_Removal(ends, self._shrunk <= self._fed))
             self._shrunk.clear()
-        for one in self._removals:
-            left = {name: end for name, end in one.ends.items() if spans.get(name, (end,))[0] < end}
-            is_due |= (one.is_new or left != one.ends) and not (one.is_fed and FEED in left)
-            one.ends = left
-            one.is_new = False
-        self._removals = [one for one in self._removals if one.ends]
+        for removal in self._removals:
+            left = {
+                name: end for name, end in removal.ends.items() if spans.get(name, (end,))[0] < end
+            }
+            is_due |= (removal.is_new or left != removal.ends) and not (
+                removal.is_fed and FEED in left
+            )
+            removal.ends = left
+            removal.is_new = False
+        self._removals = [removal for removal in self._removals if removal.ends]
         return is_due
 
     def _spans(self) -> dict[str, tuple[int, int]]:
@@ -100,4 +104,4 @@ class Erasures:
     def load(self, text: str) -> None:
         """Restore the removals from a string that the method `text` returned before a restart."""
         with suppress(ValueError, TypeError):
-            self._removals = [_Removal(**one) for one in json.loads(text)]
+            self._removals = [_Removal(**fields) for fields in json.loads(text)]

@@ -101,7 +101,7 @@ def taking_files(program: ir.Program) -> ir.Program:
     new.derive("whole", (ir.Aggregate("collect", row),), "<=", has(ARRIVES), has(MADE, WILD, row))
     rule(has(_INSTALLED, YES), "<=", has(ARRIVES), has(INSTALLED))
     _settling(new)
-    emptying = {one.name for one in _emptying_rules(program)}
+    emptying = {emptying_rule.name for emptying_rule in _emptying_rules(program)}
 
     def gated(old: ir.Rule) -> ir.Rule:
         reads = {atom.collection.removeprefix(log) for atom in atoms_of(old)}
@@ -138,7 +138,7 @@ def _settling(new: LogRules) -> None:
 
 
 def _has_only_stored_parts(program: ir.Program, log: str) -> bool:
-    durable = {one.name for one in program.collections if one.durable}
+    durable = {collection.name for collection in program.collections if collection.durable}
     parts = passed_on(program, log + PART)
     copying = passed_on(program, log + COPYING)
     left = (atoms_of(rule) for rule in program.rules if rule.head in parts)
@@ -149,7 +149,7 @@ def _has_only_stored_parts(program: ir.Program, log: str) -> bool:
 def _emptying_rules(program: ir.Program) -> Iterable[ir.Rule]:
     """Yield the rules that delete all rows of a table when a snapshot is installed."""
     installed = {
-        one for log in log_prefixes(program) for one in passed_on(program, log + INSTALLED)
+        name for log in log_prefixes(program) for name in passed_on(program, log + INSTALLED)
     }
     copied = copied_tables(program)
     for rule in program.rules:
@@ -175,7 +175,7 @@ class FileSnapshots:
     @staticmethod
     def of(evaluator: Evaluator) -> FileSnapshots | None:
         """Enable snapshots by file for a replica.  Return None if its rules do not support them."""
-        names = (one.name for one in evaluator.program.collections)
+        names = (collection.name for collection in evaluator.program.collections)
         log = next((name.removesuffix(ENABLE) for name in names if name.endswith(ENABLE)), None)
         return None if log is None else FileSnapshots(evaluator, log)
 

@@ -79,7 +79,7 @@ class Founding:
     ) -> None:
         self._first_log = min((replicas, *logs), key=min)
         self._is_first = self._first_log == replicas
-        self._neighbours = [one for log in logs if log != replicas for one in log]
+        self._neighbours = [member for log in logs if log != replicas for member in log]
         """The replicas of the other logs."""
         self.may_adopt = replicas in logs
         """Whether this replica may help to give the cluster an identity later.  False if only its
@@ -205,10 +205,10 @@ class Founding:
             first = ", ".join(self._first_log)
             return f"a new log takes the identity of its cluster from {first}; start all of them"
         missing = ", ".join(
-            f"{one} (it runs version {version} of the program, not {self.version})"
+            f"{member} (it runs version {version} of the program, not {self.version})"
             if version
-            else one
-            for one, version in self._missing.items()
+            else member
+            for member, version in self._missing.items()
         )
         text = f"{NEW_LOG}; missing: {missing}"
         return text + SAME_FILES * any(self._missing.values())

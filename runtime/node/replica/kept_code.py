@@ -58,7 +58,7 @@ def keep_code(store: Path, version: str, program: ir.Program, needed: Collection
 def _sources(program: ir.Program) -> Iterator[tuple[str, str]]:
     """Yield the name in the archive and the text of each module that the functions need."""
     declared: list[ir.FunctionDecl | ir.LatticeDecl] = [*program.functions, *program.lattices]
-    homes = {one.path.partition(":")[0] for one in declared}
+    homes = {declaration.path.partition(":")[0] for declaration in declared}
     names = sorted(name for name in homes if _root(name))
     projects = {*map(_project, names)}
     for name in names:  # the list grows while it is read
@@ -94,11 +94,11 @@ def _imported(module: ModuleType, text: str) -> Iterator[str]:
     """Yield each name that the source `text` imports.  Some may not be modules."""
     for node in ast.walk(ast.parse(text)):
         if isinstance(node, ast.Import):
-            yield from (one.name for one in node.names)
+            yield from (alias.name for alias in node.names)
         elif isinstance(node, ast.ImportFrom):
             with suppress(ImportError):
                 base = resolve_name("." * node.level + (node.module or ""), module.__package__)
-                yield from (base, *(f"{base}.{one.name}" for one in node.names))
+                yield from (base, *(f"{base}.{alias.name}" for alias in node.names))
 
 
 @contextmanager

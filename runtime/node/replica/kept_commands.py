@@ -51,7 +51,7 @@ def keeping_commands(program: ir.Program) -> ir.Program:
     """Change a program so that catching up by snapshot loses none of a replica's own rows."""
     logs = behind_logs(program)
     program = without_own_snapshots(program)
-    names = {one.name for one in program.collections}
+    names = {collection.name for collection in program.collections}
     for path, behind in logs.items():
         if not behind.needs_every_command:
             continue
@@ -80,7 +80,9 @@ def lost_rows_warning(tables: Sequence[str]) -> tuple[str, str]:
 def _waiting_for_all(program: ir.Program, log: str) -> ir.Program:
     def patient(rule: ir.Rule) -> ir.Rule:
         suspected = [atom for atom in atoms_of(rule) if atom.collection == log + SUSPECT]
-        return replace(rule, body=tuple(one for one in rule.body if one not in suspected))
+        return replace(
+            rule, body=tuple(literal for literal in rule.body if literal not in suspected)
+        )
 
     truncating = [log + name for name in TRUNCATING]
     rules = (patient(rule) if rule.head in truncating else rule for rule in program.rules)
@@ -92,7 +94,7 @@ def _counting(program: ir.Program, log: str) -> ir.Program:
     line = next((rule for rule in program.rules if rule.head == log + LINE), None)
     if line is None or isinstance(commands := line.args[-1], ir.Aggregate):
         return program
-    body = (one for one in line.body if getattr(one, "collection", "") != log + CURRENT)
+    body = (literal for literal in line.body if getattr(literal, "collection", "") != log + CURRENT)
     each = ir.Each((ir.Var("-command"),), commands)
     rule = ir.Rule(log + KEPT, log + KEPT, (ir.Aggregate("count"),), "<=", (*body, each))
     view = ir.Collection(log + KEPT, "scratch", (ir.Column("commands", INT),))

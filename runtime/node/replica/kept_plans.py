@@ -109,7 +109,9 @@ def planned_like(
         kept = replace(kept, commands=kept.commands - _commit_texts(newest))
     # A store may have a log inside one of the user's modules, where no plan can put it.
     modules = {
-        one.path for program in load(file.spec.text).programs for one in program.program.modules
+        module.path
+        for program in load(file.spec.text).programs
+        for module in program.program.modules
     }
     target = with_kept(file.spec, kept) if modules.isdisjoint(kept.logs.values()) else None
     if target is None:
@@ -137,10 +139,12 @@ def _logs(program: ir.Program) -> dict[str, str]:
     """Return the path of each inserted log that a program keeps or submits to, by its role."""
     paths = _inserted_paths(program)
     return {
-        one.role: re.sub(r"_\d+$", "", path)  # the shards of a log are numbered
-        for one in program.collections
-        for path in (one.name.partition(".")[0],)
-        if one.kind == "roster" and path in paths and one.name.endswith(f".{FOUNDERS}")
+        collection.role: re.sub(r"_\d+$", "", path)  # the shards of a log are numbered
+        for collection in program.collections
+        for path in (collection.name.partition(".")[0],)
+        if collection.kind == "roster"
+        and path in paths
+        and collection.name.endswith(f".{FOUNDERS}")
     }
 
 
@@ -157,7 +161,7 @@ def dropped_coordination(saved: ir.Program, program: ir.Program) -> set[str]:
     before, after = _commands(saved), _commands(program)
     if _queues(saved) - _queues(program):
         modules |= _queues(saved) if _queues(program) else set()
-        before, after = ({one.removesuffix("@") for one in own} for own in (before, after))
+        before, after = ({name.removesuffix("@") for name in own} for own in (before, after))
         after |= _commit_texts(program)
     return modules or (before - after) | (_parts(saved) - _parts(program))
 
@@ -169,13 +173,21 @@ def _unvoted(saved: ir.Program, program: ir.Program) -> frozenset[str]:
 
 def _read_channels(program: ir.Program) -> set[str]:
     read = {atom.collection for rule in program.rules for atom in atoms_of(rule)}
-    return {c.wire for c in program.collections if c.kind == "channel" and c.name in read}
+    return {
+        collection.wire
+        for collection in program.collections
+        if collection.kind == "channel" and collection.name in read
+    }
 
 
 def _modules(program: ir.Program) -> set[str]:
     """Return the names of the embedded programs that have durable tables."""
-    tables = (one for one in program.collections if one.durable and one.kind == "table")
-    return {one.name.partition(".")[0] for one in tables if "." in one.name} - {PIPES}
+    tables = (
+        collection
+        for collection in program.collections
+        if collection.durable and collection.kind == "table"
+    )
+    return {table.name.partition(".")[0] for table in tables if "." in table.name} - {PIPES}
 
 
 def _queues(program: ir.Program) -> set[str]:
@@ -184,7 +196,11 @@ def _queues(program: ir.Program) -> set[str]:
 
 def _has_plain_queue(program: ir.Program) -> bool:
     """Return whether a queue reads a channel that may repeat or reorder its rows."""
-    plain = {one.name for one in program.collections if one.kind == "channel" and not one.fifo}
+    plain = {
+        collection.name
+        for collection in program.collections
+        if collection.kind == "channel" and not collection.fifo
+    }
     submit = {f"{path}.submit" for path in _queues(program)}
     rules = (rule for rule in program.rules if rule.head in submit)
     return any(atom.collection in plain for rule in rules for atom in atoms_of(rule))
@@ -213,30 +229,50 @@ def _commit_texts(program: ir.Program) -> set[str]:
 
 
 def _texts(rule: ir.Rule) -> set[str]:
-    return {x.value for x in walk(rule) if isinstance(x, ir.Const) and isinstance(x.value, str)}
+    return {
+        expr.value
+        for expr in walk(rule)
+        if isinstance(expr, ir.Const) and isinstance(expr.value, str)
+    }
 
 
 def _was_made_of(coordinated: ir.Program, source: ir.Program) -> bool:
     """Return whether `coordinated` is `source` with only its messaging changed."""
-    own = {c.name for c in source.collections if c.kind not in ("channel", "roster")}
-    durable = {c.name for c in source.collections if c.durable}
+    own = {
+        collection.name
+        for collection in source.collections
+        if collection.kind not in ("channel", "roster")
+    }
+    durable = {collection.name for collection in source.collections if collection.durable}
 
     def declared(program: ir.Program) -> set[object]:
         # An inserted log makes the tables that depend on it durable.
         found = {
-            (c.name, c.kind, c.columns, c.durable and c.name in durable)
-            for c in program.collections
-            if c.name in own
+            (
+                collection.name,
+                collection.kind,
+                collection.columns,
+                collection.durable and collection.name in durable,
+            )
+            for collection in program.collections
+            if collection.name in own
         }
-        return {*found, *((f.collection, f.rows) for f in program.facts if f.collection in own)}
+        return {
+            *found,
+            *((facts.collection, facts.rows) for facts in program.facts if facts.collection in own),
+        }
 
     def local(rule: ir.Rule) -> tuple[object, ...]:
-        return tuple(x for x in rule.body if not isinstance(x, ir.Atom) or x.collection in own)
+        return tuple(
+            literal
+            for literal in rule.body
+            if not isinstance(literal, ir.Atom) or literal.collection in own
+        )
 
     def deriving(program: ir.Program) -> Iterator[object]:
         for rule in program.rules:
-            read = (x.collection for x in rule.body if isinstance(x, ir.Atom))
-            installs = any(one.endswith(".installed") for one in read)
+            read = (literal.collection for literal in rule.body if isinstance(literal, ir.Atom))
+            installs = any(name.endswith(".installed") for name in read)
             if rule.head in own and (program is source or not installs):
                 yield rule.head, rule.op, rule.args, local(rule)
 

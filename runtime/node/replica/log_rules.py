@@ -21,7 +21,7 @@ class LogRules:
         self._program = program
         self._log = log
         self._purpose = purpose
-        self.declared = {one.name: one for one in program.collections}
+        self.declared = {collection.name: collection for collection in program.collections}
         self.collections: list[ir.Collection] = []
         self.rules: list[ir.Rule] = []
 
@@ -39,7 +39,7 @@ class LogRules:
 
     def has(self, name: str, *args: ir.Expr) -> ir.Atom:
         """Return an atom.  Columns without an argument match anything."""
-        known = {one.name: one for one in self.collections}
+        known = {collection.name: collection for collection in self.collections}
         columns = (known.get(self._log + name) or self.declared[self._log + name]).columns
         return ir.Atom(self._log + name, (*args, *[WILD] * (len(columns) - len(args))))
 

@@ -136,30 +136,48 @@ class Logs:
         self._evaluator = evaluator
         self._names = {collection.name for collection in evaluator.program.collections}
         self._behind = behind_logs(program)
-        self._inserted = {one.name for one in program.collections if one.inserted_by}
+        self._inserted = {
+            collection.name for collection in program.collections if collection.inserted_by
+        }
         self.prefixes = log_prefixes(program)
         self._senders = senders(program)
-        last = (x.removesuffix(DECLARED[-1]) for x in self._names if x.endswith(DECLARED[-1]))
-        self._declared = sorted(p for p in last if self._names >= {p + name for name in DECLARED})
+        last = (
+            name.removesuffix(DECLARED[-1]) for name in self._names if name.endswith(DECLARED[-1])
+        )
+        self._declared = sorted(
+            prefix for prefix in last if self._names >= {prefix + name for name in DECLARED}
+        )
         self.sends_commands = bool(self._senders or self._declared)
         scopes = tuple(guard.scope for guard in program.guards if guard.regained)
-        own = [one for one in program.collections if one.name.startswith(scopes)]
-        self.tables = frozenset(one.name for one in own if one.durable)
+        own = [
+            collection for collection in program.collections if collection.name.startswith(scopes)
+        ]
+        self.tables = frozenset(collection.name for collection in own if collection.durable)
         """The durable tables of the logs."""
         self.configurations = [log + CONFIGURATION for log in self.prefixes]
-        self.channels = frozenset(c.wire for c in own if c.kind == "channel" and not c.durable)
+        self.channels = frozenset(
+            collection.wire
+            for collection in own
+            if collection.kind == "channel" and not collection.durable
+        )
         """The non-durable channels of the logs.  A program that inherits a log may have durable
         channels of its own, which do not count.
         """
         embedded = tuple(filter(None, self.prefixes))
         self.repeated = {
-            c.name for c in own if c.wire in self.channels and c.name.startswith(embedded)
+            collection.name
+            for collection in own
+            if collection.wire in self.channels and collection.name.startswith(embedded)
         }
         """The channels of embedded logs.  A row that is lost there does no harm."""
         listing = {prefix + DECLARED[-1] for prefix in self._declared}
-        listed = {row[0] for one in program.facts if one.collection in listing for row in one.rows}
+        listed = {
+            row[0] for facts in program.facts if facts.collection in listing for row in facts.rows
+        }
         self.heartbeats = {
-            c.wire for c in program.collections if c.wire.endswith(AT_REST) or c.name in listed
+            collection.wire
+            for collection in program.collections
+            if collection.wire.endswith(AT_REST) or collection.name in listed
         }
         self._oldest: dict[str, tuple[float, float]] = {}
         """For each sender: its oldest undecided command, and since when that command has been the
@@ -213,14 +231,14 @@ class Logs:
                 min(self._column(log, REPAIR, 1), default=""),
                 behind.needs_every_command,
                 sum(self._column(log, KEPT)),
-                tuple(one for one in behind.own if one not in self._inserted),
+                tuple(name for name in behind.own if name not in self._inserted),
                 behind.copied,
             )
 
     def _stalls(self, log: str) -> Iterator[Stall]:
         for position, rank, reason in self._rows(log, STALLED):
             command = repr(dict(self._rows(log, STALLED_COMMAND)).get(rank))
-            missing = (one for of, one in self._rows(log, MISSING_PROMISE) if of == rank)
+            missing = (promise for of, promise in self._rows(log, MISSING_PROMISE) if of == rank)
             shown = command if len(command) <= SHOWN else f"{command[:SHOWN]}..."
             yield Stall(position, shown, reason, tuple(missing))
 
@@ -259,7 +277,10 @@ class Logs:
     def next_numbers(self) -> list[int]:
         """Return the number that the next command of each sender will get."""
         return [
-            *(sum(self._column(one, BASE) + self._column(one, COUNTED)) for one in self._senders),
+            *(
+                sum(self._column(sender, BASE) + self._column(sender, COUNTED))
+                for sender in self._senders
+            ),
             *(max(self._column(log, "next_command"), default=0) for log in self._declared),
         ]
 

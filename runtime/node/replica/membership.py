@@ -20,5 +20,5 @@ def membership_inputs(program: ir.Program, *names: str) -> tuple[str, ...]:
 
 def present_in_logs(program: ir.Program, name: str) -> list[str]:
     """Return each log's collection of this name.  Older logs may lack the collection."""
-    names = {one.name for one in program.collections}
-    return [one for one in membership_inputs(program, name) if one in names]
+    names = {collection.name for collection in program.collections}
+    return [input_name for input_name in membership_inputs(program, name) if input_name in names]

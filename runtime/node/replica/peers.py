@@ -69,7 +69,7 @@ async def ask_all(
                 answers[other] = await question(node)
 
     await asyncio.gather(*map(ask, others))
-    return {one: answers[one] for one in others if one in answers}
+    return {other: answers[other] for other in others if other in answers}
 
 
 async def why_unreachable(context: Context, other: str) -> str:

@@ -67,7 +67,7 @@ class Repairs:
     def __init__(self, program: ir.Program, evaluator: Evaluator) -> None:
         self._evaluator = evaluator
         self._logs = [
-            one.removesuffix(REPAIR_FROM) for one in present_in_logs(program, REPAIR_FROM)
+            name.removesuffix(REPAIR_FROM) for name in present_in_logs(program, REPAIR_FROM)
         ]
         self.signals = [log + REPAIR for log in self._logs]
         """The node need only call `serve` while one of these collections has rows, and once more
@@ -106,9 +106,14 @@ class Repairs:
             return None
         changes = {}
         for table, steps in self._copies(before.copies).items():
-            old, new = (dict.fromkeys(chain(*one)) for one in (before.copies[table], steps))
+            old, new = (
+                dict.fromkeys(chain(*row_steps)) for row_steps in (before.copies[table], steps)
+            )
             if old != new:
-                changes[table] = [r for r in old if r not in new], [r for r in new if r not in old]
+                changes[table] = (
+                    [row for row in old if row not in new],
+                    [row for row in new if row not in old],
+                )
         return Repaired(before.giver, self._total(APPLIED) - before.applied, changes)
 
     def _copies(self, tables: Collection[str]) -> dict[str, Iterator[list[Row]]]:

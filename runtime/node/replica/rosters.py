@@ -25,7 +25,7 @@ CURRENT = "-replicas"
 def following_members(program: ir.Program) -> ir.Program:
     """Return the program that a replica runs: its rules read the members of its log."""
     declared = {collection.name: collection for collection in program.collections}
-    log = next((one for one in log_prefixes(program) if one + FOUNDERS in declared), None)
+    log = next((prefix for prefix in log_prefixes(program) if prefix + FOUNDERS in declared), None)
     if log is None:
         return program
     founders = declared[log + FOUNDERS]
@@ -33,10 +33,12 @@ def following_members(program: ir.Program) -> ir.Program:
     counting = (rule for rule in program.rules if mentions(rule, ir.Size))
     sized = {part.of for rule in counting for part in walk(rule) if isinstance(part, ir.Size)}
     rosters = {
-        one.name
-        for one in program.collections
-        if one.kind == "roster" and one.role == founders.role and one is not founders
-        if not one.name.startswith(protocols) and one.name not in sized
+        collection.name
+        for collection in program.collections
+        if collection.kind == "roster"
+        and collection.role == founders.role
+        and collection is not founders
+        if not collection.name.startswith(protocols) and collection.name not in sized
     }
     if not rosters:
         return program

@@ -45,7 +45,7 @@ def senders(program: ir.Program) -> list[str]:
 def session_tables(program: ir.Program) -> list[str]:
     """Return the tables that hold the session.  The senders of older releases have none."""
     names = {collection.name for collection in program.collections}
-    return [one + SESSION for one in senders(program) if one + SESSION in names]
+    return [prefix + SESSION for prefix in senders(program) if prefix + SESSION in names]
 
 
 def with_sessions(program: ir.Program) -> ir.Program:
@@ -54,7 +54,7 @@ def with_sessions(program: ir.Program) -> ir.Program:
     if not tables:
         return program
     program = _with_input(program, NEW_SESSION, ir.Column("session", ir.Plain("Address")), tables)
-    reserved = [one + RESERVED for one in senders(program)]
+    reserved = [prefix + RESERVED for prefix in senders(program)]
     return _with_input(program, FIRST_NUMBER, ir.Column("number", ir.Plain("int")), reserved)
 
 
@@ -72,10 +72,14 @@ def with_doubts(program: ir.Program) -> ir.Program:
     """Add the rules by which the logs tell a program that its disk may be an older copy."""
     rules = (
         ir.Rule(
-            f"-{one.name}-{log}", one.name, (ir.Const(True),), "<=", (ir.Atom(log, (ir.Wild(),)),)
+            f"-{collection.name}-{log}",
+            collection.name,
+            (ir.Const(True),),
+            "<=",
+            (ir.Atom(log, (ir.Wild(),)),),
         )
-        for one in program.collections
-        if one.kind == "scratch" and one.columns == DOUBT
+        for collection in program.collections
+        if collection.kind == "scratch" and collection.columns == DOUBT
         for log in present_in_logs(program, ABSTAINS)
     )
     return replace(program, rules=(*program.rules, *rules))

@@ -61,7 +61,7 @@ NO_PART = ("",)
 
 def giving_in_steps(program: ir.Program) -> ir.Program:
     """Rewrite the snapshot rules of a program, so that `Snapshots` sends them in blocks."""
-    declared = {one.name: one for one in program.collections}
+    declared = {collection.name: collection for collection in program.collections}
     for log in log_prefixes(program):
         # In earlier releases, a taker could not tell two copies of the same state apart.
         piece = declared.get(log + PIECE)
@@ -84,7 +84,10 @@ def _in_steps(program: ir.Program, log: str) -> ir.Program:
 
     def source(table: str, args: Sequence[ir.Expr]) -> ir.Atom:
         name = f"{SOURCE} {len(new.collections)} {table}"
-        kept = (ir.Column(f"c{n}", one.type) for n, one in enumerate(declared[table].columns))
+        kept = (
+            ir.Column(f"c{position}", column.type)
+            for position, column in enumerate(declared[table].columns)
+        )
         declare(name, "input", ir.Column("number", INT, key=True), *kept)
         return has(name, number, *args)
 
@@ -100,7 +103,7 @@ def _in_steps(program: ir.Program, log: str) -> ir.Program:
     rule(asked, "<=", has(MORE, WILD, taker, reached, block), giving)
     rule(asked, "<-", asked, has(SERVED, taker, WILD, block))
     served = (has(SERVED, taker, copy, block), has(NUMBERS, block, number), giving)
-    sent = next(one.args[4] for one in program.rules if one.head == log + PIECE)
+    sent = next(other.args[4] for other in program.rules if other.head == log + PIECE)
     for part, made in (
         # The rules of earlier releases do not mark the sets in a row.
         (replace(sent, args=(row,)) if isinstance(sent, ir.Call) else row, has(MADE, number, row)),
@@ -112,13 +115,21 @@ def _in_steps(program: ir.Program, log: str) -> ir.Program:
     parts = passed_on(program, log + PART)
     copying = passed_on(program, log + COPYING)
     for old in program.rules:
-        others = [x for x in old.body if not isinstance(x, ir.Atom) or x.collection not in copying]
-        tests = [x for x in others if isinstance(x, ir.Condition)]
-        match [x for x in others if not isinstance(x, ir.Condition)]:
+        others = [
+            literal
+            for literal in old.body
+            if not isinstance(literal, ir.Atom) or literal.collection not in copying
+        ]
+        tests = [literal for literal in others if isinstance(literal, ir.Condition)]
+        match [literal for literal in others if not isinstance(literal, ir.Condition)]:
             case [ir.Atom(table, args, False)] if (
                 old.head in parts
                 and declared[table].kind == "table"
-                and [x.args for x in old.body if isinstance(x, ir.Atom) and x not in others]
+                and [
+                    literal.args
+                    for literal in old.body
+                    if isinstance(literal, ir.Atom) and literal not in others
+                ]
                 == [(WILD,)]
                 and not (isinstance(old.args[0], ir.Aggregate) or is_volatile(old))
             ):
@@ -151,12 +162,16 @@ def passed_on(program: ir.Program, name: str) -> set[str]:
 
 def copied_tables(program: ir.Program) -> set[str]:
     """Return the tables that a program of `giving_in_steps` copies for its snapshots."""
-    return {_table_of(one.name) for one in program.collections if f"{SOURCE} " in one.name}
+    return {
+        _table_of(collection.name)
+        for collection in program.collections
+        if f"{SOURCE} " in collection.name
+    }
 
 
 def sources_of(program: ir.Program, log: str) -> dict[str, str]:
     """Map each input for copied rows (see `SOURCE`) of one log to the table of those rows."""
-    names = (one.name for one in program.collections)
+    names = (collection.name for collection in program.collections)
     return {name: _table_of(name) for name in names if name.startswith(log + SOURCE)}
 
 
@@ -227,7 +242,7 @@ class Snapshots:
         self._evaluator = evaluator
         self._name = stream
         self._made = 0
-        names = [one.name for one in evaluator.program.collections]
+        names = [collection.name for collection in evaluator.program.collections]
         logs = [name.removesuffix(COPIED) for name in names if name.endswith(COPIED)]
         self._sources = {log: sources_of(evaluator.program, log) for log in logs}
         self._copies: dict[str, _Copy] = {}

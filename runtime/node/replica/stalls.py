@@ -56,7 +56,7 @@ class Stalls:
 
     def __init__(self, program: ir.Program, evaluator: Evaluator, note: Any = None) -> None:
         self._evaluator = evaluator
-        self._logs = [one.removesuffix(STALL) for one in present_in_logs(program, STALL)]
+        self._logs = [name.removesuffix(STALL) for name in present_in_logs(program, STALL)]
         self._inputs = {log.removesuffix("log.") + SKIP: log + STALL for log in self._logs}
         self._limit = program.service.seconds if program.service else None
         self._first_try = max(2 * self._limit, SHORTEST_TRY) if self._limit else FIRST_TRY

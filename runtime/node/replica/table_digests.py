@@ -37,7 +37,7 @@ class TableDigests:
 
     def __init__(self, evaluator: Evaluator, tables: Sequence[str], has_disk: bool) -> None:
         self._evaluator = evaluator
-        declared = {one.name: one for one in evaluator.program.collections}
+        declared = {collection.name: collection for collection in evaluator.program.collections}
         self._tables = {name: stored_table(declared[name], name, None) for name in tables}
         self._translator = Translator(self._tables)
         self.follows_writes = has_disk and all(declared[name].durable for name in tables)
@@ -92,8 +92,8 @@ class TableDigests:
         return True
 
     def _add(self, commits: Sequence[Mapping[str, bytes]]) -> Iterator[None]:
-        for some in _in_steps(commits):
-            self._written.update(self._translator.digests(some))
+        for batch in _in_steps(commits):
+            self._written.update(self._translator.digests(batch))
             yield
 
     def _begin_scan(self, copies: Sequence[Iterator[list[Row]]], at_once: bool) -> Iterator[None]:

@@ -113,13 +113,16 @@ def _reprs(value: Any) -> list[str]:
     if isinstance(value, tuple) and all(len(texts) == 1 for texts in items):
         return [text]
     if type(value) is tuple:
-        found = (f"({', '.join(one)}{',' * (len(one) == 1)})" for one in product(*items))
+        found = (
+            f"({', '.join(combination)}{',' * (len(combination) == 1)})"
+            for combination in product(*items)
+        )
     elif type(value) is frozenset:
-        orders = (one for order in permutations(items) for one in product(*order))
-        found = (f"frozenset({{{', '.join(one)}}})" for one in orders)
+        orders = (combination for order in permutations(items) for combination in product(*order))
+        found = (f"frozenset({{{', '.join(combination)}}})" for combination in orders)
     else:
         raise _Unknowable
-    return [text, *islice((one for one in found if one != text), MOST)]
+    return [text, *islice((variant for variant in found if variant != text), MOST)]
 
 
 def _words(source: str, whole_strings: bool) -> Iterator[str]:

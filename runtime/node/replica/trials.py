@@ -41,7 +41,11 @@ class MigrationTrial:
         self._old = running
         self._new = offered
         self._evaluator = evaluator
-        facts = (one for one in offered.program.facts if one.collection == f"{SERVING}.version")
+        facts = (
+            table_facts
+            for table_facts in offered.program.facts
+            if table_facts.collection == f"{SERVING}.version"
+        )
         ((mark,),) = next(facts).rows
         evaluator.insert(f"{SERVING}.migration_offer", [(offered.name, mark)])
         self._mark = mark
@@ -90,9 +94,13 @@ class MigrationTrial:
             return (str(fault) or repr(fault)).encode(errors="replace").decode()[:LONGEST]
         # The switch to the new version empties this evaluator before the new tables are written.
         # So for unchanged tables, keep only their names.
-        names = {id(some): name for name, some in tables.items()}
-        kept = {name: names[id(some)] for name, some in rows.items() if id(some) in names}
-        derived = {name: some for name, some in rows.items() if name not in kept}
+        names = {id(table_rows): name for name, table_rows in tables.items()}
+        kept = {
+            name: names[id(table_rows)]
+            for name, table_rows in rows.items()
+            if id(table_rows) in names
+        }
+        derived = {name: table_rows for name, table_rows in rows.items() if name not in kept}
         self._result = _Result(attempt, between, derived, kept, tables.keys() - rows.keys())
         return ""
 
@@ -101,8 +109,8 @@ class MigrationTrial:
         used = {
             name
             for migration in new_migrations(self._old, self._new.program)
-            for one in migration.collections
-            for name in (stored_name(one.name), one.was)
+            for collection in migration.collections
+            for name in (stored_name(collection.name), collection.was)
         }
         need = 0
         for name in used & tables.keys():

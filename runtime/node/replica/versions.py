@@ -121,12 +121,12 @@ def version_of(program: ir.Program, externals: Externals) -> Version:
     if not membership_inputs(program, NEW_DISK):
         return Version(program, externals)
     functions = tuple(
-        replace(one, digest=_code_digest(one.path, externals.functions[one.name]))
-        for one in program.functions
+        replace(function, digest=_code_digest(function.path, externals.functions[function.name]))
+        for function in program.functions
     )
     lattices = tuple(
-        replace(one, digest=_code_digest(one.path, externals.lattices[one.name]))
-        for one in program.lattices
+        replace(lattice, digest=_code_digest(lattice.path, externals.lattices[lattice.name]))
+        for lattice in program.lattices
     )
 
     def bare() -> ir.Program:
@@ -134,7 +134,7 @@ def version_of(program: ir.Program, externals: Externals) -> Version:
             program,
             functions=functions,
             lattices=lattices,
-            collections=tuple(replace(one, doc="") for one in program.collections),
+            collections=tuple(replace(collection, doc="") for collection in program.collections),
             doc="",
             classes=(),
             modules=(),
@@ -223,16 +223,20 @@ def _running_version(
         return saved_version(path, program, newest), None
     except BloomishError as lost:
         declared: list[Declared] = [*program.functions, *program.lattices]
-        users = [one for one in declared if not one.path.startswith(OURS)]
+        users = [declaration for declaration in declared if not declaration.path.startswith(OURS)]
         is_other = rules_mark(program) != rules_mark(newest.program)
-        changed = [one for one in users if _is_changed_in_place(one, newest)]
+        changed = [
+            declaration for declaration in users if _is_changed_in_place(declaration, newest)
+        ]
         # Stored values may not fit an edited lattice.
-        is_edit = is_reloading() and not any(isinstance(one, ir.LatticeDecl) for one in changed)
+        is_edit = is_reloading() and not any(
+            isinstance(declaration, ir.LatticeDecl) for declaration in changed
+        )
         if is_edit or (is_other and not changed):
             try:
                 with kept_modules(path, name):
-                    for one in users:
-                        find_external(one)  # `saved_version` would hide why an import fails
+                    for declaration in users:
+                        find_external(declaration)  # `saved_version` would hide why an import fails
                     return saved_version(path, program, newest), None if is_edit else lost
             except FileNotFoundError:
                 pass
@@ -273,7 +277,7 @@ def _is_blank(old: ir.Program, new: ir.Program, store: Store) -> bool:
     logs = log_prefixes(old)
     tables = cast("Any", store.lazy_rows())
     is_service = bool(old.service and new.service) and logs == log_prefixes(new)
-    return is_service and not any(has_state(one, tables) for one in logs)
+    return is_service and not any(has_state(prefix, tables) for prefix in logs)
 
 
 def _begun_anew(store: Store, address: str, old: Version, newest: Version) -> Store:
@@ -283,10 +287,14 @@ def _begun_anew(store: Store, address: str, old: Version, newest: Version) -> St
     """
     (prefix,) = log_prefixes(old.program)
     owner = prefix.rstrip(".").rpartition(".")[0]
-    ours = tuple(one for one in old.program.collections if one.name.startswith(owner))
+    ours = tuple(
+        collection for collection in old.program.collections if collection.name.startswith(owner)
+    )
     bare = replace(old.program, collections=ours, service=None)
     with closing(store):
-        tables = {n: [*rows] for n, rows in store.lazy_rows().items() if n.startswith(owner)}
+        tables = {
+            name: [*rows] for name, rows in store.lazy_rows().items() if name.startswith(owner)
+        }
         rows = upgraded(bare, newest.program, tables, newest.values, store.path)
         written = None if store.is_new else rows, store.number, store.notes()
     replace_store(store.path, address, newest.program, newest.values, TABLES, *written)
@@ -330,8 +338,13 @@ def _old_externals(program: ir.Program, newest: Version, ours: Mapping[str, str]
     """
     declared: list[Declared] = [*program.functions, *program.lattices]
     present = [*newest.externals.functions.values(), *newest.externals.lattices.values()]
-    found = {one: _unchanged(one, ours.get(one.path, one.digest), present) for one in declared}
-    lost = [one.path for one in declared if found[one] is None]
+    found = {
+        declaration: _unchanged(
+            declaration, ours.get(declaration.path, declaration.digest), present
+        )
+        for declaration in declared
+    }
+    lost = [declaration.path for declaration in declared if found[declaration] is None]
     if changed := [path for path in lost if not path.startswith(OURS)]:
         raise ChangedFunction(
             f"the log has commands for the old version of {', '.join(changed)}",
@@ -344,8 +357,8 @@ def _old_externals(program: ir.Program, newest: Version, ours: Mapping[str, str]
             cure="install the release that wrote the data again, and report this as a bug",
         )
     return Externals(
-        {one.name: found[one] for one in program.functions},
-        {one.name: found[one] for one in program.lattices},
+        {function.name: found[function] for function in program.functions},
+        {lattice.name: found[lattice] for lattice in program.lattices},
     )
 
 
@@ -375,9 +388,9 @@ def with_digest(declared: Declared, wanted: str, candidates: Sequence[Any]) -> A
 def _our_digests(version: Version) -> dict[str, str]:
     """Return the digests of bloomish's own functions, which are no part of a version."""
     return {
-        one.path: code_digest(version.externals.functions[one.name])
-        for one in version.program.functions
-        if one.path.startswith(OURS)
+        function.path: code_digest(version.externals.functions[function.name])
+        for function in version.program.functions
+        if function.path.startswith(OURS)
     }
 
 

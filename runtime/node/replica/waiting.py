@@ -83,9 +83,9 @@ class Waiting:
 
         while self.is_on:
             known = await ask_all(self._context, [*self._others, *self._neighbours], identity_of)
-            self._silent = [one for one in self._others if one not in known]
+            self._silent = [other for other in self._others if other not in known]
             self.follow(known.values())
-            has_begun = any(known.get(one) is not None for one in self._others)
+            has_begun = any(known.get(other) is not None for other in self._others)
             if self.restored or self._is_ordered or has_begun:
                 break
             await asyncio.sleep(LOOK)
@@ -166,7 +166,7 @@ class Waiting:
         if self._path is None:
             return []
         start = f".{self._path.stem}-restored."
-        return [one for one in self._path.parent.iterdir() if one.name.startswith(start)]
+        return [path for path in self._path.parent.iterdir() if path.name.startswith(start)]
 
     def _clear(self) -> None:
         for folder in self._folders():

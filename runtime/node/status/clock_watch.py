@@ -35,7 +35,11 @@ def timekeepers(declared: Roles, name: str) -> list[str]:
     own = declared.of(name).program
     if own.service is not None or not any(mentions(rule, ir.Now) for rule in own.rules):
         return []
-    keeping = (r for r in declared.roles if log_prefixes(r.program) or inserted_clocks(r.program))
+    keeping = (
+        role
+        for role in declared.roles
+        if log_prefixes(role.program) or inserted_clocks(role.program)
+    )
     return [node for role in keeping for node in role.nodes]
 
 

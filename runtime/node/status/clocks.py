@@ -49,12 +49,16 @@ def inserted_clocks(program: ir.Program) -> list[str]:
     Such a table is recognised by its columns, and by the log's timestamps that it reads.  That also
     works in a printed program, and in one that an earlier release has stored.
     """
-    columns = {one.name: one.columns for one in program.collections}
+    columns = {collection.name: collection.columns for collection in program.collections}
 
     def readers(sources: set[str], shape: tuple[ir.Column, ...]) -> set[str]:
         shaped = {name for name in columns if columns[name] == shape}
         rules = (rule for rule in program.rules if rule.head in shaped)
-        return {r.head for r in rules if any(one.collection in sources for one in atoms_of(r))}
+        return {
+            rule.head
+            for rule in rules
+            if any(atom.collection in sources for atom in atoms_of(rule))
+        }
 
     delivered = {name for guard in program.guards for name in guard.ordered}
     return sorted(readers(readers(delivered, _STAMP), _AGREED))
@@ -71,7 +75,9 @@ def clock_status(program: ir.Program, evaluator: Evaluator, now: float) -> Clock
         agreed = greatest(clocks)
         set_back = 0.0
     else:
-        agreed, set_back = (greatest(serving_rows(evaluator, x)) for x in ("agreed", "setbacks"))
+        agreed, set_back = (
+            greatest(serving_rows(evaluator, table)) for table in ("agreed", "setbacks")
+        )
     return {"time": now, "agreed": agreed - set_back if agreed else None, "set_back": set_back}
 
 
@@ -121,7 +127,9 @@ class ClockSteps:
 
     def __init__(self, evaluator: Evaluator) -> None:
         self._evaluator = evaluator
-        self._is_needed = any(one.name == CLOCK_STEP for one in evaluator.program.collections)
+        self._is_needed = any(
+            collection.name == CLOCK_STEP for collection in evaluator.program.collections
+        )
         self._offset = -inf
         """The greatest difference between `now()` and the steady clock since the clock last went
         back.
@@ -160,8 +168,8 @@ def times_ahead(statuses: Mapping[str, Status]) -> Iterator[tuple[bool, str, str
         if (clock := status.get("clock")) and clock["agreed"] is not None:
             is_service = bool(status.get("service"))
             leads[role_name(name), is_service].append(clock["agreed"] - clock["time"])
-    for (role, is_service), some in leads.items():
-        if (ahead := sorted(some)[(len(some) - 1) // 2]) > NOTICED:
+    for (role, is_service), role_leads in leads.items():
+        if (ahead := sorted(role_leads)[(len(role_leads) - 1) // 2]) > NOTICED:
             text = (
                 f"the agreed time of {role} is {duration(ahead)} ahead of its clocks, so `now()` "
                 "is wrong, and deadlines come late"

@@ -26,16 +26,16 @@ def frontiers(
     of its `sources` that hold it back.  Without sources, only the node's clients can do that.
     """
     found = []
-    for one_1_ in program.collections:
-        if not is_inserted(program, one_1_.name):
+    for collection in program.collections:
+        if not is_inserted(program, collection.name):
             continue
-        name = one_1_.name
+        name = collection.name
         path, _, own = name.rpartition(".")
         if path.startswith(INPUT) and own == "passed":
-            feeding = [one for one in sources if one["watermark"] == path[len(INPUT) :]]
-            holders = [one["name"] for one in feeding if one["holds_back"]]
+            feeding = [source for source in sources if source["watermark"] == path[len(INPUT) :]]
+            holders = [source["name"] for source in feeding if source["holds_back"]]
             found.append(_frontier(path[len(INPUT) :], _column(evaluator, name, 1), holders))
-            if feeding and all(one["state"] == "ended" for one in feeding):
+            if feeding and all(source["state"] == "ended" for source in feeding):
                 found[-1]["has_ended"] = True
         elif path.startswith(MARKS) and own == "holders":
             times = _column(evaluator, f"{path}.frontier")

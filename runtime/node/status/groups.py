@@ -8,8 +8,8 @@ from bloomish.runtime.network.node_status import GroupStatus, Status, Statuses
 def members_of(statuses: Statuses) -> dict[str, dict[str, GroupStatus]]:
     """Return for each replicated node what each member that has answered says about it."""
     groups: dict[str, dict[str, GroupStatus]] = {}
-    for name, one in statuses.items():
-        if not isinstance(one, str) and (group := one.get("group")):
+    for name, status in statuses.items():
+        if not isinstance(status, str) and (group := status.get("group")):
             groups.setdefault(group["node"], {})[name] = group
     return groups
 
@@ -19,8 +19,9 @@ def primaries(statuses: Statuses) -> dict[str, str]:
     return {
         node: name
         for node, members in members_of(statuses).items()
-        for name, one in members.items()
-        if one["hosted"] and one["reign"] == max(other["reign"] for other in members.values())
+        for name, group_status in members.items()
+        if group_status["hosted"]
+        and group_status["reign"] == max(other["reign"] for other in members.values())
     }
 
 

@@ -116,17 +116,17 @@ class Health:
 
     @property
     def problems(self) -> list[str]:
-        return [str(one) for one in self.findings if not one.is_warning]
+        return [str(finding) for finding in self.findings if not finding.is_warning]
 
     @property
     def warnings(self) -> list[str]:
-        return [str(one) for one in self.findings if one.is_warning]
+        return [str(finding) for finding in self.findings if finding.is_warning]
 
 
 def health(statuses: Statuses) -> Health:
     """Return what is wrong with a cluster."""
     statuses = {**believed(statuses), **hosted_nodes(statuses)}
-    up = {name: one for name, one in statuses.items() if not isinstance(one, str)}
+    up = {name: status for name, status in statuses.items() if not isinstance(status, str)}
     of_logs, spare = _of_logs(statuses)
     found = [
         Finding(
@@ -138,20 +138,22 @@ def health(statuses: Statuses) -> Health:
     found += _of_lost_calls(up, former_members(statuses))
     for name in statuses:
         if name not in spare:
-            found += (Finding(*one, name) for one in _of_node(name, statuses))
+            found += (Finding(*warning, name) for warning in _of_node(name, statuses))
         if name in up:
             warnings = _warnings_of(up[name], statuses)
-            found += (Finding(*one, name, is_warning=True) for one in warnings)
+            found += (Finding(*warning, name, is_warning=True) for warning in warnings)
     groups = members_of(statuses)
     for group in ("", *groups):  # the log of each group has an identity of its own
-        names = (one for one in statuses if role_name(one) * (role_name(one) in groups) == group)
+        names = (
+            node for node in statuses if role_name(node) * (role_name(node) in groups) == group
+        )
         found += _of_identities({name: statuses[name] for name in names if name not in spare})
     found += (
         Finding("no member of this group runs the node", NO_PRIMARY, group)
         for group in groups
         if group not in statuses
     )
-    found += _of_guards({name: own for name, one in up.items() if (own := one.get("guards"))})
+    found += _of_guards({name: own for name, status in up.items() if (own := status.get("guards"))})
     found += _of_gaps(up)
     found += (*_of_differences(up), *_of_skips(up, statuses), *of_logs, *_of_commits(up))
     found += (*_of_migrations(up), *_of_hidden(up), *_of_repairs(up), *_of_backup(up))
@@ -171,18 +173,24 @@ def believed(statuses: Statuses) -> dict[str, Status | str]:
 
     def corrected(name: str, log: LogStatus) -> LogStatus:
         states = logs[role_name(name), log["path"]]
-        claims = (other for other, one in states.items() if one["leads"] and one["quorum"])
+        claims = (
+            other
+            for other, log_status in states.items()
+            if log_status["leads"] and log_status["quorum"]
+        )
         leader = max(claims, key=lambda other: states[other]["slot"], default="")
         if log["quorum"] and log["leads"] == (name == leader):
             return log
-        behind = max(log["behind"], *(one["slot"] - log["slot"] for one in states.values()))
+        behind = max(
+            log["behind"], *(log_status["slot"] - log["slot"] for log_status in states.values())
+        )
         return {**log, "leads": False, "leader": leader, "behind": behind}
 
     return {
-        name: one
-        if isinstance(one, str)
-        else {**one, "logs": [corrected(name, log) for log in one["logs"]]}
-        for name, one in statuses.items()
+        name: status
+        if isinstance(status, str)
+        else {**status, "logs": [corrected(name, log) for log in status["logs"]]}
+        for name, status in statuses.items()
     }
 
 
@@ -278,17 +286,21 @@ def _of_identities(statuses: Statuses) -> Iterator[Finding]:
     side is blamed.
     """
     origins = {
-        name: Origin("", one["identity"] or "")
-        if one.get("adopted")
-        else Origin(one.get("identity"))
-        for name, one in statuses.items()
-        if not isinstance(one, str)
+        name: Origin("", status["identity"] or "")
+        if status.get("adopted")
+        else Origin(status.get("identity"))
+        for name, status in statuses.items()
+        if not isinstance(status, str)
     }
-    origins = {name: one for name, one in origins.items() if one.identity is not None}
+    origins = {name: origin for name, origin in origins.items() if origin.identity is not None}
     roles = {*map(role_name, origins)}
-    silent = sum(isinstance(one, str) and role_name(n) in roles for n, one in statuses.items())
-    foes = {name: sum(map(one.is_foreign_to, origins.values())) for name, one in origins.items()}
-    named = ", ".join(f"{other} ({one.name or 'none'})" for other, one in origins.items())
+    silent = sum(
+        isinstance(status, str) and role_name(node) in roles for node, status in statuses.items()
+    )
+    foes = {
+        name: sum(map(origin.is_foreign_to, origins.values())) for name, origin in origins.items()
+    }
+    named = ", ".join(f"{other} ({origin.name or 'none'})" for other, origin in origins.items())
     mixed = f"these are replicas of different clusters: {named}"
     blamed = [name for name, count in foes.items() if 2 * count > len(origins) + silent]
     if len(blamed) < len(origins):
@@ -304,17 +316,21 @@ def _of_guards(guards: Mapping[str, GuardsStatus]) -> Iterator[Finding]:
     for name, own in guards.items():
         # A peer that has sent the node nothing since the loss has not told it yet.
         fitting = (None, own["disk"], *own["replaces"])
-        untold = (peer for peer, one in guards.items() if one["known"].get(name) not in fitting)
+        untold = (
+            peer
+            for peer, guards_status in guards.items()
+            if guards_status["known"].get(name) not in fitting
+        )
         if witnesses := sorted({*own["witnesses"], *(untold if own["disk"] else ())}):
             text = loss_text(witnesses, own["guarded"])
             yield Finding(text, loss_cure(name), name, is_warning=not own["guarded"])
-    histories = {one.get("history"): name for name, one in guards.items()}
+    histories = {guards_status.get("history"): name for name, guards_status in guards.items()}
     histories.pop(None, None)
     if len(histories) > 1:
         yield Finding(history_text(*[*histories.values()][:2]), ONE_HISTORY)
-    for one, other in combinations(guards, 2):
-        if found := difference(guards[one]["rosters"], guards[other]["rosters"]):
-            text = f"{one} runs with {found[0]}, but {other} with {found[1]}"
+    for first, second in combinations(guards, 2):
+        if found := difference(guards[first]["rosters"], guards[second]["rosters"]):
+            text = f"{first} runs with {found[0]}, but {second} with {found[1]}"
             yield Finding(f"{text}, so they exchange no rows", SAME_NODES)
             return
 
@@ -346,8 +362,8 @@ def _of_lost_calls(up: Mapping[str, Status], former: Collection[str]) -> Iterato
 
 def _of_gaps(up: Mapping[str, Status]) -> Iterator[Finding]:
     """Yield the nodes that have missed messages which the replicas of a log no longer have."""
-    for name, one in up.items():
-        if (voice := one.get("voice")) and (missed := voice["missed"]):
+    for name, status in up.items():
+        if (voice := status.get("voice")) and (missed := voice["missed"]):
             yield Finding(
                 f"has missed {counted(missed, 'message')} of a log's replicas: it was away for too "
                 "long, or has lost its disk",
@@ -359,14 +375,14 @@ def _of_gaps(up: Mapping[str, Status]) -> Iterator[Finding]:
 
 def _of_differences(up: Mapping[str, Status]) -> Iterator[Finding]:
     """Yield the replicas that differ from a majority, and differences that no majority decides."""
-    outvoted = {name for name, one in up.items() if one.get("outvoted")}
+    outvoted = {name for name, status in up.items() if status.get("outvoted")}
     for name in sorted(outvoted):
         cure = "wait; it takes the rows of the majority by itself"
         yield Finding(differences_text(up[name]["differences"]), cure, name)
-    for name, one in up.items():
-        if name not in outvoted and one.get("differences", {}).keys() - outvoted:
+    for name, status in up.items():
+        if name not in outvoted and status.get("differences", {}).keys() - outvoted:
             yield Finding(
-                differences_text(one["differences"]),
+                differences_text(status["differences"]),
                 "look for a function that is not deterministic, or for a rule that treats the "
                 "replicas differently. Unless one takes the rows of a majority by itself, choose "
                 "a replica: `bloomish repair --from NAME`",
@@ -377,8 +393,8 @@ def _of_differences(up: Mapping[str, Status]) -> Iterator[Finding]:
 def _of_skips(up: Mapping[str, Status], nodes: Collection[str]) -> Iterator[Finding]:
     """Yield a finding for each replica that has skipped commands which others may have applied."""
     sizes = Counter(map(role_name, nodes))
-    for name, one in up.items():
-        skipped = one["counters"].get("commands_skipped_alone")
+    for name, status in up.items():
+        skipped = status["counters"].get("commands_skipped_alone")
         if skipped and sizes[role_name(name)] > 1:
             yield Finding(
                 f"has skipped {counted(skipped, 'command')} for a fault of its machine, so it may "
@@ -390,8 +406,8 @@ def _of_skips(up: Mapping[str, Status], nodes: Collection[str]) -> Iterator[Find
 
 
 def _of_repairs(up: Mapping[str, Status]) -> Iterator[Finding]:
-    for name, one in up.items():
-        for repair in one.get("repairs", ()):
+    for name, status in up.items():
+        for repair in status.get("repairs", ()):
             yield Finding(
                 f"held other rows in {repair['tables']}, and has replaced them",
                 f"look at the rows in {repair['file']}, then move that file away",
@@ -402,8 +418,8 @@ def _of_repairs(up: Mapping[str, Status]) -> Iterator[Finding]:
 
 def newest_backup(statuses: Statuses) -> BackupStatus | None:
     """Return the age of the continuous backup, from the replica with the newest report."""
-    known = (one.get("backup") for one in statuses.values() if not isinstance(one, str))
-    return min(filter(None, known), key=lambda one: one["age_seconds"], default=None)
+    known = (status.get("backup") for status in statuses.values() if not isinstance(status, str))
+    return min(filter(None, known), key=lambda backup: backup["age_seconds"], default=None)
 
 
 def _of_backup(up: Mapping[str, Status]) -> Iterator[Finding]:
@@ -424,12 +440,12 @@ def _of_commits(up: Mapping[str, Status]) -> Iterator[Finding]:
         return bool(peers) and peers.issubset(status["unreachable"])
 
     for role in sorted({*map(role_name, up)}):
-        replicas = [one for name, one in up.items() if role_name(name) == role]
-        replicas = [one for one in replicas if not one.get("why_not_ready")]
+        replicas = [status for name, status in up.items() if role_name(name) == role]
+        replicas = [status for status in replicas if not status.get("why_not_ready")]
         if not replicas or not (commits := service_of(replicas[0]).get("commits")):
             continue
         for group in sorted(commits["owed"]):
-            if all(is_cut_off(one, group) for one in replicas):
+            if all(is_cut_off(status, group) for status in replicas):
                 yield Finding(
                     f"{role} cannot reach {group}, so its commits wait, with "
                     f"{counted(commits['locked'], 'locked key')} and "
@@ -441,19 +457,23 @@ def _of_commits(up: Mapping[str, Status]) -> Iterator[Finding]:
 
 
 def _of_migrations(up: Mapping[str, Status]) -> Iterator[Finding]:
-    services = {name: service_of(one) for name, one in up.items()}
-    if closed := [name for name, one in services.items() if one.get("migrating")]:
+    services = {name: service_of(status) for name, status in up.items()}
+    if closed := [name for name, service in services.items() if service.get("migrating")]:
         yield Finding(
             f"{', '.join(closed)}: no call runs until a migration has ended",
             "wait until each group has run the migration",
         )
-    for problem in sorted({one.get("migration_problem") or "" for one in services.values()} - {""}):
+    for problem in sorted(
+        {service.get("migration_problem") or "" for service in services.values()} - {""}
+    ):
         yield Finding(
             f"the upgrade is called off: {problem}",
             "correct the migration or the rows, and restart each replica in turn",
             is_warning=True,
         )
-    missing = {name for one in services.values() for name in one.get("missing_migrations", ())}
+    missing = {
+        name for service in services.values() for name in service.get("missing_migrations", ())
+    }
     for name in sorted(missing):
         yield Finding(
             f"the rows have been through the migration `{name}`, which the running version lacks, "
@@ -468,8 +488,8 @@ def _of_hidden(up: Mapping[str, Status]) -> Iterator[Finding]:
     """Yield a warning for the data that a rollback has hidden.  Rows are summed over all groups."""
     found: dict[tuple[str, str], dict[str, int]] = defaultdict(dict)
     for name, status in up.items():
-        for one in service_of(status).get("hidden", ()):
-            found[one["table"], one["what"]][role_name(name)] = one["rows"]
+        for hidden_part in service_of(status).get("hidden", ()):
+            found[hidden_part["table"], hidden_part["what"]][role_name(name)] = hidden_part["rows"]
     for (table, what), rows in sorted(found.items()):
         yield Finding(
             f"a rollback has hidden {what}, with values in {counted(sum(rows.values()), 'row')}; "
@@ -482,20 +502,22 @@ def _of_hidden(up: Mapping[str, Status]) -> Iterator[Finding]:
 def _restart_cure(name: str, statuses: Statuses) -> str:
     """Return the cure for a node that is down.  The others may show whether it keeps a log."""
     role = role_name(name)
-    up = {other: one for other, one in statuses.items() if not isinstance(one, str)}
-    alike = [one for other, one in up.items() if role_name(other) == role]
-    is_member = any(role in one.get("queues", ()) for one in up.values())  # its role is a node
+    up = {other: status for other, status in statuses.items() if not isinstance(status, str)}
+    alike = [status for other, status in up.items() if role_name(other) == role]
+    is_member = any(
+        role in status.get("queues", ()) for status in up.values()
+    )  # its role is a node
     start = "start it again; its log says why it has stopped"
     cure = (
         f"{start}. If its disk is lost, start it with an empty one, then "
         f"`bloomish members replace {name}"
     )
     loss = "then lacks its rows for good, such as those of open windows"
-    if is_member or any(one["logs"] for one in alike):
+    if is_member or any(status["logs"] for status in alike):
         return f"{cure}`"
     if alike:
         return f"{cure} --empty`. It {loss}"
-    late = (other for other, one in statuses.items() if isinstance(one, NoAnswer))
+    late = (other for other, status in statuses.items() if isinstance(status, NoAnswer))
     if role in map(role_name, late):  # their answers will show which cure is safe
         return start
     return f"{cure}`. For a node without a log, add `--empty`; such a node {loss}"
@@ -616,7 +638,9 @@ def _warnings_of(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]
         )
     yield from drop_warnings(status)
     yield from pipe_warnings(status)
-    if copied := sorted({one for log in status["logs"] for one in log.get("copied_tables", ())}):
+    if copied := sorted(
+        {table for log in status["logs"] for table in log.get("copied_tables", ())}
+    ):
         yield lost_rows_warning(copied)
     for log in status["logs"]:
         if not log.get("kept_commands"):
@@ -657,9 +681,9 @@ def _warnings_of(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]
     for log in status["logs"]:
         for silent, cure in _awaited(status, log, statuses):
             yield f"cannot forget the ids of some calls until {silent} is back or removed", cure
-            for one in service.get("rights", ()):
-                if one["replica"] == silent:
-                    share = f"{one['amount']:,} of {one['counter']}"
+            for rights in service.get("rights", ()):
+                if rights["replica"] == silent:
+                    share = f"{rights['amount']:,} of {rights['counter']}"
                     yield f"nobody can spend {share} until {silent} is back or removed", cure
 
 
@@ -709,7 +733,9 @@ def _unknown_of(role: str, statuses: Statuses) -> list[str]:
 
     Each of them may know a newer membership than the others do.
     """
-    return [name for name, one in statuses.items() if role_name(name) == role and is_unknown(one)]
+    return [
+        name for name, status in statuses.items() if role_name(name) == role and is_unknown(status)
+    ]
 
 
 def _of_log(
@@ -722,8 +748,12 @@ def _of_log(
         if name not in statuses and unknown:
             continue
         if not isinstance(status := statuses.get(name), str):
-            yield from (Finding(*one, name) for one in _of_member(name, status, states, voters))
-    late = {tuple(pair) for one in states.values() for pair in one.get("voted_stale", ())}
+            yield from (
+                Finding(*warning, name) for warning in _of_member(name, status, states, voters)
+            )
+    late = {
+        tuple(pair) for log_status in states.values() for pair in log_status.get("voted_stale", ())
+    }
     for name, witness in sorted(late):
         yield Finding(
             f"{name} has voted with an older copy of its disk while {witness} was away, so "
@@ -731,7 +761,7 @@ def _of_log(
             f"stop all replicas, and `bloomish restore` from one store. That of {witness} "
             "has the commands from before the copy was put back, and the others have those since",
         )
-    has_quorum = any(one["quorum"] for one in states.values())
+    has_quorum = any(log_status["quorum"] for log_status in states.values())
     if not unknown and 2 * len(voters) <= len(members):
         yield Finding(
             f"{log} has no majority: no command can be decided",
@@ -742,7 +772,7 @@ def _of_log(
         have = "has" if len(states) == 1 else "have"
         text = f"{', '.join(states)} {have} not heard from a majority of {log} lately"
         yield Finding(text, SLOW_OR_CUT)
-    elif not unknown and not any(one["leads"] for one in states.values()):
+    elif not unknown and not any(log_status["leads"] for log_status in states.values()):
         cure = "wait some seconds; the replicas elect one"
         yield Finding(f"{log} has no leader at the moment", cure)
 
@@ -751,7 +781,7 @@ def _of_member(
     name: str, status: Status | None, states: Mapping[str, LogStatus], voters: Sequence[str]
 ) -> Iterator[tuple[str, str]]:
     """Yield each reason why a running member cannot do its part, with the cure."""
-    versions = {states[one]["version"] for one in voters}
+    versions = {states[voter]["version"] for voter in voters}
     if status is None:
         yield "a member, but not in the cluster file", unlisted_cure(name)
     elif name in states and states[name].get("stale"):

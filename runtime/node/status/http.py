@@ -130,7 +130,9 @@ class HttpServer:
         for reading in hosted:
             label = {"hosted": reading.status["address"]}
             for family in _metrics(reading):
-                samples = [one._replace(labels=one.labels | label) for one in family.samples]
+                samples = [
+                    sample._replace(labels=sample.labels | label) for sample in family.samples
+                ]
                 family.samples = []
                 families.setdefault(family.name, family).samples += samples
         yield from families.values()
@@ -142,14 +144,14 @@ class HttpServer:
         nodes = [node] if speaker is None or speaker is node else [node, speaker]
         return [
             _Reading(
-                one.administration.status(),
-                one.evaluator.program,
-                one.evaluator.visited(),
-                one.evaluator.seconds(),
-                one.administration.table_sizes(),
-                deepcopy(one.latencies),
+                read_node.administration.status(),
+                read_node.evaluator.program,
+                read_node.evaluator.visited(),
+                read_node.evaluator.seconds(),
+                read_node.administration.table_sizes(),
+                deepcopy(read_node.latencies),
             )
-            for one in nodes
+            for read_node in nodes
         ]
 
 
@@ -193,11 +195,11 @@ def _metrics(reading: _Reading) -> Iterator[Metric]:
     yield from _gauges("log", "path", OF_LOGS, status["logs"])
     frontier = GaugeMetricFamily("bloomish_frontier", "Closed so far", labels=["stream"])
     held = GaugeMetricFamily("bloomish_frontier_held", "1: by", labels=["stream", "producer"])
-    for one in status["frontiers"]:
-        if one["number"] is not None:
-            frontier.add_metric([one["stream"]], one["number"])
-        for producer in one["held_by"]:
-            held.add_metric([one["stream"], producer], 1)
+    for frontier_status in status["frontiers"]:
+        if frontier_status["number"] is not None:
+            frontier.add_metric([frontier_status["stream"]], frontier_status["number"])
+        for producer in frontier_status["held_by"]:
+            held.add_metric([frontier_status["stream"], producer], 1)
     late = GaugeMetricFamily("bloomish_late_rows", "Behind the watermark", labels=["input"])
     for name, count in status["late_rows"].items():
         late.add_metric([name], count)

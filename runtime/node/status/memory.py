@@ -60,12 +60,12 @@ class Usage(NamedTuple):
 
 def usage(reserved: int = 0) -> Usage:
     """Return the memory usage for the limit that this process is closest to."""
-    return max(_usages(reserved), key=lambda one: one.share)
+    return max(_usages(reserved), key=lambda memory_usage: memory_usage.share)
 
 
 def free(reserved: int = 0) -> int:
     """Return how many bytes this process may still take."""
-    return max(min(one.limit - one.used for one in _usages(reserved)), 0)
+    return max(min(memory_usage.limit - memory_usage.used for memory_usage in _usages(reserved)), 0)
 
 
 def spare(reserved: int = 0) -> int:
@@ -93,7 +93,10 @@ def _usages(reserved: int) -> list[Usage]:
 def _sizes() -> tuple[int, int, int]:
     """Return the bytes that are resident, that are mapped, and that are mapped for data."""
     try:
-        pages = [int(one) * os.sysconf("SC_PAGE_SIZE") for one in _STATM.read_text().split()]
+        pages = [
+            int(page_count) * os.sysconf("SC_PAGE_SIZE")
+            for page_count in _STATM.read_text().split()
+        ]
     except OSError:
         import psutil  # takes long to import, and Linux does not need it
 

@@ -76,7 +76,7 @@ class MemoryWatch:
             ),
         )
         service = program.service
-        names = (one.name for one in core.evaluator.program.collections)
+        names = (collection.name for collection in core.evaluator.program.collections)
         self._admits = f"{SERVING}.{SHORTAGE}" in names
         self._tables = Written(service.source).tables if service and service.source else []
         self._has_warned = False
@@ -99,7 +99,7 @@ class MemoryWatch:
     @property
     def verbs(self) -> dict[str, Callable[..., None]]:
         """The function that answers each request."""
-        return {one.verb: partial(self._hear, one) for one in self._levels}
+        return {level.verb: partial(self._hear, level) for level in self._levels}
 
     async def run(self) -> None:
         """Check the memory usage periodically, for ever."""
@@ -109,7 +109,7 @@ class MemoryWatch:
                 pause = LOOK if share > 0.5 or self.refusal else RELAXED_LOOK
                 await asyncio.sleep(CLOSE_LOOK if share >= memory.WARNING else pause)
         finally:
-            for telling in filter(None, (one.telling for one in self._levels)):
+            for telling in filter(None, (level.telling for level in self._levels)):
                 telling.cancel()
 
     def _look(self) -> float:
@@ -161,7 +161,9 @@ class MemoryWatch:
 
     def _decide(self, level: _Level) -> None:
         now = time.monotonic()
-        level.short = {name: one for name, one in level.short.items() if now - one[1] < BELIEVED}
+        level.short = {
+            name: shortage for name, shortage in level.short.items() if now - shortage[1] < BELIEVED
+        }
         if bool(level.short) == bool(level.refusal):
             return
         if level.short:

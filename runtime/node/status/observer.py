@@ -51,8 +51,12 @@ class Observer:
         self._repair_files = repair_files
         self._switch = switch
         self._switches = membership_inputs(program, SWITCH)
-        self._invariants = {c.name for c in program.collections if c.kind == "invariant"}
-        self._channels = {c.wire for c in program.collections if c.kind == "channel"}
+        self._invariants = {
+            collection.name for collection in program.collections if collection.kind == "invariant"
+        }
+        self._channels = {
+            collection.wire for collection in program.collections if collection.kind == "channel"
+        }
         self.outputs = frozenset((*self._switches, *self._invariants, EDITED))
         """The collections that the observer reads, whether or not a client watches them."""
         self._suspended: set[str] = set()

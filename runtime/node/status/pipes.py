@@ -14,49 +14,53 @@ SILENT = 10.0
 SET_ASIDE: Final = ("late", "implausible", "unreadable")
 
 
-def _is_stopped(one: SourceStatus | SinkStatus) -> bool:
-    return one["silent_seconds"] is None or one["silent_seconds"] > SILENT
+def _is_stopped(pipe: SourceStatus | SinkStatus) -> bool:
+    return pipe["silent_seconds"] is None or pipe["silent_seconds"] > SILENT
 
 
-def source_text(one: SourceStatus) -> str:
+def source_text(source: SourceStatus) -> str:
     """Return a line on one partition of a source."""
-    if one["name"] == one["input"]:
-        parts = [f"the input {one['input']} has no source"]
+    if source["name"] == source["input"]:
+        parts = [f"the input {source['input']} has no source"]
     else:
-        parts = [f"source {one['name']} has read {counted(one['records'], 'record')}"]
-        parts += [f"up to {one['time']}"] if one["time"] else []
-        if not _is_stopped(one) and one["lag"] is not None:
-            parts.append(f"lag {one['lag']:,} {one['lag_unit']}")
-        elif _is_stopped(one) and one["state"] != "ended":
+        parts = [f"source {source['name']} has read {counted(source['records'], 'record')}"]
+        parts += [f"up to {source['time']}"] if source["time"] else []
+        if not _is_stopped(source) and source["lag"] is not None:
+            parts.append(f"lag {source['lag']:,} {source['lag_unit']}")
+        elif _is_stopped(source) and source["state"] != "ended":
             parts.append("not running")
-    parts += [f"{counted(one['held'], 'row')} held"] if one["held"] else []
-    parts += [one["state"]] if one["state"] != "open" else []
-    return ", ".join(parts) + ("; it holds the watermark" if one["holds_back"] else "")
+    parts += [f"{counted(source['held'], 'row')} held"] if source["held"] else []
+    parts += [source["state"]] if source["state"] != "open" else []
+    return ", ".join(parts) + ("; it holds the watermark" if source["holds_back"] else "")
 
 
-def sink_text(one: SinkStatus) -> str:
+def sink_text(sink: SinkStatus) -> str:
     """Return a line on the sink of one output."""
-    stored = f"sink {one['output']} has stored {counted(one['stored'], 'result')}"
-    return f"{stored}, lag {one['lag']:,}" + (", not running" if _is_stopped(one) else "")
+    stored = f"sink {sink['output']} has stored {counted(sink['stored'], 'result')}"
+    return f"{stored}, lag {sink['lag']:,}" + (", not running" if _is_stopped(sink) else "")
 
 
 def pipe_warnings(status: Status) -> Iterator[tuple[str, str]]:
     """Yield each warning about a node's sources and sinks, with its cure."""
     sources = status.get("sources", ())
-    for one in sources:
-        is_empty = one["time"] is None and not one["lag"]
-        if one["holds_back"] and is_empty and any(other["time"] for other in sources):
+    for source in sources:
+        is_empty = source["time"] is None and not source["lag"]
+        if source["holds_back"] and is_empty and any(other["time"] for other in sources):
             yield (
-                f"closes no window, because {one['name']} has no time yet",
-                f"if no rows are to come there: `bloomish idle {shlex.quote(one['name'])}`",
+                f"closes no window, because {source['name']} has no time yet",
+                f"if no rows are to come there: `bloomish idle {shlex.quote(source['name'])}`",
             )
-        if counts := [f"{one[kind]:,} {kind}" for kind in SET_ASIDE if one[kind]]:
+        if counts := [f"{source[kind]:,} {kind}" for kind in SET_ASIDE if source[kind]]:
             yield (
-                f"has set aside records of {one['name']}: {', '.join(counts)}",
+                f"has set aside records of {source['name']}: {', '.join(counts)}",
                 "`bloomish rejected` prints the latest ones",
             )
-    awaited = (one for one in sources if one["state"] == "open" and one["name"] != one["input"])
-    for name in dict.fromkeys(one["source"] for one in awaited if _is_stopped(one)):
+    awaited = (
+        source
+        for source in sources
+        if source["state"] == "open" and source["name"] != source["input"]
+    )
+    for name in dict.fromkeys(source["source"] for source in awaited if _is_stopped(source)):
         yield (
             f"does not hear from the source {name}, so its lag is unknown",
             "start it with `bloomish source`. If it runs, its output says what it waits for",

@@ -55,19 +55,21 @@ def service_status(evaluator: Evaluator, running: Mapping[str, int] | None = Non
         "still_due": still_due,
         "last_errors": {name: error for name, error in errors.items() if name in still_due},
         "scheduled": dict(_scheduled(evaluator, running or {}, still_due, errors)),
-        "failing": {name: _failure(one) for name, one in evaluator.left_out.recent().items()},
+        "failing": {
+            name: _failure(failure) for name, failure in evaluator.left_out.recent().items()
+        },
         "rights": rights,
         "commits": commits,
         "migrating": bool(serving_rows(evaluator, "migration_closing")),
         "missing_migrations": sorted(
-            one for (one,) in serving_rows(evaluator, "missing_migration")
+            migration for (migration,) in serving_rows(evaluator, "missing_migration")
         ),
         "hidden": _hidden(evaluator),
         "offered_mark": min(
-            (one for _, one in serving_rows(evaluator, "offered_migration")), default=""
+            (migration for _, migration in serving_rows(evaluator, "offered_migration")), default=""
         ),
         "migration_problem": min(
-            (one for (one,) in serving_rows(evaluator, "migration_problem")), default=None
+            (problem for (problem,) in serving_rows(evaluator, "migration_problem")), default=None
         ),
     }
 
@@ -107,7 +109,11 @@ def _scheduled(
 
 def _failure(failure: TickFailed) -> str:
     """Return where a `due` rule fails, on which rows of the service's tables, and why."""
-    rows = [row_text(*one) for one in failure.rows if not one[0].startswith(f"{SERVING}.")]
+    rows = [
+        row_text(*named_row)
+        for named_row in failure.rows
+        if not named_row[0].startswith(f"{SERVING}.")
+    ]
     place = f"{where(failure.span)}: " if failure.span.file else ""
     return f"{place}{failure.message}" + (f", for {', '.join(rows)}" if rows else "")
 
@@ -146,12 +152,12 @@ def _rights(evaluator: Evaluator) -> list[RightsStatus]:
         {
             "counter": counter,
             "replica": replica,
-            "keys": len(some),
-            "amount": sum(amount for amount, _ in some),
+            "keys": len(holdings),
+            "amount": sum(amount for amount, _ in holdings),
             "largest": [
                 (", ".join(map(value_text, key)), amount)
-                for amount, key in nlargest(SHOWN, some, itemgetter(0))
+                for amount, key in nlargest(SHOWN, holdings, itemgetter(0))
             ],
         }
-        for (counter, replica), some in sorted(held.items())
+        for (counter, replica), holdings in sorted(held.items())
     ]

@@ -47,11 +47,15 @@ class Traffic:
         self.counts_calls = self.counts_rows = False
         operations = self._service.operations if self._service else ()
         self._operations = {
-            input_: one.name
-            for one in operations
-            for input_ in (one.name, *(of(one.name) for of in _OTHER_INPUTS))
+            input_: operation.name
+            for operation in operations
+            for input_ in (operation.name, *(of(operation.name) for of in _OTHER_INPUTS))
         }
-        self._names = {one.wire: one.name for one in program.collections if one.wire}
+        self._names = {
+            collection.wire: collection.name
+            for collection in program.collections
+            if collection.wire
+        }
         self._id = token_hex(8)
         self._end: asyncio.TimerHandle | None = None
         self._open: dict[str, str] = {}

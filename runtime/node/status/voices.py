@@ -32,7 +32,9 @@ def voice_status(program: ir.Program, evaluator: Evaluator) -> VoiceStatus | Non
             ends = dict(rows(path, "next"))
             starts = dict(rows(path, "oldest"))
         else:
-            ends, starts = ({to: n for _, to, n in rows(path, one)} for one in ("sent", "taken"))
+            ends, starts = (
+                {to: number for _, to, number in rows(path, table)} for table in ("sent", "taken")
+            )
         for (limit,) in rows(path, "limit"):
             for to, end in ends.items():
                 outboxes[to] = max(outboxes.get(to, []), [end - starts.get(to, 0), limit])
@@ -56,6 +58,10 @@ def accepting_inputs(program: ir.Program) -> list[str]:
 
 def _paths(program: ir.Program, collection: str) -> list[str]:
     """Return the paths of the modules of one voice that have a collection of this name."""
-    names = {one.name for one in program.collections}
-    said = (one.name for one in program.collections if one.wire.endswith((SPEECH, MARKS)))
+    names = {declaration.name for declaration in program.collections}
+    said = (
+        declaration.name
+        for declaration in program.collections
+        if declaration.wire.endswith((SPEECH, MARKS))
+    )
     return [path for name in said if f"{(path := name.rpartition('.')[0])}.{collection}" in names]

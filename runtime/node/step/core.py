@@ -607,7 +607,9 @@ class Core:
         before, self.members = self.members, self.logs.members()
         if self.members in (before, frozenset()):
             return []
-        unknown = {one for one in self.delivery.unacknowledged() if one not in self._nodes}
+        unknown = {
+            receiver for receiver in self.delivery.unacknowledged() if receiver not in self._nodes
+        }
         departed = sorted((before | unknown) - self.members - {self.evaluator.node})
         self.delivery.drop(departed)
         return departed

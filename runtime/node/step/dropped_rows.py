@@ -164,7 +164,9 @@ class DroppedRows:
             for number, entry in stored
             if entry[0] in by_number and is_same_rejection(by_number[entry[0]], entry)
         }
-        rows = [(n, row.collection, numbers.get(n, 0)) for n, row in by_number.items()]
+        rows = [
+            (number, row.collection, numbers.get(number, 0)) for number, row in by_number.items()
+        ]
         self._evaluator.insert(REPLAYED, rows)
 
     def _is_loss(self, rejected: RejectedRow) -> bool:
@@ -185,7 +187,9 @@ class DroppedRows:
     def _of_skipped(self, commands: SkippedCommands) -> Iterator[DroppedRow]:
         scope = commands.skip.removesuffix(SKIP)
         reason = _why_skipped(commands)
-        if not any(c.name == f"{scope}candidate" for c in self._program.collections):
+        if not any(
+            collection.name == f"{scope}candidate" for collection in self._program.collections
+        ):
             return  # the rules of an early release do not show their commands
         candidates: list[Any] = self._evaluator.contents(f"{scope}candidate")
         for rank, slot, command in candidates:
@@ -198,7 +202,11 @@ class DroppedRows:
     @cached_property
     def _channels(self) -> dict[str, str]:
         """The name of each channel, by its name on the wire."""
-        return {c.wire or c.name: c.name for c in self._program.collections if c.kind == "channel"}
+        return {
+            collection.wire or collection.name: collection.name
+            for collection in self._program.collections
+            if collection.kind == "channel"
+        }
 
     def of_refusals(self, sender: str, refusals: Iterable[Refusal]) -> list[DroppedRow]:
         """Return the rows of a peer that do not fit this program.  They are kept as texts."""

@@ -117,15 +117,17 @@ def durable_channels(program: ir.Program) -> dict[str, int | None]:
     It is None if the whole row is the key.
     """
     return {
-        c.wire or c.name: sum(column.key for column in c.columns) or None
-        for c in program.collections
-        if c.kind == "channel" and c.durable
+        collection.wire or collection.name: sum(column.key for column in collection.columns) or None
+        for collection in program.collections
+        if collection.kind == "channel" and collection.durable
     }
 
 
 def fifo_channels(program: ir.Program) -> frozenset[str]:
     """Return the names that the FIFO channels have on the wire."""
-    return frozenset(c.wire or c.name for c in program.collections if c.fifo)
+    return frozenset(
+        collection.wire or collection.name for collection in program.collections if collection.fifo
+    )
 
 
 def _keys(frame: bytes, channels: Mapping[str, int | None]) -> frozenset[object]:
@@ -280,15 +282,25 @@ class DurableDelivery:
 
     def unacknowledged(self) -> dict[str, int]:
         """Return the first number in the outbox for each receiver that has not taken everything."""
-        return {receiver: one.numbers[0] for receiver, one in self._outgoing.items() if one.numbers}
+        return {
+            receiver: outgoing.numbers[0]
+            for receiver, outgoing in self._outgoing.items()
+            if outgoing.numbers
+        }
 
     def last_numbers(self) -> dict[str, int]:
         """Return the last number in the outbox for each receiver that has not taken everything."""
-        return {to: one.numbers[-1] for to, one in self._outgoing.items() if one.numbers}
+        return {
+            to: outgoing.numbers[-1] for to, outgoing in self._outgoing.items() if outgoing.numbers
+        }
 
     def behind(self) -> list[str]:
         """Return the receivers that have too much to acknowledge."""
-        return [receiver for receiver, one in self._outgoing.items() if len(one.numbers) > BACKLOG]
+        return [
+            receiver
+            for receiver, outgoing in self._outgoing.items()
+            if len(outgoing.numbers) > BACKLOG
+        ]
 
     def repeat(self, receivers: Iterable[str]) -> None:
         """Let `due` return the messages to these receivers again, because they may be lost."""
@@ -309,7 +321,7 @@ class DurableDelivery:
         if outgoing is None or self._sent[receiver][1] != stream:
             return
         numbers = outgoing.numbers
-        for number in (*takewhile(lambda one: one <= below, numbers), *beyond):
+        for number in (*takewhile(lambda number: number <= below, numbers), *beyond):
             if (receiver, number) in self._outbox:
                 del self._outbox[receiver, number]
         while numbers and (receiver, numbers[0]) not in self._outbox:
@@ -385,7 +397,14 @@ class DurableDelivery:
             known, early = self._early.get(sender, (None, {}))
             # The sender no longer has the messages in between.
             if known == stream and first > before[0] + 1:
-                self._early[sender] = stream, {n: one for n, one in early.items() if n >= first}
+                self._early[sender] = (
+                    stream,
+                    {
+                        early_number: waiting
+                        for early_number, waiting in early.items()
+                        if early_number >= first
+                    },
+                )
             self._admit(sender, stream, taken[0] + 1)
         self._offered = 0
 

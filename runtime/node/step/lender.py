@@ -155,7 +155,9 @@ class Lender:
     def with_sessions(self, questions: Mapping[str, Question]) -> Asked:
         """Return questions of the native loop in Python's form."""
         sessions = self._sessions
-        return {name: (sessions[at], n, since) for name, (at, n, since) in questions.items()}
+        return {
+            name: (sessions[at], number, since) for name, (at, number, since) in questions.items()
+        }
 
     # -- after a run
 

@@ -101,7 +101,10 @@ class NativeDelivery(_engine.Delivery):
         Return the tables that belong to the program.
         """
         tables = dict(stored)
-        self._load(tuple([*tables.pop(one.name, ())] for one in protocol.TABLES), int(now * 1e6))
+        self._load(
+            tuple([*tables.pop(collection.name, ())] for collection in protocol.TABLES),
+            int(now * 1e6),
+        )
         return tables
 
 

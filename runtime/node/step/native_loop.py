@@ -141,8 +141,12 @@ class NativeLoop:
         self._rest = self._next_rest = 0
         self._asked = asked = _engine.Asked()
         self._questions.asked_natively = lambda: self._lender.with_sessions(asked.copy())
-        answering = [one for one in self._questions.outputs if one not in node.observer.outputs]
-        inputs = [one.name for one in node.program.collections if one.kind == "input"]
+        answering = [
+            output for output in self._questions.outputs if output not in node.observer.outputs
+        ]
+        inputs = [
+            collection.name for collection in node.program.collections if collection.kind == "input"
+        ]
         self._engine = _engine.NativeLoop(
             node.evaluator.engine,
             node.core.delivery,

@@ -139,7 +139,11 @@ def skip_inputs(program: ir.Program) -> tuple[str, ...]:
     """Return the inputs that make the program's logs skip a command."""
     scopes = {guard.scope for guard in program.guards if guard.ordered}
     names = {f"{scope}.{SKIP}" if scope else SKIP for scope in scopes}
-    return tuple(c.name for c in program.collections if c.kind == "input" and c.name in names)
+    return tuple(
+        collection.name
+        for collection in program.collections
+        if collection.kind == "input" and collection.name in names
+    )
 
 
 def recover(
@@ -212,7 +216,7 @@ def _stand_ins(evaluator: Evaluator, rejected: Sequence[Arrival]) -> list[Arriva
     """
 
     def is_understood(name: str) -> bool:
-        wires = {one.name: one.wire for one in evaluator.program.collections}
+        wires = {collection.name: collection.wire for collection in evaluator.program.collections}
         knows = name.removesuffix(PREPARE) + UNTRIED in wires  # earlier releases would vote yes
         return knows and wires[name].endswith(f"Transactions.{PREPARE}")
 

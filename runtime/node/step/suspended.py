@@ -174,7 +174,7 @@ def suspendable(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
         # These rules wake the node themselves, so no tick needs to check.
         guards=(*program.guards, ir.Guard(SCOPE, ())),
     )
-    readers = {view: frozenset(one.views) for view, one in found.items()}
+    readers = {view: frozenset(found_suspension.views) for view, found_suspension in found.items()}
     return changed, SuspendedViews(view_of, readers, needed, _of_streams(program, graph) - needed)
 
 
@@ -190,7 +190,7 @@ class _Graph:
             for name in _reads(rule):
                 self.reading[name].append(rule)
         self._barrier = BARRIER if is_inserted(program, BARRIER) else ""
-        self._lattices = {one.name for one in program.lattices}
+        self._lattices = {lattice.name for lattice in program.lattices}
         paths = {guard: f"{guard.scope}." if guard.scope else "" for guard in program.guards}
         self._protocols = sorted(set(paths.values()))
         keeping = [path for guard, path in paths.items() if guard.ordered or guard.regained]
@@ -198,16 +198,18 @@ class _Graph:
         self._logs = (*keeping, *senders(program))
         self._parts = {log + PART for log in log_prefixes(program)}
         self._ephemeral = ephemeral_collections(program)
-        self._delivered = self._same_tick(n for guard in program.guards for n in guard.ordered)
+        self._delivered = self._same_tick(
+            name for guard in program.guards for name in guard.ordered
+        )
         if ORDER in inserted_paths(program):  # a live view of a stream costs no row here either
             self._delivered &= self._ephemeral
         skipping = [name.removesuffix(SKIP) for name in skip_inputs(program)]
-        self.rounds = [one + DUE for one in skipping if one + DUE in self.declared]
-        steps = (one + name for one in skipping for name in (BUSY, INSTALLED))
+        self.rounds = [prefix + DUE for prefix in skipping if prefix + DUE in self.declared]
+        steps = (prefix + name for prefix in skipping for name in (BUSY, INSTALLED))
         self.steps = [name for name in steps if name in self.declared]
         """The state of a replica changes only in a tick in which one of these collections, or one
         of `rounds`, has a row."""
-        commands = [one + DELIVER for one in skipping]
+        commands = [prefix + DELIVER for prefix in skipping]
         self._prompt = self._following(commands, SOURCES)
         self._refusable = self._following(commands, SOURCES - {"periodic"})
         self._commands = commands
@@ -234,7 +236,9 @@ class _Graph:
         if _events(rule, self._prompt) or not self._may_fail(rule):
             return False
         # Never leave out the rows of a snapshot, or other rows that a log has agreed on.
-        return self.is_view(rule.head) or not any(x.startswith(self._logs) for x in _reads(rule))
+        return self.is_view(rule.head) or not any(
+            read_name.startswith(self._logs) for read_name in _reads(rule)
+        )
 
     def alone(self, view: str, own: Iterable[ir.Rule]) -> _Suspension | None:
         """Return how to suspend a view on which no protocol and no replica's state depends."""
@@ -280,15 +284,17 @@ class _Graph:
                     # Also stop the rules that delete from it.  Otherwise its commands would be sent
                     # again afterwards.
                     if head.endswith(KEEP):
-                        forgetting = (one for one in self.reading[head] if one.op == "<-")
-                        found.stopped |= {one.name: one for one in forgetting}
+                        forgetting = (
+                            deletion for deletion in self.reading[head] if deletion.op == "<-"
+                        )
+                        found.stopped |= {deletion.name: deletion for deletion in forgetting}
                     continue
                 if not self.is_view(head) or head in self._parts:
                     return None
             elif protocol is not None and protocol not in paused:
                 paused.add(protocol)
                 inside = (name for name in self.declared if name.startswith(protocol))
-                work += [one for name in inside for one in self.deriving[name]]
+                work += [deriving_rule for name in inside for deriving_rule in self.deriving[name]]
             if self.is_view(head) and head not in found.views:
                 found.views.add(head)
                 work += self.reading[head]
@@ -299,7 +305,11 @@ class _Graph:
         """Return a rule that fails a tick in which `rule` is triggered and `view` is suspended."""
         events = _events(rule, self._refusable)
         known = {name for atom in events for name in variables_of(atom)}
-        tests = (x for x in rule.body if isinstance(x, ir.Condition) and variables_of(x) <= known)
+        tests = (
+            literal
+            for literal in rule.body
+            if isinstance(literal, ir.Condition) and variables_of(literal) <= known
+        )
         plain = (replace(atom, args=tuple(map(_plain, atom.args))) for atom in events)
         body: tuple[ir.Literal, ...] = (ir.Atom(SUSPENDED, (ir.Var("-view"),)), *plain, *tests)
         body += (ir.Condition(ir.Binary("==", ir.Var("-view"), ir.Const(view))),)
@@ -347,7 +357,10 @@ class _Graph:
         These events are rows of the collections `commands`, or of any collection of the `kinds`.
         Rules with the `operators` pass them on.
         """
-        names = {*commands, *(name for name, one in self.declared.items() if one.kind in kinds)}
+        names = {
+            *commands,
+            *(name for name, collection in self.declared.items() if collection.kind in kinds),
+        }
         work = list(names)
         while work:
             for head in {rule.head for rule in self.reading[work.pop()]} - names:
@@ -363,19 +376,25 @@ def _of_streams(program: ir.Program, graph: _Graph) -> set[str]:
     """Return the user's collections that follow from the rows of a stream, if there is one."""
     if not inserted_paths(program):
         return set()
-    names = [one.name for one in program.collections if one.fifo or path_in(one.name) == LATE]
+    names = [
+        collection.name
+        for collection in program.collections
+        if collection.fifo or path_in(collection.name) == LATE
+    ]
     for name in names:
         names += {rule.head for rule in graph.reading[name]}.difference(names)
     return {name for name in names if not is_inserted(program, name)}
 
 
 def _reads(rule: ir.Rule) -> set[str]:
-    return {one.collection for one in rule.body if isinstance(one, ir.Atom)}
+    return {literal.collection for literal in rule.body if isinstance(literal, ir.Atom)}
 
 
 def _events(rule: ir.Rule, names: Set[str]) -> list[ir.Atom]:
     """Return the positive atoms of a rule for these collections."""
-    return [one for one in rule.body if is_positive(one) and one.collection in names]
+    return [
+        literal for literal in rule.body if is_positive(literal) and literal.collection in names
+    ]
 
 
 def _plain(arg: ir.Expr) -> ir.Expr:
@@ -423,7 +442,9 @@ def _for_missed_rows(
         reason = f"missed: a rule that reads it was left out, because {view} was suspended"
         atoms = (atom for rule in suspension.stopped.values() for atom in _events(rule, {*events}))
         for name in sorted({atom.collection for atom in atoms} - suspension.views):
-            row = tuple(ir.Var(f"cell_{n}") for n in range(len(graph.declared[name].columns)))
+            row = tuple(
+                ir.Var(f"cell_{position}") for position in range(len(graph.declared[name].columns))
+            )
             why = ir.Const(reason), ir.Const("missed")
             entry = ir.TupleExpr((ir.Const(0), ir.Const(events[name]), ir.TupleExpr(row), *why))
             body = ir.Atom(SUSPENDED, (ir.Const(view),)), ir.Atom(name, row)
