@@ -32,7 +32,9 @@ def proved_names(chain: Sequence[bytes], roots: Sequence[bytes], is_client: bool
         trusted = [*map(x509.load_der_x509_certificate, roots)]
         _check_uses(own, is_client, signs=False)
         signers = _signers(own, [*others, *trusted])
-        between = [one for one in signers if one.subject != one.issuer]
+        between = [
+            certificate for certificate in signers if certificate.subject != certificate.issuer
+        ]
         for signer in signers:
             _check_uses(signer, is_client, signs=True)
             limit = _extension(signer, x509.BasicConstraints)
@@ -52,7 +54,9 @@ def _signers(own: x509.Certificate, known: list[x509.Certificate]) -> list[x509.
     """
     found = [own]
     for signed in found:
-        found += {one for one in known if one.subject == signed.issuer} - {*found}
+        found += {certificate for certificate in known if certificate.subject == signed.issuer} - {
+            *found
+        }
     return found[1:]
 
 
@@ -70,4 +74,11 @@ def _check_uses(certificate: x509.Certificate, is_client: bool, signs: bool) -> 
 
 
 def _extension(certificate: x509.Certificate, kind: type[Extension]) -> Extension | None:
-    return next((one.value for one in certificate.extensions if isinstance(one.value, kind)), None)
+    return next(
+        (
+            extension.value
+            for extension in certificate.extensions
+            if isinstance(extension.value, kind)
+        ),
+        None,
+    )

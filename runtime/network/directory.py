@@ -47,14 +47,14 @@ class Directory:
     @property
     def addresses(self) -> list[str]:
         """The nodes as the rules see them: each group once, in place of its members."""
-        named = (role_name(one) if role_name(one) in self.groups else one for one in self.nodes)
+        named = (role_name(node) if role_name(node) in self.groups else node for node in self.nodes)
         return [*dict.fromkeys(named)]
 
     def processes(self, address: str) -> list[str]:
         """Return the names in `nodes` at which a node may be found."""
         if address not in self.groups:
             return [address]
-        return [one for one in self.nodes if role_name(one) == address]
+        return [node for node in self.nodes if role_name(node) == address]
 
     def knows(self, address: str) -> bool:
         """Return whether the cluster has this node."""

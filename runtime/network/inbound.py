@@ -200,7 +200,9 @@ class InboundConnection(FramedConnection):
         kind, first, _, questions = message
         if type(first) is not int or not isinstance(questions, tuple):
             raise Malformed("a request is [7, id, verb, arguments]")
-        self._batch = ((kind, n, "ask", question) for n, question in enumerate(questions, first))
+        self._batch = (
+            (kind, number, "ask", question) for number, question in enumerate(questions, first)
+        )
         self._go_on_with_batch()
 
     def _go_on_with_batch(self) -> None:

@@ -53,7 +53,7 @@ class NativeContext(ssl.SSLContext):
         context.roots = [*roots]
         try:
             chain, key = (
-                Path(one).read_bytes() for one in (credentials.certificate, credentials.key)
+                Path(file).read_bytes() for file in (credentials.certificate, credentials.key)
             )
             context.settings = TlsSettings(context.roots, chain, key, OFFER)
             proved_names(context.settings.chain, context.roots, is_client=True)
@@ -100,7 +100,7 @@ class Contexts:
 def contexts_of(credentials: Credentials) -> Contexts:
     """Return the settings for the files as they are now.  Raise OSError if they cannot be used."""
     files = credentials.authority, credentials.certificate, credentials.key
-    return _contexts(credentials, hash(tuple(Path(one).read_bytes() for one in files)))
+    return _contexts(credentials, hash(tuple(Path(file).read_bytes() for file in files)))
 
 
 @lru_cache(64)
@@ -112,7 +112,9 @@ def _valid_roots(usual: ssl.SSLContext) -> Iterator[tuple[bytes, float]]:
     """Yield each root that `ssl` trusts now, with the time at which it expires."""
     described: list[Any] = usual.get_ca_certs()
     for root, fields in zip(usual.get_ca_certs(binary_form=True), described, strict=True):
-        begins, ends = (ssl.cert_time_to_seconds(fields[one]) for one in ("notBefore", "notAfter"))
+        begins, ends = (
+            ssl.cert_time_to_seconds(fields[field_name]) for field_name in ("notBefore", "notAfter")
+        )
         if fields["subject"] == fields["issuer"] and begins <= time.time() < ends:
             yield root, ends
 

@@ -208,8 +208,15 @@ class Outbound:
     @property
     def free_connection(self) -> OutboundConnection | None:
         """The connection, if it can take the next frame now."""
-        one = self._connection
-        return one if one is not None and not self.queue and one.writable and one.works() else None
+        connection = self._connection
+        return (
+            connection
+            if connection is not None
+            and not self.queue
+            and connection.writable
+            and connection.works()
+            else None
+        )
 
     def has_written(self, bodies: Sequence[bytes]) -> None:
         """Keep frames that have gone to the free connection, until the peer acknowledges them."""
@@ -340,7 +347,9 @@ class Outbound:
         """Open a connection to the peer.  In a group, only the primary accepts it."""
         seconds = self.context.limits.handshake
         first = self.process
-        others = [one for one in self.context.directory.processes(self.peer) if one != first]
+        others = [
+            process for process in self.context.directory.processes(self.peer) if process != first
+        ]
         faults: dict[str, str] = {}
         while True:
             connection = OutboundConnection(self)

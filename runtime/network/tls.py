@@ -60,7 +60,10 @@ class Credentials:
 
         try:
             own, authorities = (
-                [one.not_valid_after_utc for one in x509.load_pem_x509_certificates(content)]
+                [
+                    certificate.not_valid_after_utc
+                    for certificate in x509.load_pem_x509_certificates(content)
+                ]
                 for content in map(Path.read_bytes, map(Path, (self.certificate, self.authority)))
             )
         except (OSError, ValueError):

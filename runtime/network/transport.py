@@ -49,14 +49,14 @@ def open_listener(host: str, port: int) -> socket.socket:
     return socket.create_server(name[:2], family=family, backlog=BACKLOG)
 
 
-async def _readable(one: socket.socket) -> None:
+async def _readable(sock: socket.socket) -> None:
     loop = asyncio.get_running_loop()
     ready = asyncio.Event()
-    loop.add_reader(one, ready.set)
+    loop.add_reader(sock, ready.set)
     try:
         await ready.wait()
     finally:
-        loop.remove_reader(one)
+        loop.remove_reader(sock)
 
 
 async def _first_bytes(connection: socket.socket, seconds: float) -> bytes:
@@ -190,7 +190,14 @@ class Transport:
         if (welcomed := self.inbound.welcomed.get(socket)) is not None and welcomed.works():
             return welcomed
         free = (outbound.free_connection for outbound in self.outbound.values())
-        return next((one for one in free if one is not None and one.socket == socket), None)
+        return next(
+            (
+                connection
+                for connection in free
+                if connection is not None and connection.socket == socket
+            ),
+            None,
+        )
 
     def outbound_to(self, peer: str) -> Outbound:
         """Return the queue and connection to a peer.  Create them on first use."""
