@@ -82,15 +82,18 @@ def sql_type(type_: ir.Type) -> str:
 
 def fill(db: sqlite3.Connection, table: ir.Collection, parts: Sequence[Sequence[Row]]) -> None:
     """Create a table with the rows of some selections."""
-    columns = [f"{quoted(c.name)} {_DECLARED.get(sql_type(c.type), _JSON)}" for c in table.columns]
+    columns = [
+        f"{quoted(column.name)} {_DECLARED.get(sql_type(column.type), _JSON)}"
+        for column in table.columns
+    ]
     db.execute(f"CREATE TABLE {quoted(table.name)} ({', '.join(columns)})")
     rows = parts[0]
     if len(parts) > 1:  # the parts may overlap; `repr` tells 1 from True
         rows = [*{repr(row): row for part in parts for row in part}.values()]
     forms = [storing(column.type) for column in table.columns]
     cells = (
-        map(form, one) if form else one
-        for form, one in zip(forms, zip(*rows, strict=True), strict=False)
+        map(form, column) if form else column
+        for form, column in zip(forms, zip(*rows, strict=True), strict=False)
     )
     marks = ", ".join("?" * len(columns))
     db.executemany(f"INSERT INTO {quoted(table.name)} VALUES ({marks})", zip(*cells, strict=True))
@@ -130,10 +133,10 @@ def value_of(type_: str, text: str) -> Any:
 
 
 def _collated(scalar: Scalar, left: str, right: str) -> int:
-    one, other = value_of(scalar.name, left), value_of(scalar.name, right)
-    if one is None or other is None:
-        one, other = left, right
-    return int(one > other) - int(one < other)
+    left_value, right_value = value_of(scalar.name, left), value_of(scalar.name, right)
+    if left_value is None or right_value is None:
+        left_value, right_value = left, right
+    return int(left_value > right_value) - int(left_value < right_value)
 
 
 def _operand(type_: str, cell: Any) -> Any:
@@ -155,7 +158,9 @@ def _time_arithmetic(op: str, left_type: str, left: Any, right_type: str, right:
 
 def _time_total(name: str, durations: str) -> Any:
     """Return the sum or the average of `durations`, a text from SQLite's `group_concat`."""
-    return _cell(total(name, [_operand("timedelta", one) for one in durations.split(",")]))
+    return _cell(
+        total(name, [_operand("timedelta", duration) for duration in durations.split(",")])
+    )
 
 
 def _cast(type_: str, cell: Any) -> Any:
@@ -200,4 +205,6 @@ def define(db: sqlite3.Connection) -> list[str]:
     for scalar in TABLE:
         db.create_collation(scalar.name, partial(_collated, scalar))
     functions = _time_arithmetic, _time_total, _time_bound, _time_shift
-    return decimals.define(db, {one.__name__[1:]: one for one in functions} | {"cast_to": _cast})
+    return decimals.define(
+        db, {function.__name__[1:]: function for function in functions} | {"cast_to": _cast}
+    )

@@ -36,8 +36,8 @@ def statements_in(text: str, kind: str = "query", help_: str = HELP) -> list[exp
         errors = getattr(fault, "errors", None)
         what = f"{errors[0]['description']}, at `{errors[0]['highlight']}`" if errors else fault
         raise BloomishError(f"the {kind} cannot be read: {what}\n  {help_}") from None
-    for tree_1_ in trees:
-        for call in tree_1_.find_all(exp.Anonymous):
+    for expr in trees:
+        for call in expr.find_all(exp.Anonymous):
             if call.name == _MOD:
                 call.set("this", "mod")
     for tree in trees:
@@ -73,7 +73,7 @@ def name_quoted_expressions(tree: exp.Query) -> None:
 
     A rewrite changes that text, and SQLite takes an unknown name in quotes for a string.
     """
-    quoted = {one.name for one in tree.find_all(exp.Column) if one.this.args.get("quoted")}
+    quoted = {column.name for column in tree.find_all(exp.Column) if column.this.args.get("quoted")}
     for name in sorted(quoted):
         with suppress(SqlglotError):
             meant = parse_one(name, read="sqlite")

@@ -57,7 +57,9 @@ def exact(tree: exp.Query, types: Mapping[str, Mapping[str, str]]) -> str:
 
     `types` maps each table to its columns, and each column to the name of its type.
     """
-    schema: dict[str, object] = {name: dict.fromkeys(one, "TEXT") for name, one in types.items()}
+    schema: dict[str, object] = {
+        name: dict.fromkeys(column_types, "TEXT") for name, column_types in types.items()
+    }
     tree = tree.copy()
     for rows in tree.find_all(exp.Values):  # sqlglot would give the columns other names
         if isinstance(rows.parent, (exp.From, exp.Join)):
@@ -71,8 +73,10 @@ def exact(tree: exp.Query, types: Mapping[str, Mapping[str, str]]) -> str:
             f"the query cannot be computed exactly: {fault}", cure="name the table of each column"
         ) from None
     tables = {
-        table.lower(): [(name.lower(), _OF_TYPES.get(of, Kind.OTHER)) for name, of in one.items()]
-        for table, one in types.items()
+        table.lower(): [
+            (name.lower(), _OF_TYPES.get(of, Kind.OTHER)) for name, of in column_types.items()
+        ]
+        for table, column_types in types.items()
     }
     for table in tree.find_all(exp.Table):
         if isinstance(table.parent, exp.Subquery):
@@ -82,7 +86,7 @@ def exact(tree: exp.Query, types: Mapping[str, Mapping[str, str]]) -> str:
 
 
 def _names(rows: exp.Values) -> list[str]:
-    return [f"column{n}" for n, _ in enumerate(rows.expressions[0].expressions, 1)]
+    return [f"column{number}" for number, _ in enumerate(rows.expressions[0].expressions, 1)]
 
 
 def _refuse(node: exp.Expr, fix: str = "") -> BloomishError:
@@ -117,7 +121,11 @@ class _Exact(Walker[Kind]):
     def _recursion(self, table: exp.CTE) -> None:
         """Find the kinds of a recursive table's columns, by iterating until they stay the same."""
         name = table.alias.lower()
-        read = {one.name.lower() for one in table.find_all(exp.Table) if not one.db}
+        read = {
+            named_table.name.lower()
+            for named_table in table.find_all(exp.Table)
+            if not named_table.db
+        }
         while name in read:
             columns = self._renamed(self.query(table.this.copy()), table)
             if columns == self._tables.get(name):
@@ -269,7 +277,7 @@ class _Exact(Walker[Kind]):
         else:
             self._compare(node, [node.this, *(branch.this for branch in branches)])
         results = [*(branch.args["true"] for branch in branches), node.args.get("default")]
-        return self._note(node, self._unify([one for one in results if one is not None]))
+        return self._note(node, self._unify([result for result in results if result is not None]))
 
     def _compare(self, node: exp.Expr, parts: Sequence[exp.Expr]) -> None:
         if isinstance(node, exp.Is) and isinstance(node.expression, exp.Boolean):

@@ -109,7 +109,7 @@ def _is_printed_as_text(call: exp.Expr, part: exp.Expr) -> bool:
     form, *arguments = call.iter_expressions()
     letters = filter(None, _CONVERSION.findall(form.name if form.is_string else ""))
     pairs = zip(arguments, letters, strict=False)
-    return part is form or any(one is part and letter in "szqQw" for one, letter in pairs)
+    return part is form or any(expr is part and letter in "szqQw" for expr, letter in pairs)
 
 
 def inside_json(whole: Typed | None, path: exp.Expr | None) -> Typed | None:
@@ -117,7 +117,7 @@ def inside_json(whole: Typed | None, path: exp.Expr | None) -> Typed | None:
     if whole is None or whole.mixed or not isinstance(path, (exp.JSONPath, type(None))):
         return None
     type_ = whole.type
-    steps: list[Any] = [one.this for one in path.expressions[1:]] if path else [None]
+    steps: list[Any] = [step.this for step in path.expressions[1:]] if path else [None]
     for step in steps:
         kind, parts = shape(type_)
         fields: tuple[str, ...] = getattr(type_, "fields", None) or ()

@@ -48,7 +48,9 @@ def under_pending_keys(service: Written, table: str, unlogged: Sequence[Any]) ->
     """
     keys = service.collections[table].columns[: service.key_size(table)]
     tests = tuple(
-        Comparison(place, AMONG, frozenset(w[2 + place] for _, w in unlogged if w[0] == table))
+        Comparison(
+            place, AMONG, frozenset(write[2 + place] for _, write in unlogged if write[0] == table)
+        )
         for place, column in enumerate(keys)
         if isinstance(column.type, ir.Plain) and not has_any(column.type)
     )
@@ -69,7 +71,7 @@ def with_pending(
     schema = CollectionSchema(service.collections[table], values())
     size = service.key_size(table)
     rows: dict[object, Any] = {order_key(row[:size]): row for row in base}
-    for _, kind, *cells in sorted(writes, key=lambda one: (one[0], _STAGES.index(one[1]))):
+    for _, kind, *cells in sorted(writes, key=lambda write: (write[0], _STAGES.index(write[1]))):
         if kind == "drop":
             rows.pop(order_key(tuple(cells)), None)
             continue

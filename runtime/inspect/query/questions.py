@@ -59,7 +59,7 @@ class QueryResult:
     ) -> QueryResult:
         """Return rows of the language as an answer.  See `json_value` for `tagged`."""
         types = [column.nullable or column.type for column in columns]
-        if not all(getattr(one, "name", "") in ("int", "str", "bool") for one in types):
+        if not all(getattr(type_, "name", "") in ("int", "str", "bool") for type_ in types):
             rows = [tuple(map(_cell, row, types, repeat(tagged))) for row in rows]
         return QueryResult([column.name for column in columns], rows, declared=columns, types=types)
 
@@ -92,7 +92,7 @@ class PreparedQuery:
         self._ask: Callable[[], Awaitable[QueryResult]]
         if re.fullmatch(r"[\w.]+", name := text.strip()):
             self._check_holds_rows(name)
-            tests = tuple(comparison(source, name, one) for one in filters)
+            tests = tuple(comparison(source, name, filter_text) for filter_text in filters)
             self._selection = Selection(name, tests, self._asked)
             self._ask = self._of_collection(self._selection)
         elif filters:
@@ -107,11 +107,12 @@ class PreparedQuery:
         service = self._source.program.service
         if not service or kind != "input":
             return
-        for one in service.operations:
-            if one.name == name.partition(".")[0]:
+        for operation in service.operations:
+            if operation.name == name.partition(".")[0]:
                 raise BloomishError(
-                    f"{name} is no table and no view, but belongs to the {one.kind} {one.name}",
-                    cure=f"`bloomish call {one.name} ...` calls operations and queries",
+                    f"{name} is no table and no view, but belongs to the {operation.kind} "
+                    f"{operation.name}",
+                    cure=f"`bloomish call {operation.name} ...` calls operations and queries",
                 )
 
     def _of_collection(self, selection: Selection) -> Callable[[], Awaitable[QueryResult]]:
@@ -156,7 +157,10 @@ class PreparedQuery:
                 await source.rows(select.needed, self._seconds), self._seconds, self._asked
             )
             taken: set[str] = set()
-            cells = [[v if isinstance(v, (list, dict)) else _cell(v) for v in row] for row in rows]
+            cells = [
+                [value if isinstance(value, (list, dict)) else _cell(value) for value in row]
+                for row in rows
+            ]
             types = select.types(names)
             return QueryResult([unique(name, taken) for name in names], cells, types=types)
 
@@ -211,7 +215,9 @@ class PreparedQuery:
         await node.why_not_ready()  # this answer proves that the node has begun the watch
         yield QueryResult.of(collection.columns, [])
         async for cells in watch:
-            row: Row = tuple(map(values.lift, cells, (one.type for one in collection.columns)))
+            row: Row = tuple(
+                map(values.lift, cells, (column.type for column in collection.columns))
+            )
             if all(test.holds(row) for test in selection.tests):
                 if left == 0:
                     return
@@ -242,7 +248,7 @@ def comparison(source: Source, collection: str, text: str, option: str = "--wher
     name, op, cell = found.groups()
     op = {"=": "==", "<>": "!="}.get(op, op)
     _, column = source.column(collection, name)
-    names = {one.name for one in source.collection(collection).columns}
+    names = {declared_column.name for declared_column in source.collection(collection).columns}
     if (quoted := _unquoted(cell)) is None and not names.isdisjoint(_SECOND_FILTER.findall(cell)):
         raise BloomishError(
             f"{option}{text}: this looks like several comparisons",

@@ -101,14 +101,18 @@ def _with_rule(program: ir.Program, tree: ast.expr) -> ir.Program:
         ):
             head = [
                 *(("", arg) for arg in call.args),
-                *((k.arg or "", k.value) for k in call.keywords),
+                *((keyword.arg or "", keyword.value) for keyword in call.keywords),
             ]
             parts[0] = first
     body = reduce(operator.and_, (as_body(reader.value(part)) for part in parts))
     literals = body._literals()
     if head is None:
-        found = (one for literal in literals for one in walk(literal) if isinstance(one, ir.Var))
-        named = [(one.name, one) for one in dict.fromkeys(found) if one.name[0] != "_"]
+        found = (expr for literal in literals for expr in walk(literal) if isinstance(expr, ir.Var))
+        named = [
+            (variable.name, variable)
+            for variable in dict.fromkeys(found)
+            if variable.name[0] != "_"
+        ]
         given: Sequence[tuple[str, ir.HeadArg]] = named
     else:
         given = [(name, _head_arg(reader.value(arg))) for name, arg in head]
@@ -120,8 +124,10 @@ def _with_rule(program: ir.Program, tree: ast.expr) -> ir.Program:
     rules = [rule]
     if (more := zeros.with_zeros(stated, reader.collections)) is not None:
         views.append(more[0])
-        for number, one in enumerate(more[1:]):
-            plain = ir.Rule(f"query_{number}", one.head.name, one.args, "<=", one.body)
+        for number, stated_rule in enumerate(more[1:]):
+            plain = ir.Rule(
+                f"query_{number}", stated_rule.head.name, stated_rule.args, "<=", stated_rule.body
+            )
             rules.append(
                 _plain(replace(program, collections=(*program.collections, *views)), plain)
             )
@@ -143,7 +149,9 @@ def _name(arg: ir.HeadArg) -> str:
 def _plain(program: ir.Program, rule: ir.Rule) -> ir.Rule:
     """Return a rule without patterns and without names of fields."""
     check_rule_size(rule)
-    rule = without_patterns(rule, {one.name: one for one in program.collections}, {})
+    rule = without_patterns(
+        rule, {collection.name: collection for collection in program.collections}, {}
+    )
     return with_places(rule, program, {}) if names_fields(rule) else rule
 
 
@@ -184,9 +192,11 @@ class _Reader:
 
     def __init__(self, program: ir.Program) -> None:
         root = Scope(program.name, (), ir.Span())
-        self.collections = {one.name: Collection(one, root=root) for one in program.collections}
-        self.functions = {one.name: one for one in program.functions}
-        types = (column.type for one in program.collections for column in one.columns)
+        self.collections = {
+            collection.name: Collection(collection, root=root) for collection in program.collections
+        }
+        self.functions = {function.name: function for function in program.functions}
+        types = (column.type for collection in program.collections for column in collection.columns)
         self._members = dict(chain.from_iterable(map(_members, types)))
 
     def value(self, node: ast.expr) -> Any:
@@ -252,14 +262,17 @@ class _Reader:
         elif isinstance(call.func, ast.Attribute):
             function = self.value(call.func)
         else:
-            known = ", ".join(one for one in self.collections if "." not in one)
+            known = ", ".join(
+                collection for collection in self.collections if "." not in collection
+            )
             raise BloomishError(f"`{name}` is no collection and no function; there are: {known}")
         args = [self.value(arg) for arg in call.args]
         if name == "field" and args:
             args[-1] = _TYPES.get(ast.unparse(call.args[-1]), args[-1])
         try:
             return function(
-                *args, **{one.arg or "**": self.value(one.value) for one in call.keywords}
+                *args,
+                **{keyword.arg or "**": self.value(keyword.value) for keyword in call.keywords},
             )
         except (TypeError, ValueError, ArithmeticError, AttributeError) as fault:
             raise BloomishError(f"`{ast.unparse(call)}`: {fault}") from None
@@ -272,7 +285,9 @@ class _Reader:
             return typed_json(value, type_) if isinstance(value, (str, float)) else value
 
         given = map(typed, args, chain(types.values(), repeat(None)))
-        return collection(*given, **{key: typed(v, types.get(key)) for key, v in named.items()})
+        return collection(
+            *given, **{key: typed(value, types.get(key)) for key, value in named.items()}
+        )
 
     def _function(self, name: str, *args: object) -> terms.Term:
         if len(args) != len(self.functions[name].params):

@@ -92,7 +92,7 @@ class Walker(ABC, Generic[T]):
             own[source.alias_or_name.lower() or f" {len(own)}"] = columns or self._unknown
         self._in_sight.append(own)
         every = [column for columns in own.values() for column in columns]
-        joins = [one for one in node.find_all(exp.Join) if one.parent_select is node]
+        joins = [join for join in node.find_all(exp.Join) if join.parent_select is node]
         found: Columns[T] = []
         for cell in [*node.expressions]:
             if isinstance(cell, exp.Column) and cell.is_star:
@@ -116,8 +116,8 @@ class Walker(ABC, Generic[T]):
         # In ORDER BY, the name of a result column wins over that of a table's column.
         is_sorted_by = isinstance(node.parent, exp.Ordered)
         for own in reversed(self._in_sight):
-            order = sorted(own, key=lambda one: one != _RESULTS) if is_sorted_by else [*own]
-            near = [one for source in order if table in ("", source) for one in own[source]]
+            order = sorted(own, key=lambda source: source != _RESULTS) if is_sorted_by else [*own]
+            near = [column for source in order if table in ("", source) for column in own[source]]
             for column, found in near:
                 if column == name:
                     return found

@@ -68,11 +68,15 @@ class Source:
                         f"a new version of the program has changed {name}", cure="connect anew"
                     )
             return [
-                _conformed(rows, known[one.collection].columns, values)
-                for one, rows in zip(selections, found, strict=True)
+                _conformed(rows, known[selection.collection].columns, values)
+                for selection, rows in zip(selections, found, strict=True)
             ]
 
-        roles = {one.role: Selection(one.name) for one in program.collections if one.role}
+        roles = {
+            collection.role: Selection(collection.name)
+            for collection in program.collections
+            if collection.role
+        }
         found = await read([*roles.values()]) if roles else []
         rosters = {
             role: [str(row[0]) for row in rows] for role, rows in zip(roles, found, strict=True)
@@ -82,12 +86,12 @@ class Source:
     @cached_property
     def collections(self) -> dict[str, ir.Collection]:
         """The collections of the program, by name."""
-        return {one.name: one for one in self.program.collections}
+        return {collection.name: collection for collection in self.program.collections}
 
     def collection(self, name: str) -> ir.Collection:
         """Return a collection, or raise BloomishError."""
         if name not in self.collections:
-            known = ", ".join(one.name for one in self.listed()) or "none"
+            known = ", ".join(collection.name for collection in self.listed()) or "none"
             raise BloomishError(f"{self.program.name} has no collection {name!r}; it has: {known}")
         return self.collections[name]
 
@@ -95,13 +99,17 @@ class Source:
         """Return the user's collections: none of embedded protocols, or of a service's calls."""
         if service := self._service:
             return [
-                one
-                for one in self.program.collections
-                if one.kind in ("table", "const")
-                or (one.name in service.views and "." not in one.name)
+                collection
+                for collection in self.program.collections
+                if collection.kind in ("table", "const")
+                or (collection.name in service.views and "." not in collection.name)
             ]
         inner = tuple(f"{guard.scope}." for guard in self.program.guards)
-        return [one for one in self.program.collections if not one.name.startswith(inner)]
+        return [
+            collection
+            for collection in self.program.collections
+            if not collection.name.startswith(inner)
+        ]
 
     @cached_property
     def externals(self) -> Externals:
@@ -128,8 +136,8 @@ class Source:
             return found
 
         return Externals(
-            {one.name: find(one) for one in program.functions},
-            {one.name: find(one) for one in program.lattices},
+            {function.name: find(function) for function in program.functions},
+            {lattice.name: find(lattice) for lattice in program.lattices},
         )
 
     # -- rows
@@ -157,7 +165,7 @@ class Source:
         for place, column in enumerate(columns):
             if column.name == name:
                 return place, column
-        known = ", ".join(one.name for one in columns)
+        known = ", ".join(column.name for column in columns)
         raise BloomishError(f"{collection} has no column {name!r}; it has: {known}")
 
     async def rows(
@@ -167,8 +175,8 @@ class Source:
 
         Raise BloomishError if views take more than `seconds` to compute.
         """
-        direct = [one for one in wanted if self.holds(one.collection)]
-        others = [one for one in wanted if not self.holds(one.collection)]
+        direct = [selection for selection in wanted if self.holds(selection.collection)]
+        others = [selection for selection in wanted if not self.holds(selection.collection)]
         if not others:
             return await self._held_rows(direct)
         views = Views(self.program, others, self.holds)
@@ -176,7 +184,9 @@ class Source:
         below = found[len(direct) :]
         computed = iter(views.computed(below, self._externals_of, self.node, self.rosters, seconds))
         held = iter(found)
-        return [next(held if self.holds(one.collection) else computed) for one in wanted]
+        return [
+            next(held if self.holds(selection.collection) else computed) for selection in wanted
+        ]
 
     async def count(self, name: str) -> int | None:
         """Return the number of rows that a running node holds; None if it cannot count them."""
@@ -233,22 +243,30 @@ class Source:
     async def _held_rows(self, wanted: Sequence[Selection], spare: int = SPARE) -> list[list[Row]]:
         service = self._service
         pending = self._pending
-        asked = [one._replace(collection=self._held_name(one.collection)) for one in wanted]
-        if service is None or pending.isdisjoint(one.collection for one in asked):
+        asked = [
+            selection._replace(collection=self._held_name(selection.collection))
+            for selection in wanted
+        ]
+        if service is None or pending.isdisjoint(selection.collection for selection in asked):
             return await self.read(asked)
         *found, unlogged = await self.read(
             [
-                *(of_base(service, s, spare) if s.collection in pending else s for s in asked),
+                *(
+                    of_base(service, selection, spare)
+                    if selection.collection in pending
+                    else selection
+                    for selection in asked
+                ),
                 UNLOGGED,
             ]
         )
-        if len(unlogged) > spare and any(one.limit is not None for one in asked):
+        if len(unlogged) > spare and any(selection.limit is not None for selection in asked):
             return await self._held_rows(wanted, 2 * len(unlogged))
         return [
-            one.of(with_pending(service, one.collection, rows, unlogged, self.values))
-            if one.collection in pending
+            selection.of(with_pending(service, selection.collection, rows, unlogged, self.values))
+            if selection.collection in pending
             else rows
-            for one, rows in zip(asked, found, strict=True)
+            for selection, rows in zip(asked, found, strict=True)
         ]
 
     def values(self) -> Values:
@@ -264,21 +282,26 @@ async def _selected(node: RemoteNode, selections: Sequence[Selection]) -> list[l
     except (NodeUnavailable, QueryTooBig):
         raise
     except RequestFailed:
-        if not any(test.op == AMONG for one in selections for test in one.tests):
+        if not any(test.op == AMONG for selection in selections for test in selection.tests):
             raise
     wider = [
-        Selection(name, tuple(one for one in tests if one.op != AMONG))
+        Selection(name, tuple(comparison for comparison in tests if comparison.op != AMONG))
         for name, tests, _ in selections
     ]
-    return [one.of(rows) for one, rows in zip(selections, await node.selected(wider), strict=True)]
+    return [
+        selection.of(rows)
+        for selection, rows in zip(selections, await node.selected(wider), strict=True)
+    ]
 
 
 def externals_in(target: Target, name: str) -> Externals:
     """Return the Python code of the program with this name, or else that of the whole target."""
-    named = [one for one in target.programs if one.program.name == name] or target.programs
+    named = [
+        compiled for compiled in target.programs if compiled.program.name == name
+    ] or target.programs
     return Externals(
-        {key: found for one in named for key, found in one.externals.functions.items()},
-        {key: found for one in named for key, found in one.externals.lattices.items()},
+        {key: found for compiled in named for key, found in compiled.externals.functions.items()},
+        {key: found for compiled in named for key, found in compiled.externals.lattices.items()},
     )
 
 

@@ -66,16 +66,16 @@ class Select:
         self._values = values
         self._tree = _parsed(text)
         name_quoted_expressions(self._tree)
-        by_name = {name.lower(): one for name, one in collections.items()}
-        own = {one.alias.lower() for one in self._tree.find_all(exp.CTE)}
+        by_name = {name.lower(): collection for name, collection in collections.items()}
+        own = {cte.alias.lower() for cte in self._tree.find_all(exp.CTE)}
         self.tables: dict[str, ir.Collection] = {}
         self.unknown: list[str] = []
         """Names of tables that are no collections."""
         places: list[tuple[exp.Table, ir.Collection]] = []
         for table in self._tree.find_all(exp.Table):
-            if one := collections.get(table.name) or by_name.get(table.name.lower()):
-                self.tables[one.name] = one
-                places.append((table, one))
+            if collection := collections.get(table.name) or by_name.get(table.name.lower()):
+                self.tables[collection.name] = collection
+                places.append((table, collection))
             elif table.name and table.name.lower() not in own:
                 self.unknown.append(table.name)
         try:
@@ -94,7 +94,11 @@ class Select:
         tree = self._tree
         if {name for name, clause in tree.args.items() if clause} != {"expressions", "from_"}:
             return None
-        match [one.unalias() for one in tree.expressions], tree.args["from_"].this, [*self.tables]:
+        match (
+            [selected.unalias() for selected in tree.expressions],
+            tree.args["from_"].this,
+            [*self.tables],
+        ):
             case [exp.Count(this=exp.Star() | exp.Literal())], exp.Table(), [name]:
                 return name
         return None
@@ -105,14 +109,15 @@ class Select:
         conjuncts, names = _tests_of(table)
         if select is None:
             return Selection(collection.name)
-        found = [self._test(one, names, collection) for one in conjuncts]
+        found = [self._test(expr, names, collection) for expr in conjuncts]
         tests = tuple(filter(None, found))
         limit = select.args.get("limit")
         clauses = {name for name, clause in select.args.items() if clause}
         is_plain = clauses <= {"expressions", "from_", "where", "limit"} and all(
-            isinstance(one.unalias(), (exp.Column, exp.Star)) for one in select.expressions
+            isinstance(selected.unalias(), (exp.Column, exp.Star))
+            for selected in select.expressions
         )
-        if limit and is_plain and all(one and one.op != "!=" for one in found):
+        if limit and is_plain and all(test and test.op != "!=" for test in found):
             if isinstance(count := limit.expression, exp.Literal) and count.name.isdecimal():
                 return Selection(collection.name, tests, int(count.name))
         return Selection(collection.name, tests)
@@ -127,13 +132,16 @@ class Select:
             left, constants, op = test.expression, [left], MIRRORED[op]
         if not (isinstance(left, exp.Column) and left.table.lower() in names and constants):
             return None
-        if not all(c.is_string or c.is_number or isinstance(c, exp.Boolean) for c in constants):
+        if not all(
+            constant.is_string or constant.is_number or isinstance(constant, exp.Boolean)
+            for constant in constants
+        ):
             return None
         for place, column in enumerate(table.columns):
             kind = sql_type(column.type)
             if column.name.lower() == left.name.lower() and kind not in ("Any", "bytes", ""):
                 with suppress(ValueError):
-                    found = [_value_of(one, column) for one in constants]
+                    found = [_value_of(constant, column) for constant in constants]
                     value = frozenset(found) if op == AMONG else found[0]
                     return comparison(place, column, op, value, self._values)
         return None
@@ -146,8 +154,8 @@ class Select:
         `rows` has the result of each `needed` selection.
         """
         types = {
-            name: {column.name: sql_type(column.type) for column in one.columns}
-            for name, one in self.tables.items()
+            name: {column.name: sql_type(column.type) for column in table.columns}
+            for name, table in self.tables.items()
         }
         casts = any(cast.to.is_type("DECIMAL") for cast in self._tree.find_all(exp.Cast))
         is_exact = casts or any("Decimal" in columns.values() for columns in types.values())
@@ -169,7 +177,10 @@ class Select:
         found = [typed for _, typed in columns]
         if len(columns) != len(names) or (ANY_COLUMNS, None) in columns:
             found = [dict(reversed(columns)).get(name.lower()) for name in names]
-        return [one.type if one and not one.mixed else None for one in found]
+        return [
+            typed_value.type if typed_value and not typed_value.mixed else None
+            for typed_value in found
+        ]
 
     def _in_their_types(self, rows: list[Sequence[Any]]) -> list[Sequence[Any]]:
         """Return an answer whose computed bools and JSON look like those of a column."""
@@ -195,7 +206,11 @@ class Select:
             try:
                 for name, table in self.tables.items():
                     parts = zip(self.needed, rows, strict=True)
-                    fill(db, table, [found for one, found in parts if one.collection == name])
+                    fill(
+                        db,
+                        table,
+                        [found for selection, found in parts if selection.collection == name],
+                    )
                 # Makes SQLite declare these two tables.
                 db.execute("SELECT 1 FROM json_each('[]'), json_tree('[]')")
                 end = time.monotonic() + seconds
@@ -208,7 +223,9 @@ class Select:
             except (sqlite3.Error, ValueError) as fault:
                 if time.monotonic() > end:
                     raise too_long(seconds) from None
-                tables = "".join(f"\n  it reads {_heading(one)}" for one in self.tables.values())
+                tables = "".join(
+                    f"\n  it reads {_heading(table)}" for table in self.tables.values()
+                )
                 why = faults[0] if faults else fault
                 raise BloomishError(f"the query fails: {why}{tables}\n  {HELP}") from None
         if len(found) > MOST_ROWS:
@@ -217,8 +234,12 @@ class Select:
 
     def _permission(self, action: int, table: str | None, column: str | None, *_: object) -> int:
         """Allow only reading.  Forbid `rowid`, which would count only the fetched rows."""
-        one = self.tables.get(table or "")
-        is_rowid = one and column == "ROWID" and all(own.name != column for own in one.columns)
+        collection = self.tables.get(table or "")
+        is_rowid = (
+            collection
+            and column == "ROWID"
+            and all(own.name != column for own in collection.columns)
+        )
         return sqlite3.SQLITE_OK if action in _READING and not is_rowid else sqlite3.SQLITE_DENY
 
 

@@ -39,7 +39,7 @@ def stored(
     node, program, tables = read_store(path)
 
     async def read(selections: Sequence[Selection]) -> list[list[Row]]:
-        return [one.of(tables[one.collection]) for one in selections]
+        return [selection.of(tables[selection.collection]) for selection in selections]
 
     whole = Source(replace(program, service=None), node, read, tables, given, rosters(node))
     if program.service is None:
@@ -77,5 +77,9 @@ def read_store(path: Path) -> tuple[str, ir.Program, dict[str, list[Row]]]:
             ) from fault
         except StoreError as fault:
             raise BloomishError(str(fault).replace(str(copy), str(path))) from fault
-    durable = (one.name for one in program.collections if one.kind == "table" and one.durable)
+    durable = (
+        collection.name
+        for collection in program.collections
+        if collection.kind == "table" and collection.durable
+    )
     return node, program, {name: tables.get(name, []) for name in durable}

@@ -66,13 +66,13 @@ class Typing(Walker[Typed | None]):
         self, tree: exp.Query, tables: Mapping[str, ir.Collection], values: Values
     ) -> None:
         columns = {
-            name.lower(): [(one.name.lower(), _of_column(one)) for one in table.columns]
+            name.lower(): [(column.name.lower(), _of_column(column)) for column in table.columns]
             for name, table in tables.items()
         }
         super().__init__(columns, None, [(ANY_COLUMNS, None)])
         self._values = values
-        own = {one.alias.lower() for one in tree.find_all(exp.CTE)}
-        named = {one.name.lower() for one in tree.find_all(exp.Table) if one.name}
+        own = {cte.alias.lower() for cte in tree.find_all(exp.CTE)}
+        named = {table.name.lower() for table in tree.find_all(exp.Table) if table.name}
         self._has_unknown_tables = bool(named - own - columns.keys())
         self.has_changed = False
         self.warnings: list[str] = []
@@ -157,7 +157,7 @@ class Typing(Walker[Typed | None]):
             self._note(node, self._of(node.this))
         elif name in _CHOICES and node.arg_key != "ifs":
             tested = {"if": "this", "lag": "offset", "lead": "offset"}.get(name)
-            self._note(node, self._choose([one for one in parts if one.arg_key != tested]))
+            self._note(node, self._choose([part for part in parts if part.arg_key != tested]))
         elif name == "substring" and self._number_or_type(parts[0]) == "bytes":
             self._note(node, _plain("bytes"))
         elif name in RESULTS:
@@ -178,7 +178,7 @@ class Typing(Walker[Typed | None]):
 
     def _choose(self, parts: Sequence[exp.Expr]) -> Typed | None:
         """Return the type of an expression, such as CASE, whose result is one of `parts`."""
-        typed = _common([self._of(one) for one in parts if not _is_constant(one)])
+        typed = _common([self._of(part) for part in parts if not _is_constant(part)])
         if typed is None:
             return None
         for part in parts:
@@ -437,7 +437,9 @@ class Typing(Walker[Typed | None]):
                 f"{' and '.join(name or 'an unknown type' for name in names)}",
                 "add a duration such as 'P1D' to a time, or use `date`, `datetime` or `julianday`",
             )
-        left, right = ((exp.Literal.string(n), p) for n, p in zip(names, parts, strict=True))
+        left, right = (
+            (exp.Literal.string(name), part) for name, part in zip(names, parts, strict=True)
+        )
         call = exp.Anonymous(this="time_arithmetic")
         self._replace(node, call, _plain(result))
         call.set("expressions", [exp.Literal.string(op), *left, *right])
@@ -475,23 +477,25 @@ def _of_column(column: ir.Column) -> Typed | None:
 
 def _common(types: Sequence[Typed | None]) -> Typed | None:
     """Return the type of an expression that gives a value of one of these types."""
-    known = [one for one in types if one]
+    known = [typed_value for typed_value in types if typed_value]
     if not known:
         return None
-    mixed = len(known) < len(types) or any(one.mixed for one in known)
-    names = {one.name for one in known}
-    if len({one.type for one in known}) == 1:
-        return Typed(known[0].type, mixed, all(one.is_computed_text for one in known))
+    mixed = len(known) < len(types) or any(typed_value.mixed for typed_value in known)
+    names = {typed_value.name for typed_value in known}
+    if len({typed_value.type for typed_value in known}) == 1:
+        return Typed(
+            known[0].type, mixed, all(typed_value.is_computed_text for typed_value in known)
+        )
     if names == {"date", "datetime"} or names <= _NUMBERS or (len(names) == 1 and "" not in names):
         widest = max(names, key=_WIDENING.index) if names <= _NUMBERS else max(names)
         return _plain(widest)._replace(mixed=mixed)
     return Typed(ir.Plain(max(times)), mixed=True) if (times := names & _COLLATED) else None
 
 
-def _are_comparable(one: str, other: str) -> bool:
+def _are_comparable(first: str, second: str) -> bool:
     """Return whether SQLite compares these types correctly.  Text compares with any type."""
-    names = {one, other}
-    return one == other or names <= {*_NUMBERS, "bool"} or not names.isdisjoint(_TEXTS)
+    names = {first, second}
+    return first == second or names <= {*_NUMBERS, "bool"} or not names.isdisjoint(_TEXTS)
 
 
 def _is_constant(node: exp.Expr) -> bool:

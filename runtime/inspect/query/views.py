@@ -47,10 +47,10 @@ class Views:
         self._program = program
         self._wanted = wanted
         self._values = Values(program.lattices)
-        self._collections = {one.name: one for one in program.collections}
+        self._collections = {collection.name: collection for collection in program.collections}
         self._rules: dict[str, list[ir.Rule]] = {}
         self._seen: dict[str, list[set[Comparison]]] = defaultdict(list)
-        work = [(one.collection, set(one.tests)) for one in wanted]
+        work = [(selection.collection, set(selection.tests)) for selection in wanted]
         while work:
             name, tests = work.pop()
             seen = self._seen[name]
@@ -76,7 +76,7 @@ class Views:
                 for rule in self._program.rules
                 if rule.head == view and rule.op != "<~" and not any(map(self._arrives, rule.body))
             ]
-            if self._collections[view].kind == "table" or any(one.op != "<=" for one in rules):
+            if self._collections[view].kind == "table" or any(rule.op != "<=" for rule in rules):
                 raise BloomishError(
                     f"the store lacks the rows of {view}, because they are not durable",
                     cure="ask the running node",
@@ -94,7 +94,7 @@ class Views:
         The filters keep all rows that are needed to derive the head rows that pass `tests`.
         """
         columns = self._collections[rule.head].columns
-        merges = any(isinstance(one.type, ir.Lattice) for one in columns)
+        merges = any(isinstance(column.type, ir.Lattice) for column in columns)
         known = [*_compared(rule.body)]
         for place, op, value in tests:
             if place in group_of(rule.args) and (columns[place].key or not merges):
@@ -129,24 +129,29 @@ class Views:
         for selection, selected in zip(self.needed, rows, strict=True):
             tables[selection.collection] += selected
         collections = [
-            ir.Collection(name, "table", one.columns, durable=True) if name in tables else one
-            for name, one in self._collections.items()
+            ir.Collection(name, "table", collection.columns, durable=True)
+            if name in tables
+            else collection
+            for name, collection in self._collections.items()
             if name in self._seen
         ]
-        for one in collections:
-            if one.kind == "roster" and one.role not in rosters:
+        for collection in collections:
+            if collection.kind == "roster" and collection.role not in rosters:
                 raise BloomishError(
-                    f"a store does not know the nodes of {one.name}", cure="add `--cluster FILE`"
+                    f"a store does not know the nodes of {collection.name}",
+                    cure="add `--cluster FILE`",
                 )
         rules = [rule for rules in self._rules.values() for rule in rules]
-        called = {one.function for rule in rules for one in walk(rule) if isinstance(one, ir.Call)}
+        called = {
+            expr.function for rule in rules for expr in walk(rule) if isinstance(expr, ir.Call)
+        }
         program = ir.Program(
             self._program.name,
             tuple(collections),
             tuple(rules),
-            tuple(one for one in self._program.facts if one.collection in self._rules),
+            tuple(facts for facts in self._program.facts if facts.collection in self._rules),
             self._program.lattices,
-            tuple(one for one in self._program.functions if one.name in called),
+            tuple(function for function in self._program.functions if function.name in called),
         )
         evaluator = make_evaluator(program, externals(program), node=node, rosters=rosters)
         evaluator.keep_to_itself()
@@ -157,7 +162,9 @@ class Views:
                 evaluator.tick(time.time())
             except TickFailed as failure:
                 return BloomishError(f"the query fails: {failure}")
-            return [one.of(evaluator.contents(one.collection)) for one in self._wanted]
+            return [
+                selection.of(evaluator.contents(selection.collection)) for selection in self._wanted
+            ]
 
         found = compute() if seconds is None else _within(seconds, compute)
         if isinstance(found, BloomishError):
@@ -240,8 +247,8 @@ def comparison(
     if not isinstance(column.type, ir.Plain) or value is None:
         return None
     if op == AMONG and isinstance(value, frozenset):
-        tests = [comparison(place, column, "==", one, values) for one in value]
-        items = frozenset(one.value for one in tests if one)
+        tests = [comparison(place, column, "==", item, values) for item in value]
+        items = frozenset(test.value for test in tests if test)
         return Comparison(place, op, items) if all(tests) and not has_any(column.type) else None
     if column.type.name == "Any" and (op != "==" or not isinstance(value, str)):
         return None  # 1 and 1.0 compare as equal, but are different values

@@ -83,8 +83,8 @@ def best_attempts(matcher: Matcher, states: Sequence[State], pattern: Pattern) -
     if start is None or not states:
         return []
     attempts = [_attempt(matcher, state, start, pattern) for state in reversed(states[-STATES:])]
-    best = max(one.progress for one in attempts)
-    return [one for one in attempts if one.progress == best]
+    best = max(attempt.progress for attempt in attempts)
+    return [attempt for attempt in attempts if attempt.progress == best]
 
 
 def _attempt(matcher: Matcher, state: State, start: Match, pattern: Pattern) -> Attempt:
@@ -133,19 +133,25 @@ def nearest(states: Sequence[State], name: str, pattern: Pattern) -> list[Row]:
             if found:
                 continue
             for kept in choices:
-                rows = (row for one in states for row in one.rows(name, only(pattern, kept)))
+                rows = (
+                    row
+                    for other_state in states
+                    for row in other_state.rows(name, only(pattern, kept))
+                )
                 for row in islice(rows, SMALL // 4):
                     found[key_of(row)] = row
 
     def distance(row: Row) -> tuple[object, ...]:
-        differing = [(row[p], pattern[p]) for p in places if not same(row[p], pattern[p])]
+        differing = [
+            (row[place], pattern[place]) for place in places if not same(row[place], pattern[place])
+        ]
         return len(differing), sum(_distance(*pair) for pair in differing), order_key(row)
 
     return sorted(found.values(), key=distance)[:SHOWN]
 
 
-def _distance(one: Any, other: Any) -> float:
+def _distance(first: Any, second: Any) -> float:
     """Return how much two values differ, from 0 to 1."""
-    if type(one) is type(other) and isinstance(one, int | float):
-        return 1 - 1 / (1 + float(abs(one - other)))
-    return 1 - SequenceMatcher(None, cell_text(one).lower(), cell_text(other).lower()).ratio()
+    if type(first) is type(second) and isinstance(first, int | float):
+        return 1 - 1 / (1 + float(abs(first - second)))
+    return 1 - SequenceMatcher(None, cell_text(first).lower(), cell_text(second).lower()).ratio()

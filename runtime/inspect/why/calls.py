@@ -66,7 +66,7 @@ class Call(State):
         self.own = [self.rules.named[rule] for rule in self.operation.rules]
         self.caller = "the call"
         """A text that says where the call comes from, for the explanation."""
-        heads = (one.head for one in self.own if one.rule.op == "<=")
+        heads = (matcher.head for matcher in self.own if matcher.rule.op == "<=")
         self._keyed = {head.name for head in heads if head.plain_places} - {part(name, ANSWER)}
         """The call's own scratches in which two rows could have one key."""
         self._unchecked = set(self._keyed)
@@ -75,10 +75,10 @@ class Call(State):
     def writes(self) -> list[Way]:
         """The rows that the rules of the call want to put, drop or add."""
         return [
-            Way(self, one, *derived)
-            for one in self.own
-            if one.rule.op != "<="
-            for derived in one.derive(self, one.matches(self, one.unbound()))
+            Way(self, matcher, *derived)
+            for matcher in self.own
+            if matcher.rule.op != "<="
+            for derived in matcher.derive(self, matcher.matches(self, matcher.unbound()))
         ]
 
     def answers(self) -> Iterable[Row]:
@@ -88,11 +88,14 @@ class Call(State):
             return self.rows(name, self.rules.anything(name))  # a question may need only a few
         derived = (
             row
-            for one in self.rules.writers(name, "<=")
-            for row, _ in one.derive(self, one.matches(self, one.unbound()))
+            for matcher in self.rules.writers(name, "<=")
+            for row, _ in matcher.derive(self, matcher.matches(self, matcher.unbound()))
         )
         facts = (
-            row for one in self.rules.program.facts if one.collection == name for row in one.rows
+            row
+            for table_facts in self.rules.program.facts
+            if table_facts.collection == name
+            for row in table_facts.rows
         )
         return answer_of(self.operation, self.rules.schemas[name], (*facts, *derived))
 
@@ -109,13 +112,15 @@ class Call(State):
             return Verdict(NOT_DUE)
         for (table, place), prefixes in Written(self.rules.program).minted().items():
             pattern = self.rules.anything(table)
-            for one_1_ in prefixes:
-                key = (one_1_ + self.id).replace(HASHED + self.id, self._secret)
+            for prefix in prefixes:
+                key = (prefix + self.id).replace(HASHED + self.id, self._secret)
                 if row := self.first(table, (*pattern[:place], key, *pattern[place + 1 :])):
                     return Verdict(f"refused: {REPEATED}", [Fact(self, table, row)])
         name = part(self.name, REFUSE)
-        for one in self.rules.writers(name, "<="):
-            rows = [row for row, _ in one.derive(self, one.matches(self, one.unbound()))]
+        for matcher in self.rules.writers(name, "<="):
+            rows = [
+                row for row, _ in matcher.derive(self, matcher.matches(self, matcher.unbound()))
+            ]
             if failed := self._failed():
                 return failed
             if rows:
@@ -123,13 +128,13 @@ class Call(State):
                 return Verdict(f"refused: {row[0]}", [Fact(self, name, row)])
         after = After(self)
         with self.budget.at_most(EFFORT):  # only to see whether a value cannot be computed
-            for one in self.own:
-                if one.rule.op != "<=":
+            for matcher in self.own:
+                if matcher.rule.op != "<=":
                     continue
-                if one.rule.head in self._keyed:
-                    self._check_keys(one.rule.head)  # this derives all rows, too
+                if matcher.rule.head in self._keyed:
+                    self._check_keys(matcher.rule.head)  # this derives all rows, too
                 else:
-                    deque(one.derive(self, one.matches(self, one.unbound())), 0)
+                    deque(matcher.derive(self, matcher.matches(self, matcher.unbound())), 0)
         if failed := self._failed():
             return failed
         if after.conflicts:
@@ -155,13 +160,13 @@ class Call(State):
         self._unchecked.remove(name)
         held = Relation(self.rules.schemas[name], (row for row, _ in self.stated(name)))
         with self.budget.at_most(EFFORT):
-            for one in self.rules.writers(name, "<="):
+            for matcher in self.rules.writers(name, "<="):
                 try:
-                    for row, _ in one.derive(self, one.matches(self, one.unbound())):
+                    for row, _ in matcher.derive(self, matcher.matches(self, matcher.unbound())):
                         held.insert(row)
                 except Conflict as conflict:
                     rows = " and ".join(row_text(name, row) for row in conflict.args)
-                    self.failures.setdefault(one.rule.name, f"{rows} have the same key")
+                    self.failures.setdefault(matcher.rule.name, f"{rows} have the same key")
 
     def _failed(self) -> Verdict | None:
         return next(
@@ -237,14 +242,14 @@ class After(State):
         """
         call = self._call
         service = Written(self.rules.program)
-        for one in call.own:
-            rule = one.rule
+        for matcher in call.own:
+            rule = matcher.rule
             if rule.op == "<-" and (body := blind_body(service, rule)) is not None:
                 fetch = {place for place, literal in enumerate(rule.body) if literal not in body}
-                for match in one.matches(call, one.unbound(), without=fetch):
-                    key = one.pattern(call, rule.head, rule.args, match)
+                for match in matcher.matches(call, matcher.unbound(), without=fetch):
+                    key = matcher.pattern(call, rule.head, rule.args, match)
                     if call.first(rule.head, key) is None:
-                        yield Way(call, one, key, ())
+                        yield Way(call, matcher, key, ())
 
     def _write(self, table: str, key: Hashable, writes: list[Way]) -> None:
         """Apply the writes to one key."""
@@ -279,8 +284,12 @@ class After(State):
             if name in self.rules.cycles:
                 patterns.append(self.rules.anything(name))
             else:
-                patterns += (p for one in self.rules.writers(name, "<=") for p in self._heads(one))
-            self._touched[name] = list({key_of(one): one for one in patterns}.values())
+                patterns += (
+                    pattern
+                    for matcher in self.rules.writers(name, "<=")
+                    for pattern in self._heads(matcher)
+                )
+            self._touched[name] = list({key_of(pattern): pattern for pattern in patterns}.values())
         return self._touched[name]
 
     def _heads(self, matcher: Matcher) -> Iterator[Pattern]:
@@ -315,7 +324,7 @@ class After(State):
         if not self._changed.has(name):
             return super().writers(name, row)
         return [
-            (self._call, one)
-            for one in self.rules.writers(name, "<+", "<+-")
-            if one in self._call.own
+            (self._call, matcher)
+            for matcher in self.rules.writers(name, "<+", "<+-")
+            if matcher in self._call.own
         ]

@@ -26,7 +26,9 @@ def add_derivations(diagram: Diagram, run: Run) -> None:
     moments = {time: moment for moment, time in enumerate(diagram.moments)}
     numbers: dict[Step, int] = {}
     run.history.budget.left = WORK // 4
-    for is_harmless, time, state, tick, name, row in sorted(_new_rows(run), key=lambda r: r[:2]):
+    for is_harmless, time, state, tick, name, row in sorted(
+        _new_rows(run), key=lambda new_row: new_row[:2]
+    ):
         if len(numbers) >= STEPS or run.history.budget.left < 0:
             break
         with suppress(BloomishError):  # the page then shows the command, which says what is wrong
@@ -38,7 +40,7 @@ def add_derivations(diagram: Diagram, run: Run) -> None:
             if not is_harmless:
                 diagram.explained.setdefault(place, numbers[root])
     for step in numbers:
-        below = [numbers[one] for one in step.opened if one in numbers]
+        below = [numbers[child] for child in step.opened if child in numbers]
         remark = "" if below or step.is_leaf else "not followed further"
         diagram.steps.append([step.line(step.at, remark), step.at, below])
 
@@ -50,4 +52,6 @@ def _new_rows(run: Run) -> Iterator[tuple[bool, float, State, Tick, str, Sequenc
             for name, rows in (*tick.record.added.items(), *tick.record.events.items()):
                 if name in rules.schemas and name not in rules.protocols:
                     is_harmless = rules.kind(name) != "invariant"
-                    yield from ((is_harmless, tick.record.time, state, tick, name, r) for r in rows)
+                    yield from (
+                        (is_harmless, tick.record.time, state, tick, name, row) for row in rows
+                    )

@@ -43,7 +43,9 @@ class Explainer:
                 step.more = partial(self._derivation, fact)
             else:
                 key = only(row, state.rules.key_places(name))
-                stated = [span for one, span in fact.state.stated(name) if fits(one, key)]
+                stated = [
+                    span for stated_row, span in fact.state.stated(name) if fits(stated_row, key)
+                ]
                 step.note = "a fact" if stated else fact.state.origin(name, row)
                 declared = state.rules.schemas[name].collection
                 step.span = stated[0] if stated else declared.span
@@ -159,12 +161,20 @@ class Explainer:
 
     def _loss(self, rules: Rules, name: str, loss: Loss) -> Step:
         def culprits() -> Iterator[Step]:
-            for state, one in loss.writers:
-                key = state.rules.key_places(name) if one.rule.op == "<+-" else range(len(loss.row))
-                wanted = tuple(v if place in key else OPEN for place, v in enumerate(loss.row))
-                derived = one.derive(state, one.matches(state, one.start(wanted)))
-                for found in islice((d for d in derived if fits(d.row, wanted)), 1):
-                    yield self._way(Way(state, one, *found))
+            for state, matcher in loss.writers:
+                key = (
+                    state.rules.key_places(name)
+                    if matcher.rule.op == "<+-"
+                    else range(len(loss.row))
+                )
+                wanted = tuple(
+                    value if place in key else OPEN for place, value in enumerate(loss.row)
+                )
+                derived = matcher.derive(state, matcher.matches(state, matcher.start(wanted)))
+                for found in islice(
+                    (derivation for derivation in derived if fits(derivation.row, wanted)), 1
+                ):
+                    yield self._way(Way(state, matcher, *found))
 
         return Step(rules.text(name, loss.row), loss.what, culprits if loss.writers else tuple)
 
@@ -252,12 +262,12 @@ class Explainer:
                 )
                 return
             alike = (
-                one.state.read_by(literal)
-                for one in reversed(attempts)
-                if one.state.node == state.node
+                attempt.state.read_by(literal)
+                for attempt in reversed(attempts)
+                if attempt.state.node == state.node
                 and any(
-                    matcher.pattern(one.state, name, literal.args, other.match) == pattern
-                    for other in one.stops
+                    matcher.pattern(attempt.state, name, literal.args, other.match) == pattern
+                    for other in attempt.stops
                 )
             )
             yield self.missing(list(alike), name, pattern)
@@ -278,23 +288,25 @@ class Explainer:
             yield self.missing([call], part(call.name, DUE), call.args)
         yield from (self._way(way, _write_text(way)) for way in call.verdict.writes[:ROWS])
         yield from (self.row(*fact) for fact in call.verdict.facts)
-        for one in call.own:
-            if one.rule.name in call.failures:
-                yield self.attempt(one, [call], call.rules.anything(one.rule.head), is_cause=True)
+        for matcher in call.own:
+            if matcher.rule.name in call.failures:
+                yield self.attempt(
+                    matcher, [call], call.rules.anything(matcher.rule.head), is_cause=True
+                )
 
     def _effects(self, call: Call) -> Iterator[Step]:
         if (answer := part(call.name, ANSWER)) in call.rules.schemas:
             steps = list(self.rows(call, answer, iter(call.answers())))
             yield from steps or [self.missing([call], answer, call.rules.anything(answer))]
-        for one in call.own:
-            if one.rule.op == "<=":
+        for matcher in call.own:
+            if matcher.rule.op == "<=":
                 continue
-            ways = [way for way in call.writes if way.matcher is one]
+            ways = [way for way in call.writes if way.matcher is matcher]
             yield from (self._way(way, _write_text(way)) for way in ways[:ROWS])
             if len(ways) > ROWS:
                 yield Step("...", f"{len(ways) - ROWS} more writes")
             if not ways:
-                step = self.attempt(one, [call], call.rules.anything(one.rule.head))
+                step = self.attempt(matcher, [call], call.rules.anything(matcher.rule.head))
                 yield replace(step, note="writes nothing")
 
 

@@ -37,7 +37,7 @@ class History:
 
     def __init__(self, records: Iterable[Record], rules: Mapping[str, Rules]) -> None:
         self.budget = Budget()
-        self.nodes = {node: Timeline(self, node, one) for node, one in rules.items()}
+        self.nodes = {node: Timeline(self, node, node_rules) for node, node_rules in rules.items()}
         self.senders: dict[str, Tick] = {}
         """For the id of each frame, the last tick of its sender before it left."""
         for record in records:
@@ -64,7 +64,11 @@ class Timeline:
         self.unrecorded: dict[str, int] = {}
         """The first tick at which a table was too large for the trace."""
         collections = rules.program.collections
-        self.wires = {c.name: c.wire or c.name for c in collections if c.kind == "channel"}
+        self.wires = {
+            collection.name: collection.wire or collection.name
+            for collection in collections
+            if collection.kind == "channel"
+        }
         self.depth = 0
         self._starts = True
         self._inserts: dict[str, list[Sequence[object]]] = {}
@@ -111,7 +115,9 @@ class Timeline:
         changed = {name for tick in self.ticks for name in tick.record.added}
         kinds = ("table", "output", "invariant", *SOURCES)
         names = self.rules.schemas
-        return frozenset(one for one in names if one in changed or self.rules.kind(one) in kinds)
+        return frozenset(
+            name for name in names if name in changed or self.rules.kind(name) in kinds
+        )
 
     @cached_property
     def taken(self) -> frozenset[str]:
@@ -126,9 +132,13 @@ class Timeline:
         """
         rules = self.rules.program.rules
         protocols = self.rules.protocols
-        read = {one.collection for r in rules if r.head in protocols for one in atoms_of(r)}
+        read = {
+            atom.collection for rule in rules if rule.head in protocols for atom in atoms_of(rule)
+        }
         single = {name for name in read - protocols.keys() if len(self.rules.anything(name)) == 1}
-        voices = {r.head for r in rules if r.origin == ONE_VOICE and r.head.endswith(".say")}
+        voices = {
+            rule.head for rule in rules if rule.origin == ONE_VOICE and rule.head.endswith(".say")
+        }
         return sorted(single | voices)
 
 
@@ -196,8 +206,10 @@ class _Recorded:
             held = timeline.table(name).at(self._index)
             wire = "" if name in timeline.taken else timeline.wires.get(name, "")
             frames = (frame.rows for frame in record.receives)
-            parts = [one.get(name, ()) for one in (record.inserts, record.events, record.taken)]
-            parts += (one.get(wire, ()) for one in frames)
+            parts = [
+                tables.get(name, ()) for tables in (record.inserts, record.events, record.taken)
+            ]
+            parts += (tables.get(wire, ()) for tables in frames)
             rows = timeline.decoded(name, (row for part in parts for row in part))
             merged = timeline.rules.merged(name, (*held.all, *rows)) if rows else None
             self._rows[name] = held if merged is None else Indexed(merged.values())
@@ -228,7 +240,7 @@ class Tick(State):
 
     def read_by(self, atom: ir.Atom) -> State:
         ticks = reversed(self.timeline.ticks[: self.index]) if atom.at else ()
-        return next((one for one in ticks if one.tick == atom.at), self)
+        return next((tick for tick in ticks if tick.tick == atom.at), self)
 
     def before(self, name: str) -> Tick | None:
         collection = self.rules.schemas[name].collection
@@ -250,8 +262,8 @@ class Tick(State):
                 last = timeline.ticks[self.index - 1]
                 self._staged[name] = [
                     row
-                    for one in rules
-                    for row, _ in one.derive(last, one.matches(last, one.unbound()))
+                    for matcher in rules
+                    for row, _ in matcher.derive(last, matcher.matches(last, matcher.unbound()))
                 ]
             finally:
                 timeline.depth = depth
@@ -274,7 +286,7 @@ class Tick(State):
             return
         last = self.before(name) if self.starts else self.timeline.ticks[self.index - 1]
         if last is not None:
-            yield from ((last, one) for one in self.rules.writers(name, "<+", "<+-"))
+            yield from ((last, matcher) for matcher in self.rules.writers(name, "<+", "<+-"))
         yield from super().writers(name, row)
 
     def _senders(self, name: str, row: Row) -> Iterator[Writer]:
@@ -285,17 +297,19 @@ class Tick(State):
         wanted = only(row, schema.key_places) if schema.merged else row
 
         def carries(rows: Rows) -> bool:
-            return any(fits(one, wanted) for one in timeline.decoded(name, rows.get(wire, ())))
+            return any(
+                fits(found_row, wanted) for found_row in timeline.decoded(name, rows.get(wire, ()))
+            )
 
         ticks = timeline.ticks[self.index :: -1] if name in timeline.taken else [self]
-        for tick_1_ in ticks:
-            for frame in tick_1_.record.receives:
+        for earlier_tick in ticks:
+            for frame in earlier_tick.record.receives:
                 sender = timeline.history.senders.get(frame.id)
                 if sender is None or not carries(frame.rows):
                     continue
                 for tick, _, to, rows in reversed(sender.timeline.sent):
                     if tick.index <= sender.index and to == self.node and carries(rows):
-                        yield from ((tick, one) for one in _sending(sender.timeline, wire))
+                        yield from ((tick, matcher) for matcher in _sending(sender.timeline, wire))
 
     def commands(self, row: Row) -> Iterator[tuple[State, str, Row]]:
         for command in row:
@@ -306,7 +320,9 @@ class Tick(State):
                     if tick.record.time <= self.record.time:
                         for name in node.entrances:
                             pattern = (self.node, command)[-len(node.rules.anything(name)) :]
-                            yield from ((tick, name, one) for one in tick.rows(name, pattern))
+                            yield from (
+                                (tick, name, found_row) for found_row in tick.rows(name, pattern)
+                            )
 
     def origin(self, name: str, row: Row) -> str:
         kind = self.rules.kind(name)
@@ -327,27 +343,27 @@ class Tick(State):
         if name in self.timeline.wires:
             senders: dict[Matcher, list[Tick]] = {}
             for node in self.timeline.history.nodes.values():
-                for one in _sending(node, self.timeline.wires[name]):
+                for matcher in _sending(node, self.timeline.wires[name]):
                     early = (tick for tick in node.ticks if tick.record.time <= self.record.time)
-                    senders.setdefault(one, []).extend(early)
-            for one, some in senders.items():
-                some.sort(key=lambda tick: tick.record.time)
-                if some:
-                    yield one, some
+                    senders.setdefault(matcher, []).extend(early)
+            for matcher, sender_ticks in senders.items():
+                sender_ticks.sort(key=lambda tick: tick.record.time)
+                if sender_ticks:
+                    yield matcher, sender_ticks
             return
         keeps = any(map(_keeps, self.rules.writers(name, "<+")))
         if keeps or self.rules.kind(name) == "table":
             states = ticks[: self.index + 1]
-        yield from ((one, states) for one in self.rules.writers(name, "<="))
+        yield from ((matcher, states) for matcher in self.rules.writers(name, "<="))
         earlier = [
-            one.timeline.ticks[one.index - 1]
-            for one in states
-            if isinstance(one, Tick) and one.index
+            state.timeline.ticks[state.index - 1]
+            for state in states
+            if isinstance(state, Tick) and state.index
         ]
         if earlier:
-            for one in self.rules.writers(name, "<+", "<+-"):
-                if not _keeps(one):
-                    yield one, earlier
+            for matcher in self.rules.writers(name, "<+", "<+-"):
+                if not _keeps(matcher):
+                    yield matcher, earlier
 
     def losses(self, name: str, pattern: Pattern) -> Iterator[Loss]:
         timeline = self.timeline
@@ -359,7 +375,9 @@ class Tick(State):
                 else:
                     last = timeline.ticks[went.index - 1]
                     rules = self.rules.writers(name, "<-", "<+-")
-                    yield Loss(row, f"gone since {went.label}", [(last, one) for one in rules])
+                    yield Loss(
+                        row, f"gone since {went.label}", [(last, matcher) for matcher in rules]
+                    )
         elif kind in SOURCES:
             for tick in reversed(timeline.ticks[: self.index]):
                 for row in tick.source.rows(name, pattern):
@@ -389,7 +407,7 @@ class Tick(State):
                 fate = "never arrived" if arrival is None else f"arrives only for {arrival.label}"
                 for row in self.timeline.decoded(name, rows.get(wire, ())):
                     if fits(row, pattern):
-                        writers = [(tick, one) for one in _sending(node, wire)]
+                        writers = [(tick, matcher) for matcher in _sending(node, wire)]
                         yield Loss(row, f"sent as {frame}, but {fate}", writers)
 
 
@@ -405,4 +423,4 @@ def _keeps(matcher: Matcher) -> bool:
 def _sending(node: Timeline, wire: str) -> list[Matcher]:
     """Return the rules with which a node sends on a channel."""
     names = (name for name, its_wire in node.wires.items() if its_wire == wire)
-    return [one for name in names for one in node.rules.writers(name, "<~")]
+    return [matcher for name in names for matcher in node.rules.writers(name, "<~")]

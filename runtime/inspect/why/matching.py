@@ -95,26 +95,31 @@ class Rules:
     ) -> None:
         self.program = program
         self.values = Values(program.lattices, externals.lattices)
-        self.schemas = {c.name: CollectionSchema(c, self.values) for c in program.collections}
+        self.schemas = {
+            collection.name: CollectionSchema(collection, self.values)
+            for collection in program.collections
+        }
         self.rosters = {
-            c.name: [(node,) for node in (rosters or {}).get(c.role, ())]
-            for c in program.collections
-            if c.kind == "roster"
+            collection.name: [(node,) for node in (rosters or {}).get(collection.role, ())]
+            for collection in program.collections
+            if collection.kind == "roster"
         }
         self.moment = Moment("", seed, {name: len(rows) for name, rows in self.rosters.items()})
         self.expressions = Expressions(program, externals, self.values, self.moment)
         self.checker = RuleChecker(program, self.values)
         service = program.service if program.service and not program.service.source else None
-        self.operations = {one.name: one for one in service.operations} if service else {}
-        self.counters = {one.name for one in service.counters} if service else set()
+        self.operations = (
+            {operation.name: operation for operation in service.operations} if service else {}
+        )
+        self.counters = {counter.name for counter in service.counters} if service else set()
         self.named = {rule.name: Matcher(rule, self) for rule in program.rules}
         self._writers: dict[str, list[Matcher]] = {}
-        for one in self.named.values():
-            self._writers.setdefault(self.target(one.rule), []).append(one)
+        for matcher in self.named.values():
+            self._writers.setdefault(self.target(matcher.rule), []).append(matcher)
         self.cycles: dict[str, frozenset[str]] = {}
         """For each recursive collection: the collections that are mutually recursive with it."""
         for group in map(frozenset, strata(program)):
-            rules = (one.rule for name in group for one in self.writers(name, "<="))
+            rules = (matcher.rule for name in group for matcher in self.writers(name, "<="))
             if any(atom.collection in group for rule in rules for atom in atoms_of(rule)):
                 self.cycles |= dict.fromkeys(group, group)
 
@@ -122,7 +127,9 @@ class Rules:
     def protocols(self) -> dict[str, str]:
         """The collections that only the rules of an embedded protocol write, each with its path."""
         paths = sorted({guard.scope for guard in self.program.guards} - {""}, reverse=True)
-        inner = {name: p for p in paths for name in self.schemas if name.startswith(f"{p}.")}
+        inner = {
+            name: path for path in paths for name in self.schemas if name.startswith(f"{path}.")
+        }
         own = {"", *(rule.span.file for rule in self.program.rules if rule.head not in inner)}
         written = {rule.head for rule in self.program.rules if rule.span.file in own}
         return {name: path for name, path in inner.items() if name not in written}
@@ -134,7 +141,7 @@ class Rules:
 
     def writers(self, name: str, *operators: ir.Operator) -> list[Matcher]:
         """Return the rules that change a collection with one of these operators."""
-        return [one for one in self._writers.get(name, ()) if one.rule.op in operators]
+        return [matcher for matcher in self._writers.get(name, ()) if matcher.rule.op in operators]
 
     def text(self, name: str, pattern: Pattern) -> str:
         """Return a row or a pattern as people write it: `sold("gig", _)`."""
@@ -211,7 +218,11 @@ class Matcher:
     def group(self) -> list[int]:
         """The head columns that a single match determines: no aggregates and no lattices."""
         types = self.head.types
-        return [p for p in group_of(self.rule.args) if not isinstance(types[p], ir.Lattice)]
+        return [
+            position
+            for position in group_of(self.rule.args)
+            if not isinstance(types[position], ir.Lattice)
+        ]
 
     @cached_property
     def names_its_group(self) -> bool:
@@ -378,7 +389,9 @@ class Matcher:
     def _cost(self, literal: ir.Literal, known: set[str], later: AbstractSet[str]) -> int:
         if is_positive(literal):
             args = [arg for arg in literal.args if not isinstance(arg, ir.Const)]
-            narrow = any(not isinstance(a, ir.Wild) and variables_of(a) <= known for a in args)
+            narrow = any(
+                not isinstance(arg, ir.Wild) and variables_of(arg) <= known for arg in args
+            )
             event = self.rules.kind(literal.collection) in SOURCES
             return 0 if narrow or event or not args else 1
         name, value = assigned(literal, known) or ("", ir.Wild())
@@ -478,12 +491,14 @@ class Matcher:
             for match, values in representatives:
                 known = totals | {place: ranks[place][key_of(values[place])] for place in ranks}
                 row = [known.get(place, value) for place, value in enumerate(values)]
-                yield from self._row(state, row, [match] if ranks else [m for m, _ in group])
+                yield from self._row(
+                    state, row, [match] if ranks else [group_match for group_match, _ in group]
+                )
 
     def _argument(self, state: Reader, arg: ir.HeadArg, match: Match) -> Any:
         if not isinstance(arg, ir.Aggregate):
             return self.value(state, arg, match)
-        return tuple(one and self.value(state, one, match) for one in (arg.value, arg.by))
+        return tuple(expr and self.value(state, expr, match) for expr in (arg.value, arg.by))
 
     def _plain(self, values: Sequence[Any]) -> Row:
         return tuple(value for place, value in enumerate(values) if place not in self.aggregates)

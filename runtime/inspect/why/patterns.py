@@ -33,14 +33,16 @@ def key_of(pattern: Pattern) -> Hashable:
     return tuple(None if value is OPEN else order_key(value) for value in pattern)
 
 
-def same(one: object, other: object) -> bool:
+def same(first: object, second: object) -> bool:
     """Return whether two values are the same in a column."""
-    return order_key(one) == order_key(other)
+    return order_key(first) == order_key(second)
 
 
 def fits(row: Row, pattern: Pattern) -> bool:
     """Return whether a row matches a pattern."""
-    return all(wanted is OPEN or same(wanted, v) for wanted, v in zip(pattern, row, strict=True))
+    return all(
+        wanted is OPEN or same(wanted, value) for wanted, value in zip(pattern, row, strict=True)
+    )
 
 
 def only(pattern: Pattern, places: Container[int]) -> Pattern:

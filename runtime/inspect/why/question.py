@@ -87,10 +87,10 @@ def _name(node: ast.expr, rules: Rules) -> str:
 
 def _known(name: str, rules: Rules) -> str:
     """Return a collection's name, given either that name or its name in messages."""
-    wires = {one.wire: one.name for one in rules.program.collections}
+    wires = {collection.wire: collection.name for collection in rules.program.collections}
     if name in rules.schemas or name in wires:
         return name if name in rules.schemas else wires[name]
-    own = [one for one in rules.schemas if "." not in one]
+    own = [collection for collection in rules.schemas if "." not in collection]
     close = get_close_matches(name, rules.schemas, 1)
     error = UnknownCollection(
         f"{rules.program.name} has no collection {name}",
@@ -108,7 +108,10 @@ def _arguments(name: str, node: ast.expr, rules: Rules) -> Pattern:
 
 def _usage(name: str, rules: Rules) -> str:
     columns = rules.schemas[name].collection.columns
-    return f"write {name}({', '.join(f'{one.name}: {type_text(one.type)}' for one in columns)})"
+    return (
+        "write "
+        f"{name}({', '.join(f'{column.name}: {type_text(column.type)}' for column in columns)})"
+    )
 
 
 def _pattern(name: str, node: ast.expr, rules: Rules) -> Pattern:

@@ -38,9 +38,14 @@ class Run:
         seed: int,
     ) -> None:
         self._programs = programs
-        made = {id(one.program): one for one in programs.values()}
-        rules = {key: Rules(one.program, one.externals, rosters, seed) for key, one in made.items()}
-        self.history = History(records, {n: rules[id(one.program)] for n, one in programs.items()})
+        made = {id(compiled.program): compiled for compiled in programs.values()}
+        rules = {
+            key: Rules(compiled.program, compiled.externals, rosters, seed)
+            for key, compiled in made.items()
+        }
+        self.history = History(
+            records, {name: rules[id(compiled.program)] for name, compiled in programs.items()}
+        )
         self.explainer = Explainer()
 
     @cached_property
@@ -77,7 +82,9 @@ class Run:
         if row is None:
             anything = WhyQuestion(name, ticks[-1].rules.anything(name))
             return self._at_node(anything, ticks, search=True, ever=False).steps
-        having = (one for one in ticks if one.record.time == time and one.first(name, row) == row)
+        having = (
+            tick for tick in ticks if tick.record.time == time and tick.first(name, row) == row
+        )
         return [self.explainer.row(tick, name, row) for tick in islice(having, 1)]
 
     def _answer(self, text: str, node: str, tick: int | None, ever: bool) -> WhyAnswer:
@@ -94,7 +101,11 @@ class Run:
         """Answer for the last state of a node.  With `search`, look in earlier states, too."""
         last = states[-1]
         if asked.call is not None:
-            made = (c for c in _calls(states) if (c.name, c.args) == asked.call) if search else ()
+            made = (
+                (call for call in _calls(states) if (call.name, call.args) == asked.call)
+                if search
+                else ()
+            )
             return answer(asked, [next(iter(made), last)], self.explainer)
         is_event = asked.name in ephemeral_collections(last.rules.program)
         if search and (ever or is_event):
@@ -107,7 +118,9 @@ class Run:
         self, text: str, node: str, tick: int | None
     ) -> list[tuple[WhyQuestion, Sequence[State]]]:
         """Return the question for each node that it may be about, with the ticks up to `tick`."""
-        nodes = [one for one in self.states if node in ("", one, one.rpartition("-")[0])]
+        nodes = [
+            address for address in self.states if node in ("", address, address.rpartition("-")[0])
+        ]
         if not nodes:
             known = ", ".join(self.states) or "none"
             raise BloomishError(f"the trace has no ticks of {node or 'any node'}; it has: {known}")
@@ -123,7 +136,7 @@ class Run:
             is_channel = asked.name and states[-1].rules.kind(asked.name) == "channel"
             if is_channel and not node and asked.pattern[0] in self.states.keys() - {name}:
                 continue
-            ends = [end for end, one in enumerate(states, start=1) if tick in (None, one.tick)]
+            ends = [end for end, state in enumerate(states, start=1) if tick in (None, state.tick)]
             found += [(asked, states[:end]) for end in ends[-1:]]
         if not found and (len(unknown) == len(nodes) or tick is None):
             raise max(unknown, key=lambda error: error.has_near_name)

@@ -59,9 +59,11 @@ class Replica:
     def call(self, state: State, name: str, args: Row, id_: str, now: float) -> Call:
         """Return a call that the log ran, with the tick at which a client made it."""
         schema = self.rules.schemas[name]  # a query with pages has two more arguments
-        secret = next((one.secrets[id_] for one in self.replicas if id_ in one.secrets), "")
+        secret = next(
+            (replica.secrets[id_] for replica in self.replicas if id_ in replica.secrets), ""
+        )
         call = Call(state, name, schema.row(args[: len(schema.types)]), id_, now, secret)
-        asked = (one.asked[id_].label for one in self.replicas if id_ in one.asked)
+        asked = (replica.asked[id_].label for replica in self.replicas if id_ in replica.asked)
         is_timer = call.operation.kind == "timer"
         call.caller = next((f"called at {label}" for label in asked), "due" if is_timer else "")
         return call
@@ -101,22 +103,24 @@ class ServiceTick(State):
     def calls(self) -> list[Call]:
         """The calls that this tick ran, or whose writes it applied."""
         later = self.recorded.timeline.ticks[self.recorded.index + 1 : self.recorded.index + 2]
-        changed = {name for one in later for name in (*one.record.added, *one.record.removed)}
+        changed = {name for tick in later for name in (*tick.record.added, *tick.record.removed)}
         if changed.isdisjoint(_MARKS) and changed.isdisjoint(self.rules.schemas):
             return []
         replica = self.replica
         calls = []
         times: list[Any] = self.protocol(part(SERVING, "logged.now"))
         rows: list[Any] = self.protocol(part(SERVING, "running_call"))
-        for (row_1_,) in rows:
-            id_, name, args, *_ = row_1_
+        for (fields,) in rows:
+            id_, name, args, *_ = fields
             if name in self.rules.operations:
                 calls.append(replica.call(self, name, args, id_, times[0][0]))
         has_free_calls = _ADMITTED in self.recorded.rules.schemas
         admitted: list[Any] = self.protocol(_ADMITTED) if has_free_calls else []
-        for (row_1_,) in admitted:
-            pending = records.Pending(*row_1_)
-            asked = [one.asked[pending.id] for one in replica.replicas if pending.id in one.asked]
+        for (fields,) in admitted:
+            pending = records.Pending(*fields)
+            asked = [
+                peer.asked[pending.id] for peer in replica.replicas if pending.id in peer.asked
+            ]
             for call in asked[:1]:
                 calls.append(replica.call(self, call.name, call.args, pending.id, pending.time))
         return calls
@@ -124,10 +128,10 @@ class ServiceTick(State):
     def _writers(self, name: str, *operators: Any) -> list[Writer]:
         rules = self.rules.writers(name, *operators)
         return [
-            (call, one)
+            (call, matcher)
             for call in self.calls
-            for one in rules
-            if one in call.own and call.verdict is None
+            for matcher in rules
+            if matcher in call.own and call.verdict is None
         ]
 
     def since(self, name: str, row: Row) -> State:
@@ -173,8 +177,8 @@ class ServiceTick(State):
             yield from super().chances(name, states)
             return
         ran = [call for state in self.replica.ticks[: self.recorded.index] for call in state.calls]
-        for one in self.rules.writers(name, "<+", "<+-"):
-            yield one, [call for call in ran if one in call.own] or [self]
+        for matcher in self.rules.writers(name, "<+", "<+-"):
+            yield matcher, [call for call in ran if matcher in call.own] or [self]
 
     def losses(self, name: str, pattern: Pattern) -> Iterator[Loss]:
         if not self.source.has(name):

@@ -122,8 +122,8 @@ class State:
         """Yield the rows that facts and rules put into a collection, before lattices merge."""
         rows = (*(row for row, _ in self.stated(name)), *self.rules.rosters.get(name, ()))
         yield from (row for row in (*rows, *self.staged(name)) if fits(row, pattern))
-        for one in self.rules.writers(name, "<="):
-            derived = one.derive(self, one.matches(self, one.start(pattern)))
+        for matcher in self.rules.writers(name, "<="):
+            derived = matcher.derive(self, matcher.matches(self, matcher.start(pattern)))
             yield from (row for row, _ in derived if fits(row, pattern))
 
     # ---------------------------------------------------------------- overridden by recorded states
@@ -146,7 +146,7 @@ class State:
 
     def writers(self, name: str, row: Row) -> Iterable[Writer]:
         """Return the rules that may have put a row here."""
-        return [(self, one) for one in self.rules.writers(name, "<=")]
+        return [(self, matcher) for matcher in self.rules.writers(name, "<=")]
 
     def origin(self, name: str, row: Row) -> str:
         """Say where a row comes from, if no rule explains it."""
@@ -164,7 +164,7 @@ class State:
 
         `states` are those in which the row is wanted.  This state is the last of them.
         """
-        return [(one, states) for one in self.rules.writers(name, "<=", "<+", "<+-", "<~")]
+        return [(matcher, states) for matcher in self.rules.writers(name, "<=", "<+", "<+-", "<~")]
 
     def commands(self, row: Row) -> Iterator[tuple[State, str, Row]]:
         """Yield the rows by which nodes submitted the command in `row` to a protocol."""

@@ -95,6 +95,6 @@ def lines(roots: Iterable[Step], limit: int = LINES) -> list[Line]:
             remark = "see above" if step.children else ""
         else:
             shown.add(step)
-            stack += [(depth + 1, one, step.at or above) for one in reversed(step.children)]
+            stack += [(depth + 1, child, step.at or above) for child in reversed(step.children)]
         found.append(Line(depth, step, step.line(above, remark)))
     return found

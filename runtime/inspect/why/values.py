@@ -31,7 +31,7 @@ def written_value(node: ast.expr) -> Any:
         case ast.Name(name) if name in NAMES and not callable(NAMES[name]):
             return NAMES[name]
         case ast.Call(ast.Name(name), args, keywords) if name in _CALLABLE:
-            named = {str(one.arg): written_value(one.value) for one in keywords}
+            named = {str(keyword.arg): written_value(keyword.value) for keyword in keywords}
             return _CALLABLE[name](*map(written_value, args), **named)
         case ast.Constant() | ast.UnaryOp(operand=ast.Constant()):
             return ast.literal_eval(node)

@@ -73,10 +73,12 @@ def deciding(way: Way) -> Match | None:
         return None
     if not whole:
         matches = list(islice(matcher.matches(state, matcher.start(row, exactly=True)), MATCHES))
-    winners = [one for one in matches if same(matcher.value(state, arg.value, one), row[place])]
+    winners = [
+        match for match in matches if same(matcher.value(state, arg.value, match), row[place])
+    ]
     by = arg.by or arg.value
     best = min if arg.name == "argmin" else max
-    return best(winners, key=lambda one: order_key(matcher.value(state, by, one)), default=None)
+    return best(winners, key=lambda match: order_key(matcher.value(state, by, match)), default=None)
 
 
 class Ways:
@@ -122,7 +124,11 @@ class Ways:
                 if fact.key in self._chosen:
                     break
                 found[fact.key].append(way)
-                missing = {p.key: p for p in _premises(fact, way) if p.key not in self._chosen}
+                missing = {
+                    premise.key: premise
+                    for premise in _premises(fact, way)
+                    if premise.key not in self._chosen
+                }
                 keys = set(missing)
                 for key, premise in missing.items():
                     waiting.setdefault(key, []).append((fact, way, keys))
@@ -163,7 +169,9 @@ def _ways(fact: Fact) -> Iterator[Way]:
     # A view with a single rule gets all its rows from that rule, so its aggregates need not be
     # recomputed.
     sure = rules.kind(name) != "table" and len(rules.writers(name, "<=", "<+", "<~")) == 1
-    chains = any(getattr(one, "name", "") in ("Max", "Min") for one in rules.schemas[name].types)
+    chains = any(
+        getattr(type_, "name", "") in ("Max", "Min") for type_ in rules.schemas[name].types
+    )
     exactness_choices = (True, False) if chains else (False,)
     for exactly in exactness_choices:
         for there, matcher in state.writers(name, row):

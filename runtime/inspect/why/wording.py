@@ -18,7 +18,7 @@ def written_rule(matcher: Matcher) -> str:
     rule = matcher.rule
     program = matcher.rules.program
     text = rule.span.text
-    is_alone = sum(one.span == rule.span for one in program.rules) == 1
+    is_alone = sum(other.span == rule.span for other in program.rules) == 1
     if program.notation != "python" or rule.origin or not (text and is_alone) or "#" in text:
         return rule_text(rule)
     text = re.sub(r"(?<=\()\n\s*|,?\n\s*(?=\))", "", text.strip())
