@@ -161,7 +161,9 @@ class Numbers:
 
 def _readings(cell: str) -> dict[str, Decimal]:
     """Return the value of a cell for each decimal mark with which it is a valid number."""
-    if len(cell) > 400 or not all(c.isdecimal() or not c.isdigit() for c in cell):  # not 10²
+    if len(cell) > 400 or not all(
+        character.isdecimal() or not character.isdigit() for character in cell
+    ):  # not 10²
         return {}
     text = unicodedata.normalize("NFKC", cell).replace("\u2212", "-").strip()
     sign = ""
@@ -367,7 +369,7 @@ def typed_json(value: object, type_: ir.Type | None, times: Times | None = None)
             return tuple(map(typed_json, value, parts, repeat(times)))
         if kind in ("list", "object"):
             item = parts[0] if kind == "list" else ir.TupleOf(parts)
-            return tuple([typed_json(one, item, times) for one in value])
+            return tuple([typed_json(element, item, times) for element in value])
     return from_json(value)
 
 

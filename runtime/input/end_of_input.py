@@ -60,16 +60,16 @@ class EndInput:
 
 def end_inputs(program: ir.Program) -> tuple[EndInput, ...]:
     """Return the inputs that a program declares with `assume("ends", ...)`."""
-    declared = {c.name: c for c in program.collections}
+    declared = {collection.name: collection for collection in program.collections}
     inputs = []
     for assumption in program.assumptions:
         if assumption.kind == "ends":
             collection = declared[assumption.collection]
             columns = {column.name: column for column in collection.columns}
             inputs.append(EndInput(collection, tuple(columns[name] for name in assumption.key)))
-    for one in watermarks(program):
-        collection = declared[one.input]
-        inputs.append(EndInput(collection, (collection.columns[one.place],), one))
+    for watermark in watermarks(program):
+        collection = declared[watermark.input]
+        inputs.append(EndInput(collection, (collection.columns[watermark.place],), watermark))
     return tuple(inputs)
 
 
@@ -105,10 +105,10 @@ class EndOfInput:
     def __post_init__(self) -> None:
         self._end_inputs = {node: end_inputs(program) for node, program in self.programs.items()}
         self._columns = {
-            (node, c.name): [column.name for column in c.columns]
+            (node, collection.name): [column.name for column in collection.columns]
             for node, program in self.programs.items()
-            for c in program.collections
-            if c.kind == "input"
+            for collection in program.collections
+            if collection.kind == "input"
         }
 
     def record(self, node: str, collection: str, rows: Iterable[Sequence[object]]) -> None:

@@ -58,23 +58,25 @@ class Jumps:
     def __init__(self, bound: float, reached: Any = None, held: Iterable[Any] = ()) -> None:
         self._bound = bound
         self.reached = reached
-        self.held = [Held(*one) for one in held]
+        self.held = [Held(*item) for item in held]
 
     def take(self, time: Any, item: Any) -> Iterator[tuple[Held, bool]]:
         """Take the next row.  Yield each row that is decided now, and whether it is plausible."""
         if self._is_near(time):
             yield self._passing(Held(time, item))
             waiting, self.held = self.held, []
-            for one in waiting:
-                if one.time <= self.reached:
-                    yield one, True
-                elif (one := one._replace(behind=one.behind + 1)).behind >= WITNESSES:
-                    yield one, False
+            for held_row in waiting:
+                if held_row.time <= self.reached:
+                    yield held_row, True
+                elif (
+                    held_row := held_row._replace(behind=held_row.behind + 1)
+                ).behind >= WITNESSES:
+                    yield held_row, False
                 else:
-                    self.held.append(one)
+                    self.held.append(held_row)
             return
         self.held.append(Held(time, item))
-        in_a_row = [one.time for one in self.held if not one.behind]
+        in_a_row = [held_row.time for held_row in self.held if not held_row.behind]
         if len(in_a_row) > (1 if self.reached is None else FOLLOWERS):
             yield from self.go_on_from(min(in_a_row))
 
@@ -83,16 +85,16 @@ class Jumps:
         waiting = self.held
         self.held = []
         self.reached = time
-        for one in waiting:
-            if self._is_near(one.time):
-                yield self._passing(one)
+        for held_row in waiting:
+            if self._is_near(held_row.time):
+                yield self._passing(held_row)
             else:
-                self.held.append(one)
+                self.held.append(held_row)
 
     def end(self) -> Iterator[tuple[Held, bool]]:
         """Decide the held rows, because no more come.  One passes unless a later row was behind."""
         waiting, self.held = self.held, []
-        yield from ((one, not one.behind) for one in waiting)
+        yield from ((held_row, not held_row.behind) for held_row in waiting)
 
     def _is_near(self, time: Any) -> bool:
         if self.reached is None:
@@ -101,6 +103,6 @@ class Jumps:
             return True
         return bool(time - self.reached <= span_like(time, self._bound))
 
-    def _passing(self, one: Held) -> tuple[Held, bool]:
-        self.reached = one.time if self.reached is None else max(self.reached, one.time)
-        return one, True
+    def _passing(self, held_row: Held) -> tuple[Held, bool]:
+        self.reached = held_row.time if self.reached is None else max(self.reached, held_row.time)
+        return held_row, True

@@ -117,21 +117,28 @@ def find_layout(head: Sequence[Line], form: str, names: Names, fits: Fits) -> La
         start = start + 1
         dialects = [Dialect(declared[1])]
     else:
-        dialects = [Dialect(one, one != "\t" or form == "csv") for one in _SEPARATORS]
-        dialects.sort(key=lambda one: form == "tsv" and one.quoting)
+        dialects = [
+            Dialect(separator, separator != "\t" or form == "csv") for separator in _SEPARATORS
+        ]
+        dialects.sort(key=lambda dialect: form == "tsv" and dialect.quoting)
         # TSV with quoting, in case the header is quoted.
         dialects += [Dialect("\t")] * (form != "csv")
-    tables = {one: [r for r in one.records(head) if not r.fault] for one in dialects}
+    tables = {
+        dialect: [record for record in dialect.records(head) if not record.fault]
+        for dialect in dialects
+    }
     named = [
         (names.hits(record.value), record, dialect)
         for dialect, records in tables.items()
         for record in records
     ]
     hits, header, dialect = min(
-        named, key=lambda one: (-one[0], one[1].line), default=(0, Record(start), dialects[0])
+        named,
+        key=lambda candidate: (-candidate[0], candidate[1].line),
+        default=(0, Record(start), dialects[0]),
     )
     above = [record for record in tables[dialect] if record.line < header.line]
-    rows = [one for one in above if all(one.value) and fits(one.value, dialect)]
+    rows = [record for record in above if all(record.value) and fits(record.value, dialect)]
     if hits == len(names.names) or (hits > 1 and names.suffice(header.value)):
         if not rows:
             return Layout(dialect, header.line, True, above[0].line if above else 0)
@@ -152,7 +159,9 @@ def _is_data(
     line: Record, records: Sequence[Record], dialect: Dialect, names: Names, fits: Fits
 ) -> bool:
     """Return whether a line that names only some columns is a row of data, and not a header."""
-    cells: Sequence[str] = next((one.value for one in records if one.line == line.line), [])
+    cells: Sequence[str] = next(
+        (record.value for record in records if record.line == line.line), []
+    )
     if not fits(cells, dialect):
         return False
     numbers = any(not any(map(str.isalpha, cell)) for cell in cells if cell)
@@ -171,18 +180,18 @@ def _without_header(
     for dialect, records in tables.items():
         separator = dialect.separator
         if dialects.setdefault(separator, dialect) is dialect:
-            wide = [one.value for one in records if len(one.value) >= width]
+            wide = [record.value for record in records if len(record.value) >= width]
             in_prose = all(f"{separator} " in line for _, line in head if separator in line)
-            scores[separator] = (sum(fits(one, dialect) for one in wide), len(wide), not in_prose)
+            scores[separator] = (sum(fits(cell, dialect) for cell in wide), len(wide), not in_prose)
     best = [separator for separator, score in scores.items() if score == max(scores.values())]
     if not scores[best[0]][1]:
         return usual
     if len(best) > 1 and best[1] != "|" and form != "tsv" and scores[best[0]][0]:
-        one, other = (_SEPARATORS[separator] for separator in best[:2])
+        first, second = (_SEPARATORS[separator] for separator in best[:2])
         raise Unclear(
             head[0][0],
-            f"{shortened(head[0][1].rstrip())} has {counted(width, 'cell')} between {one}, and "
-            f"also between {other}",
+            f"{shortened(head[0][1].rstrip())} has {counted(width, 'cell')} between {first}, and "
+            f"also between {second}",
             "add a first line that names the columns",
         )
     return dialects[best[0]]

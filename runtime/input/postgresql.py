@@ -61,8 +61,8 @@ def dump_batches(
             if names and has_header:
                 order = _header(reader, names)
                 width = len(cells)
-                for at, place_1_ in enumerate(order):
-                    if place_1_ == ABSENT:
+                for at, cell_index in enumerate(order):
+                    if cell_index == ABSENT:
                         parsers[at] = partial(_default, reader.columns[at])
                 continue
             if len(cells) != width:
@@ -159,7 +159,7 @@ def _parser(type_: ir.Type, times: Times) -> Callable[[Any], object]:
     if kind == "optional":
         return _parser(parts[0], times)
     if kind in ("list", "tuple"):
-        parse = partial(_sequence, type_, [_parser(one, times) for one in parts], times)
+        parse = partial(_sequence, type_, [_parser(part_type, times) for part_type in parts], times)
     elif isinstance(type_, ir.Plain) and type_.choices:
         spelled = dict(zip(type_.members, type_.choices, strict=False))
         spelled |= {str(choice): choice for choice in type_.choices}

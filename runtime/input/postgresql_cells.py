@@ -24,7 +24,7 @@ def postgresql_text(cell: Any, type_: ir.Type | None) -> str | None:
     if kind == "optional":
         return postgresql_text(cell, parts[0])
     if _is_array(type_):
-        return "{" + ",".join(_item(one, parts[0]) for one in cell) + "}"
+        return "{" + ",".join(_item(item, parts[0]) for item in cell) + "}"
     if kind == "plain" and name != "Any":
         if isinstance(cell, dict) and [*cell] == ["bytes"]:
             return f"\\x{cell['bytes']}"

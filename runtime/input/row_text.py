@@ -124,12 +124,13 @@ class RowReader:
         self.names = Names([column.name for column in columns], optional)
         self.conform = [_conforming(column, values) for column in columns]
         self.from_json = [
-            partial(typed_json, type_=one.nullable or one.type, times=self.times) for one in columns
+            partial(typed_json, type_=column.nullable or column.type, times=self.times)
+            for column in columns
         ]
         self._durations = [
             at
-            for at, one in enumerate(columns)
-            if for_table and ir.Plain("timedelta") in (one.type, *shape(one.type)[1])
+            for at, column in enumerate(columns)
+            if for_table and ir.Plain("timedelta") in (column.type, *shape(column.type)[1])
         ]
         self._noted: set[str] = set()
 
@@ -184,7 +185,12 @@ class RowReader:
 
     def bad(self, line: int, what: object) -> BadRow:
         """Return the error for a line."""
-        columns = listed([f"{c.name}: {type_text(c.nullable or c.type)}" for c in self.columns])
+        columns = listed(
+            [
+                f"{column.name}: {type_text(column.nullable or column.type)}"
+                for column in self.columns
+            ]
+        )
         why = Message.of(what)
         row = f"a row is {self._name}({columns})"
         return BadRow(f"{self._source}:{line}: {why.what}\n  {row}", cure=why.cure)
@@ -234,10 +240,10 @@ class RowReader:
             if not self._may_be_rows(value, form):
                 yield row
                 continue
-            rows = [self._json_row(line, one, f"item {at}: ") for at, one in enumerate(value, 1)]
-            all_fit = bool(rows) and not any(isinstance(one, BadRow) for one in rows)
+            rows = [self._json_row(line, item, f"item {at}: ") for at, item in enumerate(value, 1)]
+            all_fit = bool(rows) and not any(isinstance(parsed_row, BadRow) for parsed_row in rows)
             if isinstance(row, BadRow):
-                partly = any(not isinstance(one, BadRow) for one in rows)
+                partly = any(not isinstance(parsed_row, BadRow) for parsed_row in rows)
                 yield from rows if partly or len(value) != len(self.columns) else [row]
             elif all_fit and isinstance(value[0], dict):
                 yield from rows
@@ -297,10 +303,12 @@ class _Table:
         self._reader = reader
         self._dialect = dialect
         self._numbers = Numbers(dialect.separator)
-        self._parsers = [cell_parser(one, self._numbers, reader.times) for one in reader.columns]
+        self._parsers = [
+            cell_parser(column, self._numbers, reader.times) for column in reader.columns
+        ]
         self._order: Sequence[int] = range(len(reader.columns))
         self._least = len(reader.columns)
-        self._sums = {at: 0.0 for at, one in enumerate(reader.columns) if holds_numbers(one)}
+        self._sums = {at: 0.0 for at, column in enumerate(reader.columns) if holds_numbers(column)}
         self._count = 0
 
     def rows(
@@ -311,7 +319,9 @@ class _Table:
         quotes_all = layout.header and dict(head)[layout.start].startswith('"')
         marks = self._dialect.separator == "," and not quotes_all
         dialect = replace(self._dialect, quotes_mark_text=marks)
-        rest: Iterator[Line] = dropwhile(lambda one: one[0] < layout.start, lines)
+        rest: Iterator[Line] = dropwhile(
+            lambda numbered_line: numbered_line[0] < layout.start, lines
+        )
         if reader.for_table and not all(map(holds_numbers, reader.columns)):
             rest = self._noting_changes(rest)
         records = dialect.records(rest)
@@ -319,7 +329,9 @@ class _Table:
             self._header(next(records))
         if layout.titles:
             reader.note(layout.titles, f"skipped as a title: the header is in line {layout.start}")
-        for record in self._dialect.records(one for one in head if one[0] >= layout.start):
+        for record in self._dialect.records(
+            numbered_line for numbered_line in head if numbered_line[0] >= layout.start
+        ):
             if not record.fault and len(record.value) >= self._least:
                 for at in self._sums:
                     self._numbers.learn(record.value[self._order[at]])
@@ -359,7 +371,9 @@ class _Table:
             return []
         firsts = folded("\0".join(cells[self._order[0]])).split("\0")
         may_be_header = not self._reader.names.folded.isdisjoint(firsts)
-        has_quotes = not self._dialect.quoting and any('"' in "".join(one) for one in cells)
+        has_quotes = not self._dialect.quoting and any(
+            '"' in "".join(row_cells) for row_cells in cells
+        )
         short = [column for column in cells if min(map(len, column)) <= _LONGEST_TOTAL]
         lowered = "".join(map("".join, short)).casefold()
         words = {*chain(*short)} if any(stem in lowered for stem in _STEMS) else ()
@@ -462,7 +476,7 @@ class _Table:
         """Return a row.  Refuse it if it is the total of the rows above it."""
         cells = record.value
         row = self.row(cells)
-        if not self._dialect.quoting and any(c[:1] == '"' == c[1:][-1:] for c in cells):
+        if not self._dialect.quoting and any(cell[:1] == '"' == cell[1:][-1:] for cell in cells):
             self._reader.note(record.line, "quotes are text in TSV; in a `.csv` file they are not")
         if headed and self._sums:
             numbers: Any = row
@@ -500,7 +514,11 @@ def _head(lines: Iterator[str]) -> tuple[list[Line], Iterator[str]]:
 
 def _conforming(column: ir.Column, values: Values) -> Conform:
     conform = values.conform(column.nullable or column.type)
-    return conform if column.nullable is None else lambda v: None if v is None else conform(v)
+    return (
+        conform
+        if column.nullable is None
+        else lambda value: None if value is None else conform(value)
+    )
 
 
 def row_json(row: Row) -> list[object]:

@@ -70,7 +70,7 @@ class RecordReader:
             # A guess from earlier rows would depend on where the source has gone on.
             numbers = Numbers(self._dialect.separator)
             numbers.known = ".", "0.5"
-            self._parsers = [cell_parser(one, numbers, times) for one in columns]
+            self._parsers = [cell_parser(column, numbers, times) for column in columns]
 
     def rows(self, records: Sequence[Any]) -> tuple[list[Any], bool]:
         """Return for each record its row, or `Unreadable`, or None if it is a blank line.
@@ -93,7 +93,7 @@ class RecordReader:
 
         A column that the records lack gets their numbers.  `time` is the place of the time column.
         """
-        is_known = all(one.type in _NATIVE and not may_be_empty(one) for one in columns)
+        is_known = all(column.type in _NATIVE and not may_be_empty(column) for column in columns)
         if not (ENGINE and is_known) or (time is not None and _NATIVE[columns[time].type] != "int"):
             return None
         names = self._reader.names.names
@@ -106,7 +106,8 @@ class RecordReader:
             names = [""] * self._width
             separator = ord(self._dialect.separator)
         kinds = [
-            (_NATIVE[x.type], places[x.name]) if x.name in places else ("id", 0) for x in columns
+            (_NATIVE[column.type], places[column.name]) if column.name in places else ("id", 0)
+            for column in columns
         ]
         return _engine.Lines(kinds, names, separator, time)
 
@@ -147,7 +148,10 @@ class RecordReader:
         if _has_padding(text, separator):
             cells = [*map(str.strip, cells, repeat(_PADDING))]
         columns = (cells[place::width] for place in self._order)
-        return [self._csv_column(at, one, text.isascii()) for at, one in enumerate(columns)]
+        return [
+            self._csv_column(at, column_cells, text.isascii())
+            for at, column_cells in enumerate(columns)
+        ]
 
     def _csv_column(self, at: int, cells: Sequence[str], is_ascii: bool) -> Sequence[Any]:
         column = self._columns[at]
@@ -202,7 +206,7 @@ def _has_padding(text: str, separator: str) -> bool:
     """Return whether some of the cells in a text may begin or end with a space."""
     if text != text.strip(_PADDING) or f" {separator}" in text or f"{separator} " in text:
         return True
-    return any(one in text for one in _PADDING if one not in (" ", separator))
+    return any(padding in text for padding in _PADDING if padding not in (" ", separator))
 
 
 def _integers(cells: Sequence[str]) -> list[int]:
