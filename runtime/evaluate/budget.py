@@ -45,18 +45,20 @@ class Budget(NamedTuple):
 
 def budget_of(program: ir.Program) -> Budget | None:
     """Return the budget of a compiled service, or None for any other program."""
-    given = next((one.rows[0][0] for one in program.facts if one.collection == BUDGET), None)
+    given = next((facts.rows[0][0] for facts in program.facts if facts.collection == BUDGET), None)
     if not isinstance(given, int):
         return None
-    collections = {one.name: one for one in program.collections}
+    collections = {collection.name: collection for collection in program.collections}
     metered = (name for name in collections if name.startswith(METERED) and not holds_matches(name))
     tables = (
-        one.name
-        for one in program.collections
-        if one.kind == "table" and one.durable and not one.name.startswith(f"{SERVING}.")
+        collection.name
+        for collection in program.collections
+        if collection.kind == "table"
+        and collection.durable
+        and not collection.name.startswith(f"{SERVING}.")
     )
     rankings = {
-        row[0] for one in program.facts if one.collection == FIRST_RANKS for row in one.rows
+        row[0] for facts in program.facts if facts.collection == FIRST_RANKS for row in facts.rows
     }
     known = cuts_of(program, collections) if rankings else {}
     cuts = {

@@ -100,7 +100,9 @@ def referring(packed: bytes, long: Mapping[int, tuple[int, bytes]]) -> bytes:
 
 def referred_to(*packed: Mapping[str, bytes]) -> dict[int, tuple[int, bytes]]:
     """Return the long values of some changes by serial number: the form of each, and its bytes."""
-    referring = (rows for one in packed for rows in one.values() if type(rows) is _Referring)
+    referring = (
+        rows for changes in packed for rows in changes.values() if type(rows) is _Referring
+    )
     return {serial: value for rows in referring for serial, value in rows.long.items()}
 
 
@@ -124,8 +126,8 @@ def join_changes(*packed: Mapping[str, bytes], known: Container[int] = ()) -> by
     for serial, (form, value) in referred_to(*packed).items():
         if serial not in known:
             parts += (_DEFINITION.pack(_DEFINES, serial, form, len(value)), value)
-    for one in packed:
-        for name, rows in one.items():
+    for changes in packed:
+        for name, rows in changes.items():
             parts += (_packed_name(name), rows)
     return b"".join(parts)
 
@@ -179,8 +181,11 @@ def added_rows(packed: bytes) -> Iterator[tuple[Any, bytes]]:
             unpacker.skip()
         row = _ADDS_ONE + packed[start : unpacker.tell()]
         if long and len(row) < len(packed):
-            serials = (_REFERENCE.unpack(one)[0] for one in _REFERENCES.findall(row))
-            yield first, referring(row, {one: long[one] for one in serials if one in long})
+            serials = (_REFERENCE.unpack(reference)[0] for reference in _REFERENCES.findall(row))
+            yield (
+                first,
+                referring(row, {serial: long[serial] for serial in serials if serial in long}),
+            )
         else:
             yield first, packed if long else row
 

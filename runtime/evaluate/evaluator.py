@@ -153,7 +153,9 @@ class LeftOut:
     def recent(self) -> dict[str, TickFailed]:
         """Return the failures that still occur, by timer or task."""
         now = time.monotonic()
-        return {name: one for name, (when, one) in self._last.items() if now - when < RECENT}
+        return {
+            name: failure for name, (when, failure) in self._last.items() if now - when < RECENT
+        }
 
 
 class RowRefused(ValueError):
@@ -227,7 +229,7 @@ def parts_of(rows: Iterable[Row]) -> list[tuple[Iterable[Row], Held | None]]:
 
     Rows may lack both attributes.
     """
-    return [(one, getattr(one, "held", None)) for one in getattr(rows, "parts", [rows])]
+    return [(part, getattr(part, "held", None)) for part in getattr(rows, "parts", [rows])]
 
 
 class Evaluator(Protocol):

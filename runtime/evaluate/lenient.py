@@ -19,11 +19,13 @@ LENIENT = "-lenient "
 @once_per_program
 def lenient_rules(program: ir.Program) -> frozenset[str]:
     """Return the names of the lenient rules.  No node of a `Program` has any."""
-    rules = [one for one in program.rules if one.head == DUE_ROWS or one.head.startswith(SCANNING)]
+    rules = [
+        rule for rule in program.rules if rule.head == DUE_ROWS or rule.head.startswith(SCANNING)
+    ]
     # The `wanted*` rules compute which stored rows another rule reads.  They may always skip a
     # match, because the reading rule fails on the same match and so never needs those rows.
-    found = [one for one in rules if one.head.rpartition(".")[2].startswith("wanted")]
-    found += (one for one in program.rules if one.name.startswith(LENIENT))
+    found = [rule for rule in rules if rule.head.rpartition(".")[2].startswith("wanted")]
+    found += (rule for rule in program.rules if rule.name.startswith(LENIENT))
     heads = [DUE_ROWS] if program.service else []
     for head in heads:
         for rule in rules:
@@ -31,6 +33,6 @@ def lenient_rules(program: ir.Program) -> frozenset[str]:
                 continue
             if not any(isinstance(arg, ir.Aggregate) for arg in rule.args):
                 found.append(rule)
-                read = (one.collection for one in filter(is_positive, rule.body))
+                read = (atom.collection for atom in filter(is_positive, rule.body))
                 heads += [name for name in dict.fromkeys(read) if name not in heads]
     return frozenset(rule.name for rule in found)

@@ -90,7 +90,7 @@ class FunctionWatch:
         for fault in self.faults:
             if (fault.name, fault.args) == (name, args):
                 raise Unfinished(fault.message)
-        if self.faults and any(one.cause is Cause.RESTART for one in self.faults):
+        if self.faults and any(fault.cause is Cause.RESTART for fault in self.faults):
             raise self.note(name, args, Cause.UNTRIED, "waits for a call that may never end")
         mark = _mark(name, args)
         began = time.monotonic()
@@ -114,7 +114,7 @@ class FunctionWatch:
         name = f"join {rule}"
         self.has_called = True
         mark = self._note[_RUNNING] = _mark(name, ())
-        known = next((one for one in self.faults if one.name == name), None)
+        known = next((fault for fault in self.faults if fault.name == name), None)
         share = AGAIN if known or mark == self._suspect else 1.0
         if not self.interrupts or seconds < share * self.seconds:
             return ""
@@ -156,12 +156,12 @@ class FunctionWatch:
 
     def cause_of(self, message: str) -> Cause | None:
         """Return the cause of the fault that has made a tick fail with this message, if any."""
-        return next((one.cause for one in self.faults if one.message in message), None)
+        return next((fault.cause for fault in self.faults if fault.message in message), None)
 
     def let_run(self) -> None:
         """Stop interrupting for the rest of this tick, and forget the earlier interruptions."""
         self.interrupts = False
-        self.faults = [one for one in self.faults if one.cause is Cause.ERROR]
+        self.faults = [fault for fault in self.faults if fault.cause is Cause.ERROR]
 
     def forget_hung_call(self) -> None:
         """Forget the call that did not finish, so that it runs again like any other."""
@@ -182,5 +182,5 @@ def _mark(name: str, args: tuple[Any, ...]) -> int:
     For a tuple or a set, only its length counts.  That is quick, and the order of a set differs
     between processes.
     """
-    sizes = [len(one) if isinstance(one, (tuple, frozenset)) else one for one in args]
+    sizes = [len(arg) if isinstance(arg, (tuple, frozenset)) else arg for arg in args]
     return crc32(f"{name}{sizes}".encode(errors="replace")) or 1

@@ -50,7 +50,11 @@ class Hooks:
         self.schemas = schemas
         self.left_out = LeftOut()
         self._rules = program.rules
-        self._wires = {c.wire or c.name: c.name for c in program.collections if c.kind == "channel"}
+        self._wires = {
+            collection.wire or collection.name: collection.name
+            for collection in program.collections
+            if collection.kind == "channel"
+        }
         self._spans = {rule.name: rule.span for rule in program.rules}
         self._node = node
         self._seed = seed
@@ -85,7 +89,7 @@ class Hooks:
     def failed(self, rule: str, rows: Sequence[Arrival], message: str, cause: str) -> TickFailed:
         """Return the exception for a failed tick, with the source line of its rule."""
         rule = rule.removeprefix(PART_OF)
-        rows = [one for one in rows if not one[0].startswith(PART_OF)]
+        rows = [named_row for named_row in rows if not named_row[0].startswith(PART_OF)]
         named = [self._spans[name] for name in rule.split(", ") if name in self._spans]
         return TickFailed(rule, rows, message, named[-1] if named else None, cause)
 
@@ -148,7 +152,10 @@ class NativeEvaluator:
         self.engine = _engine.Node(
             read,
             node,
-            [partial(self.stopwatch.run, f) if n in timed else f for n, f in enumerate(functions)],
+            [
+                partial(self.stopwatch.run, function) if index in timed else function
+                for index, function in enumerate(functions)
+            ],
             callbacks.merges,
             callbacks.misfit_text,
             hooks.priority,
@@ -177,7 +184,7 @@ class NativeEvaluator:
 
     def fired(self) -> frozenset[str]:
         """Return the names of the rules that have derived something since this node was made."""
-        return frozenset(self.engine.fired()).intersection(r.name for r in self.program.rules)
+        return frozenset(self.engine.fired()).intersection(rule.name for rule in self.program.rules)
 
     def visited(self) -> Counter[str]:
         """Return for each rule how many rows it has read since this node was made."""

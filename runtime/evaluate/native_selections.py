@@ -36,10 +36,12 @@ class NativeSelections:
         name, tests, limit = selection
         if name.startswith(SIZE):
             return iter([[(self._engine.count(name.removeprefix(SIZE)),)]])
-        plain = [one for one in tests if one.op != AMONG]
-        if not (sets := [one for one in tests if one.op == AMONG]):
+        plain = [comparison for comparison in tests if comparison.op != AMONG]
+        if not (sets := [comparison for comparison in tests if comparison.op == AMONG]):
             return self._copied(name, plain, limit)
-        parts = self._by_values(name, plain, min(sets, key=lambda one: len(_values(one))))
+        parts = self._by_values(
+            name, plain, min(sets, key=lambda comparison: len(_values(comparison)))
+        )
         return _passing(parts, sets)
 
     def _by_values(self, name: str, tests: list[Comparison], among: Comparison) -> list[Steps]:

@@ -150,7 +150,7 @@ def cost_notes(source: Loaded) -> tuple[CostNote, ...]:
 
 def notes_on(program: ir.Program, externals: Externals | None) -> tuple[CostNote, ...]:
     """Return the notes on a program, or on a service as it was written, the likely ones first."""
-    inserted = {one.name for one in program.collections if one.inserted_by}
+    inserted = {collection.name for collection in program.collections if collection.inserted_by}
     own = [rule for rule in program.rules if _is_own(rule, program, inserted)]
     if not own or externals is None or program.notation == "dedalus":
         return ()
@@ -172,7 +172,7 @@ def rules_that_run(source: Compiled) -> Compiled:
 
 def _is_own(rule: ir.Rule, program: ir.Program, inserted: set[str]) -> bool:
     """Return whether a rule is not from the library, and not written or changed by `coordinate`."""
-    names = (rule.head, *(one.collection for one in atoms_of(rule)))
+    names = (rule.head, *(atom.collection for atom in atoms_of(rule)))
     if rule.origin.startswith("coordination") or not inserted.isdisjoint(names):
         return False
     is_example = rule.span.file == program.span.file and not rule.span.protocols
@@ -186,16 +186,16 @@ def _alone(program: ir.Program, rules: Sequence[ir.Rule], tables: Tables) -> ir.
     """
     derived = {rule.head for rule in rules}
     events = ephemeral_collections(program)
-    used = derived.union(one.collection for rule in rules for one in atoms_of(rule))
+    used = derived.union(atom.collection for rule in rules for atom in atoms_of(rule))
     given = {rule.head for rule in program.rules} - derived
     collections = []
-    for one in program.collections:
-        if one.name not in used and one.kind != "roster":
+    for collection in program.collections:
+        if collection.name not in used and collection.kind != "roster":
             continue
-        if one.name in given and one.kind not in ("table", "channel"):
-            one = replace(one, kind="input" if one.name in events else "table")
-            tables.shrinking.add(one.name)
-        collections.append(one)
+        if collection.name in given and collection.kind not in ("table", "channel"):
+            collection = replace(collection, kind="input" if collection.name in events else "table")
+            tables.shrinking.add(collection.name)
+        collections.append(collection)
     return replace(program, collections=tuple(collections), rules=tuple(rules), facts=())
 
 
@@ -206,31 +206,33 @@ class _Notes:
         self._plan, callbacks = plan(made.program, made.externals, {})
         self._sizes = Sizes(self._plan, tables, callbacks.untyped)
         self._rules = {rule.name: rule for rule in made.program.rules}
-        self._kinds = {one.name: one.kind for one in made.program.collections}
+        self._kinds = {collection.name: collection.kind for collection in made.program.collections}
         self._events = ephemeral_collections(made.program)
-        self._read = {one.collection for rule in self._rules.values() for one in atoms_of(rule)}
+        self._read = {atom.collection for rule in self._rules.values() for atom in atoms_of(rule)}
         self._own: dict[object, ir.Rule] = {}
-        for rule in sorted(own, key=lambda one: bool(one.origin)):
+        for rule in sorted(own, key=lambda rule: bool(rule.origin)):
             self._own.setdefault(_place(rule), rule)
 
     def notes(self) -> tuple[CostNote, ...]:
         """Return at most one note for each statement of the source."""
         found = [*wastes(self._sizes, self)]
-        needed = {self._identity(one) for one in found if one.is_needed}
+        needed = {self._identity(waste) for waste in found if waste.is_needed}
         notes: dict[object, list[CostNote]] = {}
-        usual = (one for one in found if not self._is_for_a_failure(one))
-        wasted = (one for one in usual if self._identity(one) not in needed)
+        usual = (waste for waste in found if not self._is_for_a_failure(waste))
+        wasted = (waste for waste in usual if self._identity(waste) not in needed)
         for waste in sorted(wasted, key=self._rank):
             if (rule := self._own.get(place := _place(self._rule_of(waste)))) is not None:
                 notes.setdefault(place, []).append(self._note(waste, rule))
         best = (
             replace(
-                max(some, key=lambda one: one.is_likely),
-                operations=tuple(dict.fromkeys(name for one in some for name in one.operations)),
+                max(alike_notes, key=lambda note: note.is_likely),
+                operations=tuple(
+                    dict.fromkeys(name for note in alike_notes for name in note.operations)
+                ),
             )
-            for some in notes.values()
+            for alike_notes in notes.values()
         )
-        return likely_first(sorted(best, key=lambda one: (one.span.file, one.span.line)))
+        return likely_first(sorted(best, key=lambda note: (note.span.file, note.span.line)))
 
     def _is_for_a_failure(self, waste: Waste) -> bool:
         """Return whether rows are read only to find out why a kept sum has failed."""
@@ -254,7 +256,7 @@ class _Notes:
         return min(rules, key=self._reads_an_event, default=ir.Rule("", "", (), "<=", ()))
 
     def _reads_an_event(self, rule: ir.Rule) -> bool:
-        return any(one.collection in self._events for one in filter(is_positive, rule.body))
+        return any(atom.collection in self._events for atom in filter(is_positive, rule.body))
 
     def is_result(self, relation: int) -> bool:
         name = self._plan.relations[relation].name
@@ -282,15 +284,15 @@ class _Notes:
 
     def _event_of(self, rule: ir.Rule) -> str:
         """Return an input, a channel or a timer that makes a rule run, or "" if there is none."""
-        names = [one.collection for one in filter(is_positive, rule.body)]
+        names = [atom.collection for atom in filter(is_positive, rule.body)]
         for name in names:
             if name not in self._events:
                 continue
             if self._kinds[name] in SOURCES:
                 return name
-            rules = (one for one in self._rules.values() if one.head == name)
-            read = (atom.collection for one in rules for atom in filter(is_positive, one.body))
-            names += [one for one in dict.fromkeys(read) if one not in names]
+            rules = (maker for maker in self._rules.values() if maker.head == name)
+            read = (atom.collection for maker in rules for atom in filter(is_positive, maker.body))
+            names += [read_name for read_name in dict.fromkeys(read) if read_name not in names]
         return ""
 
     def _when(self, waste: Waste) -> str:
@@ -335,7 +337,7 @@ class _Notes:
         if step.order is not None and step.order.equal:
             return "all rows of {table} with one computed value"
         if step.order is not None:
-            by = "".join(f" by {one.name}" for one in columns[step.order.column :][:1])
+            by = "".join(f" by {column.name}" for column in columns[step.order.column :][:1])
             return f"{{table}} in order{by}" if waste.stops else f"a range of {{table}}{by}"
         if not step.columns:
             return "all rows of {table}"
@@ -368,9 +370,9 @@ def _seeks_an_end(rule: RulePlan, step: AtomStep) -> bool:
         return False
     ordered = [value for column, value in cells(step) if column == step.order.column]
     return all(
-        one.name in ("min", "max", "argmin", "argmax")
-        and rule.args[one.by if one.name.startswith("arg") else one.value].value in ordered
-        for one in rule.aggregate.columns
+        column.name in ("min", "max", "argmin", "argmax")
+        and rule.args[column.by if column.name.startswith("arg") else column.value].value in ordered
+        for column in rule.aggregate.columns
     )
 
 
@@ -389,7 +391,11 @@ class _OfService(_Notes):
     def _split(self, name: str) -> tuple[str, str]:
         """Return the operation that a compiled collection belongs to, and the rest of its name."""
         for path in filter(name.startswith, (*METERED, TIMED, SCANNING)):
-            owners = (one for one in self._service.operations if name.startswith(f"{path}{one}."))
+            owners = (
+                operation
+                for operation in self._service.operations
+                if name.startswith(f"{path}{operation}.")
+            )
             owner = max(owners, key=len)
             rest = name.removeprefix(f"{path}{owner}.")
             is_declared = rest in self._service.collections  # further copies have a number
@@ -440,7 +446,9 @@ class _OfService(_Notes):
             name: map(service.write_of, service.rules_of(name)) for name in service.operations
         }
         return tuple(
-            name for name, some in writes.items() if any(one and one[0] in changed for one in some)
+            name
+            for name, rule_writes in writes.items()
+            if any(write and write[0] in changed for write in rule_writes)
         )
 
     def _head(self, rule: ir.Rule) -> str:
@@ -501,9 +509,11 @@ class _OfService(_Notes):
         is_after = self._reads(self._rule_of(waste).head, AFTER)
         if not is_after or rule is None:
             return False
-        rules = (one for some in self._service.views.values() for one in some)
-        totals = [one.head for one in rules if mentions(one, ir.Aggregate)]
-        return any(one.head == rule.head for one in self._service.rules_below(totals))
+        rules = (
+            view_rule for view_rules in self._service.views.values() for view_rule in view_rules
+        )
+        totals = [view_rule.head for view_rule in rules if mentions(view_rule, ir.Aggregate)]
+        return any(other.head == rule.head for other in self._service.rules_below(totals))
 
     def _fix(self, waste: Waste, reason: str) -> str:
         if reason == "aggregate" and waste.rule.each_tick:

@@ -50,32 +50,34 @@ class Tables(NamedTuple):
 
 def tables_of(program: ir.Program) -> Tables:
     """Return what the declarations and the rules of a program say about its collections."""
-    writing: dict[str, list[ir.Rule]] = {one.name: [] for one in program.collections}
+    writing: dict[str, list[ir.Rule]] = {collection.name: [] for collection in program.collections}
     for rule in program.rules:
         writing[rule.head].append(rule)
-    columns = {one.name: one.columns for one in program.collections}
+    columns = {collection.name: collection.columns for collection in program.collections}
     found = Tables(columns, set(), set(), set(), set(), set())
-    for one in program.collections:
+    for collection in program.collections:
         # An operator can load rows into any table of a service.
-        is_open = one.kind == "table" and program.service is not None
-        puts = [rule for rule in writing[one.name] if rule.op != "<-"]
-        is_stated = one.kind in ("table", "const", "roster") and not (puts or is_open)
+        is_open = collection.kind == "table" and program.service is not None
+        puts = [rule for rule in writing[collection.name] if rule.op != "<-"]
+        is_stated = collection.kind in ("table", "const", "roster") and not (puts or is_open)
         if is_stated:
-            found.fixed.add(one.name)
-        if is_open or any(rule.op in ("<-", "<+-") for rule in writing[one.name]):
-            found.shrinking.add(one.name)
-        drops = (_causes(rule) for rule in writing[one.name] if rule.op == "<-")
+            found.fixed.add(collection.name)
+        if is_open or any(rule.op in ("<-", "<+-") for rule in writing[collection.name]):
+            found.shrinking.add(collection.name)
+        drops = (_causes(rule) for rule in writing[collection.name] if rule.op == "<-")
         dropping = set[str]().union(*drops)
         if any(rule.op == "<+-" or _causes(rule) & dropping for rule in puts):
-            found.updated.add(one.name)
-        is_register = one.kind == "table" and _is_register(writing[one.name])
-        for place, column in enumerate(one.columns):
-            values = [rule.args[place] for rule in puts] if one.kind == "table" else []
-            is_constant = bool(values) and all(isinstance(v, (ir.Const, ir.Here)) for v in values)
+            found.updated.add(collection.name)
+        is_register = collection.kind == "table" and _is_register(writing[collection.name])
+        for place, column in enumerate(collection.columns):
+            values = [rule.args[place] for rule in puts] if collection.kind == "table" else []
+            is_constant = bool(values) and all(
+                isinstance(arg, (ir.Const, ir.Here)) for arg in values
+            )
             if is_constant or is_register or _has_few_values(column.type):
-                found.narrow.add((one.name, place))
-        if one.kind == "invariant" and program.service is not None:
-            found.references.update(filter(None, map(_reference, writing[one.name])))
+                found.narrow.add((collection.name, place))
+        if collection.kind == "invariant" and program.service is not None:
+            found.references.update(filter(None, map(_reference, writing[collection.name])))
     return found
 
 
@@ -89,33 +91,35 @@ def _has_few_values(type_: ir.Type) -> bool:
 
 def _causes(rule: ir.Rule) -> set[str]:
     """Return the collections that a rule joins, apart from its own head."""
-    return {one.collection for one in filter(is_positive, rule.body)} - {rule.head}
+    return {atom.collection for atom in filter(is_positive, rule.body)} - {rule.head}
 
 
 def _is_register(rules: Sequence[ir.Rule]) -> bool:
     """Return whether each event that adds a row to a table also deletes all its older rows."""
 
     def clears(rule: ir.Rule) -> bool:
-        old = [one for one in atoms_of(rule) if one.collection == rule.head]
-        others = (variables_of(one) for one in atoms_of(rule) if one.collection != rule.head)
+        old = [atom for atom in atoms_of(rule) if atom.collection == rule.head]
+        others = (variables_of(atom) for atom in atoms_of(rule) if atom.collection != rule.head)
         is_whole = bool(old) and all(isinstance(arg, ir.Var) for arg in old[0].args)
         return rule.op == "<-" and is_whole and not variables_of(old[0]) & {*()}.union(*others)
 
     clearing = [_causes(rule) for rule in rules if clears(rule) and not _filters(rule)]
     puts = [_causes(rule) for rule in rules if rule.op != "<-"]
-    return bool(puts) and all(any(one and one <= put for one in clearing) for put in puts)
+    return bool(puts) and all(
+        any(condition and condition <= put for condition in clearing) for put in puts
+    )
 
 
 def _filters(rule: ir.Rule) -> bool:
-    return any(isinstance(one, ir.Condition) for one in rule.body)
+    return any(isinstance(literal, ir.Condition) for literal in rule.body)
 
 
 def _reference(rule: ir.Rule) -> tuple[str, str, tuple[tuple[int, int], ...]] | None:
     """Return the reference that the rule of an invariant states, as `Tables` has them; or None."""
-    tests = [one.test for one in rule.body if isinstance(one, ir.Condition)]
-    if not all(isinstance(one, ir.Binary) and one.right == ir.Const(None) for one in tests):
+    tests = [literal.test for literal in rule.body if isinstance(literal, ir.Condition)]
+    if not all(isinstance(test, ir.Binary) and test.right == ir.Const(None) for test in tests):
         return None
-    match sorted(atoms_of(rule), key=lambda one: one.negated):
+    match sorted(atoms_of(rule), key=lambda body_atom: body_atom.negated):
         case [ir.Atom(child, row, False) as atom, ir.Atom(parent, key, True)]:
             named = [(place, arg) for place, arg in enumerate(key) if arg != ir.Wild()]
             if all(arg in row for _, arg in named) and not mentions(atom, ir.Const):
@@ -152,9 +156,9 @@ def revealed(value: Data, known: set[int]) -> set[int]:
         case ("tuple", items):
             return set[int]().union(*(revealed(item, known) for item in items))
         case ("binary", "+" | "-" | "*", left, right):
-            for one, other in ((left, right), (right, left)):
-                if registers(other) <= known:
-                    return revealed(one, known)
+            for side, other_side in ((left, right), (right, left)):
+                if registers(other_side) <= known:
+                    return revealed(side, known)
     return set()
 
 
@@ -204,8 +208,10 @@ class Sizes:
         for stratum in plan.strata:
             for number in stratum.rules:
                 self.filling.setdefault(plan.rules[number].head, []).append(plan.rules[number])
-        self._stated = {one.relation for one in plan.facts if not one.table}
-        self._stated &= {n for n, one in enumerate(plan.relations) if one.kind == "base"}
+        self._stated = {facts.relation for facts in plan.facts if not facts.table}
+        self._stated &= {
+            index for index, relation in enumerate(plan.relations) if relation.kind == "base"
+        }
         self._few: dict[tuple[int, frozenset[int]], bool] = {}
         self._below = cache(self._all_below)
 
@@ -220,45 +226,54 @@ class Sizes:
     def _all_below(self, relation: int) -> list[int]:
         """Return a relation, and those that it follows from tick to tick."""
         found = [relation]
-        for one in found:
-            rules = self.filling.get(one, ()) if self.plan.relations[one].kind == "view" else ()
+        for source in found:
+            rules = (
+                self.filling.get(source, ()) if self.plan.relations[source].kind == "view" else ()
+            )
             found += {delta.relation for rule in rules for delta in rule.deltas} - {*found}
         return found
 
     def changes(self, relation: int) -> bool:
         """Return whether the rows of a relation can change while a node runs."""
-        sources = (one for one in self._below(relation) if self.plan.relations[one].kind != "view")
+        sources = (
+            source for source in self._below(relation) if self.plan.relations[source].kind != "view"
+        )
         return not all(map(self._is_fixed, sources))
 
     def loses(self, rule: RulePlan) -> bool:
         """Return whether a maintained rule can lose a match."""
-        below = {one for delta in rule.deltas for one in self._below(delta.relation)}
+        below = {source for delta in rule.deltas for source in self._below(delta.relation)}
         for relation in below:
             spec = self.plan.relations[relation]
             is_table = spec.kind == "table"
             if is_table and (spec.name in self.tables.shrinking or spec.merges):
                 return True
-        views = (one for relation in below for one in self.filling.get(relation, ()))
+        views = (view for relation in below for view in self.filling.get(relation, ()))
         return any(
-            self.changes(delta.relation) and (delta.negated or one.aggregate and one is not rule)
-            for one in (rule, *views)
-            for delta in one.deltas
+            self.changes(delta.relation)
+            and (delta.negated or rule_plan.aggregate and rule_plan is not rule)
+            for rule_plan in (rule, *views)
+            for delta in rule_plan.deltas
         )
 
     def has_totals(self, relation: int) -> bool:
         """Return whether the rows of a relation follow from an aggregate."""
-        rules = (rule for one in self._below(relation) for rule in self.filling.get(one, ()))
+        rules = (rule for source in self._below(relation) for rule in self.filling.get(source, ()))
         return any(rule.aggregate is not None for rule in rules)
 
     def is_updated(self, relation: int) -> bool:
         """Return whether one change may replace a row of a relation by another."""
-        specs = (self.plan.relations[one] for one in self._below(relation))
-        is_replaced = any(one.merges or one.name in self.tables.updated for one in specs)
+        specs = (self.plan.relations[source] for source in self._below(relation))
+        is_replaced = any(spec.merges or spec.name in self.tables.updated for spec in specs)
         return is_replaced or self.has_totals(relation)
 
     def _narrow(self, relation: int) -> set[int]:
         name = self.plan.relations[relation].name
-        return {n for n in range(len(self.columns(relation))) if (name, n) in self.tables.narrow}
+        return {
+            position
+            for position in range(len(self.columns(relation)))
+            if (name, position) in self.tables.narrow
+        }
 
     def is_few(self, relation: int, columns: Iterable[int]) -> bool:
         """Return whether few rows of a relation have given values in some columns."""
@@ -289,9 +304,9 @@ class Sizes:
 
     def is_cut(self, relation: int, column: int) -> bool:
         """Return whether a column has ranks, of which the engine derives only the first."""
-        cuts = (one for one in self.plan.cuts if one.relation == relation)
+        cuts = (cut for cut in self.plan.cuts if cut.relation == relation)
         return any(
-            one.columns[column] == len(self.shown(self.plan.rules[one.rule])) - 1 for one in cuts
+            cut.columns[column] == len(self.shown(self.plan.rules[cut.rule])) - 1 for cut in cuts
         )
 
     def shown(self, rule: RulePlan) -> list[Data]:
@@ -300,7 +315,9 @@ class Sizes:
         head = self.plan.relations[rule.head]
         if rule.aggregate is None:
             return values[: head.key] if head.merges else values
-        ranked = [values[one.value] for one in rule.aggregate.columns if one.name == "index"]
+        ranked = [
+            values[column.value] for column in rule.aggregate.columns if column.name == "index"
+        ]
         return [*values[: len(rule.aggregate.plain)], *ranked]
 
     def short_range(self, step: AtomStep, steps: Sequence[Step]) -> Data | None:
@@ -308,9 +325,9 @@ class Sizes:
         order = step.order
         if order is None or self.ordering(step) != _INT:
             return None
-        least = [_base(one.value, steps) for one in order.least]
+        least = [_base(bound.value, steps) for bound in order.least]
         return next(
-            (base for one in order.most if (base := _base(one.value, steps)) in least), None
+            (base for bound in order.most if (base := _base(bound.value, steps)) in least), None
         )
 
     def ordering(self, step: AtomStep) -> ir.Type | None:
@@ -322,15 +339,19 @@ class Sizes:
     def determined(self, steps: Sequence[Step], given: Iterable[Data]) -> Determined:
         """Return what has few values, among the matches of a join that agree in some values."""
         equations = [*_equations(steps), *((_GIVEN, value) for value in given)]
-        atoms = {n: s for n, s in enumerate(steps) if isinstance(s, AtomStep) and s.kind == "rows"}
+        atoms = {
+            index: step
+            for index, step in enumerate(steps)
+            if isinstance(step, AtomStep) and step.kind == "rows"
+        }
         found = Determined(set(), set())
         known = found.registers
         size = -1
         while size < (size := len(known) + len(found.places)):
             for pair in equations:
-                for one, other in (pair, pair[::-1]):
-                    if registers(one) <= known:
-                        known |= revealed(other, known)
+                for side, other_side in (pair, pair[::-1]):
+                    if registers(side) <= known:
+                        known |= revealed(other_side, known)
             for place in atoms.keys() - found.places:
                 step = atoms[place]
                 columns = {column for column, value in cells(step) if registers(value) <= known}
@@ -340,5 +361,7 @@ class Sizes:
                 stops = bool(step.order and step.order.first) and registers(step.key) <= known
                 if is_few := stops or self.is_few(step.relation, columns):
                     found.places.add(place)
-                known |= registers([v for column, v in cells(step) if is_few or column in columns])
+                known |= registers(
+                    [value for column, value in cells(step) if is_few or column in columns]
+                )
         return found

@@ -114,29 +114,33 @@ def wastes(sizes: Sizes, roles: Roles) -> Iterator[Waste]:
                 events.follow(rule)
             elif not sizes.is_few(rule.copies, ()):
                 yield Waste(rule, rule.copies, why="copy")
-    for one in events.wastes:
-        is_result_row = one.why != "bound" and any(map(roles.is_result, one.reached))
-        one.is_needed = is_result_row or (one.stops and one.why == "unused")
-        yield one
+    for waste in events.wastes:
+        is_result_row = waste.why != "bound" and any(map(roles.is_result, waste.reached))
+        waste.is_needed = is_result_row or (waste.stops and waste.why == "unused")
+        yield waste
 
 
 def _of_recursion(sizes: Sizes, rule: RulePlan) -> Iterator[Waste]:
     head = sizes.plan.relations[rule.head]
-    stored = [one for one in rule.reads if not sizes.plan.relations[one].ephemeral]
-    large = [one for one in stored if not sizes.is_few(one, ()) and sizes.changes(one)]
+    stored = [relation for relation in rule.reads if not sizes.plan.relations[relation].ephemeral]
+    large = [
+        relation
+        for relation in stored
+        if not sizes.is_few(relation, ()) and sizes.changes(relation)
+    ]
     loses = head.kind == "view" and sizes.loses(rule)
     if large and (loses or rule.each_tick):
         of_view: Why = "rebuild" if head.merges or rule.aggregate else "recursion"
-        read = min(large, key=lambda one: one == rule.head)
+        read = min(large, key=lambda relation: relation == rule.head)
         yield Waste(rule, read, why="traversal" if rule.each_tick else of_view)
 
 
 def _of_view(sizes: Sizes, rule: RulePlan, is_recursive: bool) -> Iterator[Waste]:
     """Yield the waste of a rule that follows the changes of its body."""
     deltas = [delta for delta in rule.deltas if sizes.changes(delta.relation)]
-    names = {one.name for one in rule.aggregate.columns} if rule.aggregate else set()
+    names = {column.name for column in rule.aggregate.columns} if rule.aggregate else set()
     joins = [_of_change(sizes, rule, delta, names) for delta in deltas]
-    yield from (one for join in joins for one in join.wastes if one.why != "unused")
+    yield from (waste for join in joins for waste in join.wastes if waste.why != "unused")
     if rule.bound is None or not deltas:
         return
     head = sizes.plan.relations[rule.head]
@@ -160,16 +164,18 @@ def _of_view(sizes: Sizes, rule: RulePlan, is_recursive: bool) -> Iterator[Waste
         positive = (join for delta, join in zip(deltas, joins, strict=True) if not delta.negated)
         are_many = all(join.wastes for join in positive) or any(join.skips for join in joins)
         if are_many or is_recursive or not rule.counts_changes:
-            for one in _Join(sizes, rule, rule.bound.steps, None).wastes:
-                if one.why != "unused" or (names and not rule.counts_changes):
-                    yield Waste(rule, one.relation, one.step, why="search")
+            for waste in _Join(sizes, rule, rule.bound.steps, None).wastes:
+                if waste.why != "unused" or (names and not rule.counts_changes):
+                    yield Waste(rule, waste.relation, waste.step, why="search")
 
 
 def _of_change(sizes: Sizes, rule: RulePlan, delta: DeltaPlan, aggregates: set[str]) -> _Join:
     """Return the join for a change of one literal, with the reasons for its waste."""
     join = _Join(sizes, rule, delta.steps, delta.relation)
     given = sizes.shown(rule)
-    start, change = next((n, s) for n, s in enumerate(delta.steps) if isinstance(s, AtomStep))
+    start, change = next(
+        (index, step) for index, step in enumerate(delta.steps) if isinstance(step, AtomStep)
+    )
     if aggregates:
         given += (value for _, value in cells(change))
     places = sizes.determined(delta.steps, given).places
@@ -227,7 +233,7 @@ class _Events:
     def sources_of(self, value: Data, steps: Sequence[Step]) -> set[tuple[int, int]]:
         """Return the columns of events from which some steps take a value as it is."""
         relations = self._sizes.plan.relations
-        atoms = (one for one in steps if isinstance(one, AtomStep) and one.kind == "rows")
+        atoms = (step for step in steps if isinstance(step, AtomStep) and step.kind == "rows")
         return {
             source
             for step in atoms
@@ -238,8 +244,8 @@ class _Events:
 
     def is_narrowed(self, relation: int) -> bool:
         """Return whether an event has only the stored rows in the range that its reader wants."""
-        reads = (one.step for one in self.carried.get(relation, ()))
-        return self.roles.is_changed_table(relation) and all(one and one.order for one in reads)
+        reads = (waste.step for waste in self.carried.get(relation, ()))
+        return self.roles.is_changed_table(relation) and all(read and read.order for read in reads)
 
     def follow(self, rule: RulePlan) -> None:
         """Add the reads of a rule, and pass on to its head those that it does not drop."""
@@ -261,7 +267,7 @@ class _Events:
                 if any(step.kind != "let" for step in keeping.full[1:]):
                     self.wastes.append(Waste(rule, keeping.reads[0], why="nothing"))
         if rule.aggregate is not None and steps is rule.full:
-            lists = (one.value for one in rule.aggregate.columns if one.name == "collect")
+            lists = (column.value for column in rule.aggregate.columns if column.name == "collect")
             given = [*given, *(rule.args[place].value for place in lists)]
         join = _Join(sizes, rule, steps, None, self)
         self.wastes += join.wastes
@@ -289,7 +295,11 @@ class _Events:
 
 
 def _atoms(steps: Sequence[Step]) -> set[int]:
-    return {n for n, one in enumerate(steps) if isinstance(one, AtomStep) and one.kind == "rows"}
+    return {
+        index
+        for index, step in enumerate(steps)
+        if isinstance(step, AtomStep) and step.kind == "rows"
+    }
 
 
 class _Join:
@@ -347,7 +357,7 @@ class _Join:
 
     def _is_solved(self, source: Source | None, place: int) -> bool:
         """Return whether an earlier step has read only the range in which a comparison holds."""
-        orders = (one.order for one in self._steps[:place] if isinstance(one, AtomStep))
+        orders = (step.order for step in self._steps[:place] if isinstance(step, AtomStep))
         return any(order and source in order.solves for order in orders)
 
     def _derive(self, made: set[int], used: set[int]) -> None:
@@ -385,10 +395,13 @@ class _Join:
         if self._rule.lenient and op in _ORDERING and step.order and step.order.most:
             # The compiler has solved a test of a `due` rule, such as `now() - at > 60`, for `at`.
             own = {register for column, register in step.binds if column == step.order.column}
-            if any(registers(test) == own | self._origin(one.value) for one in step.order.most):
+            if any(registers(test) == own | self._origin(bound.value) for bound in step.order.most):
                 return True
         for own, other, is_left in ((left, right, True), (right, left, False)):
-            column = next((n for n, value in cells(step) if value == _without_constant(own)), None)
+            column = next(
+                (position for position, value in cells(step) if value == _without_constant(own)),
+                None,
+            )
             if column is None or many.varying & registers(other):
                 continue
             if op == "!=":
@@ -455,12 +468,14 @@ class _Join:
             if isinstance(earlier, AtomStep) and earlier.kind == "rows":
                 row = [*cells(earlier)]
                 names = (earlier.relation, step.relation)
-                if earlier.relation == step.relation and all(one in row for one in wanted):
+                if earlier.relation == step.relation and all(cell in row for cell in wanted):
                     return True
                 for *tables, pairs in self._sizes.tables.references:
-                    theirs = [(to, value) for of, to in pairs for n, value in row if n == of]
-                    if tables == [relations[one].name for one in names]:
-                        if all(one in theirs for one in wanted):
+                    theirs = [
+                        (to, value) for of, to in pairs for position, value in row if position == of
+                    ]
+                    if tables == [relations[relation].name for relation in names]:
+                        if all(cell in theirs for cell in wanted):
                             return True
         return False
 
@@ -473,7 +488,11 @@ class _Join:
     def _needs_each(self, place: int, step: AtomStep) -> bool:
         """Return whether a step reads all rows that it matches.  Otherwise the first is enough."""
         later = registers([self._steps[place + 1 :], [arg.value for arg in self._rule.args]])
-        later |= {one.register for one in self._steps[place + 1 :] if isinstance(one, ValueStep)}
+        later |= {
+            later_step.register
+            for later_step in self._steps[place + 1 :]
+            if isinstance(later_step, ValueStep)
+        }
         needs_values = any(register in later for _, register in step.binds)
         return needs_values or bool(step.equal) or self._rule.aggregate is not None
 

@@ -26,7 +26,7 @@ def with_whole_group(rule: RelationRule) -> RelationRule:
         return rule
     index = rule.args[place]
     assert isinstance(index, ir.Aggregate)
-    args = (*rule.args, *(one for one in dict.fromkeys(per_of(index)) if one not in rule.args))
+    args = (*rule.args, *(expr for expr in dict.fromkeys(per_of(index)) if expr not in rule.args))
     return replace(rule, args=args, source=replace(rule.source, args=args))
 
 

@@ -44,15 +44,22 @@ class CallbackTable:
         seed: int,
     ) -> None:
         self.values = values = Values(program.lattices, externals.lattices)
-        roles = {c.name: c.role for c in program.collections if c.kind == "roster"}
+        roles = {
+            collection.name: collection.role
+            for collection in program.collections
+            if collection.kind == "roster"
+        }
         sizes = {name: len(set(rosters.get(role, ()))) for name, role in roles.items()}
         self.expressions = Expressions(program, externals, values, Moment(node, seed, sizes))
         self.recipes = Recipes()
         self.columns = {
-            c.name: tuple(column.type for column in c.columns) for c in program.collections
+            collection.name: tuple(column.type for column in collection.columns)
+            for collection in program.collections
         }
         self.untyped: set[int] = set()  # relations that the planner added
-        self.merges = [values.operations(ir.Lattice(one.name)).merge for one in program.lattices]
+        self.merges = [
+            values.operations(ir.Lattice(lattice.name)).merge for lattice in program.lattices
+        ]
 
     def functions(self) -> list[Function]:
         """Make the functions of the recipes."""

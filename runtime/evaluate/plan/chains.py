@@ -45,7 +45,9 @@ def split_chain(
         return [rule]
     parts = []
     while part := min(
-        _parts(rule, recursive), key=lambda one: _rank(rule, recursive, one), default=None
+        _parts(rule, recursive),
+        key=lambda candidate: _rank(rule, recursive, candidate),
+        default=None,
     ):
         name = PART_OF + rule.name
         view = len(relations)
@@ -54,7 +56,9 @@ def split_chain(
         callbacks.untyped.add(view)
         recursive.add(view)
         pair = tuple(rule.body[place] for place in part.places)
-        rest = (one for place, one in enumerate(rule.body) if place not in part.places)
+        rest = (
+            body_entry for place, body_entry in enumerate(rule.body) if place not in part.places
+        )
         parts.append(replace(rule, name=name, head=view, args=part.columns, body=pair, raw=True))
         rule = replace(rule, body=((ir.Atom(name, part.columns), view), *rest), raw=True)
     return [*parts, rule]
@@ -68,7 +72,9 @@ def _parts(rule: RelationRule, recursive: Container[int]) -> Iterator[_Part]:
     if len(atoms) < LONG or len(inner) <= 1:
         return
     for first, second in combinations(atoms, 2):
-        others = (one for place, one in enumerate(names) if place not in (first, second))
+        others = (
+            variables for place, variables in enumerate(names) if place not in (first, second)
+        )
         joined = (names[first] | names[second]) & frozenset[str]().union(*others)
         needed = joined | (names[first] | names[second]) & _head_names(rule).keys()
         is_narrow = len(needed) <= max(len(names[first]), len(names[second]))
@@ -128,5 +134,5 @@ def _only_joins(
     return (
         all(isinstance(arg, ir.Var) for arg in rule.args)
         and is_plain(rule.head, rule.args)
-        and all(never_fails(*one) for one in rule.body)
+        and all(never_fails(*body_entry) for body_entry in rule.body)
     )

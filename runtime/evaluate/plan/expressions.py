@@ -159,7 +159,9 @@ class Compiler:
     def _python(self, name: str, expr: ir.Expr, args: tuple[ir.Expr, ...]) -> Data:
         """Return the call of a Python function on values that the engine computes."""
         expressions = self._callbacks.expressions
-        types = {f"_{p}": expressions.type(arg, self._types) for p, arg in enumerate(args)}
+        types = {
+            f"_{position}": expressions.type(arg, self._types) for position, arg in enumerate(args)
+        }
         number = self._callbacks.expression(name, expr, types, self._rule)
         return ("call", number, [self(arg) for arg in args])
 

@@ -76,4 +76,6 @@ def _has_form(planned: PlannedRule, arg: ir.Expr, type_: ir.Type) -> bool:
 def never_converts(type_: ir.Type) -> bool:
     """Return whether a column takes values as they are.  Float and Decimal columns convert ints."""
     parts = leaves(type_)
-    return all(isinstance(one, ir.Plain) and one.name not in ("float", "Decimal") for one in parts)
+    return all(
+        isinstance(part, ir.Plain) and part.name not in ("float", "Decimal") for part in parts
+    )

@@ -62,20 +62,23 @@ def twin_plan(planned: PlannedRule, driver: int, steps: Sequence[Step]) -> TwinP
     """Return how to find the changes of a literal that cancel, if its `steps` read many rows."""
     atom = planned.literals[driver]
     source = planned.rule.source
-    reads = (one.access for one in steps if isinstance(one, AtomStep) and one.kind == "rows")
+    reads = (step.access for step in steps if isinstance(step, AtomStep) and step.kind == "rows")
     if not is_positive(atom) or all(access in (DELTA, PRIMARY) for access in reads):
         return None
     if not all(isinstance(arg, LEAVES) for arg in atom.args):
         return None
     if source and mentions(source, *MOMENTARY):
         return None
-    others = {place: one for place, one in enumerate(planned.literals) if place != driver}
+    others = {place: literal for place, literal in enumerate(planned.literals) if place != driver}
     tests = [
         place
-        for place, one in others.items()
-        if isinstance(one, ir.Condition) and variables_of(one) <= variables_of(atom)
+        for place, literal in others.items()
+        if isinstance(literal, ir.Condition) and variables_of(literal) <= variables_of(atom)
     ]
-    rest = (*planned.rule.args, *(one for place, one in others.items() if place not in tests))
+    rest = (
+        *planned.rule.args,
+        *(literal for place, literal in others.items() if place not in tests),
+    )
     needed = frozenset[str]().union(*map(variables_of, rest))
     columns = [column for column, arg in enumerate(atom.args) if variables_of(arg) & needed]
     if all(column in columns or isinstance(arg, ir.Const) for column, arg in enumerate(atom.args)):
@@ -205,9 +208,14 @@ class _Steps:
 
         The engine compares lookups, so the values that a branch looks up are computed before it.
         """
-        starts = [next(n for n, s in enumerate(one) if isinstance(s, AtomStep)) for one in branches]
-        values = [step for one, start in zip(branches, starts, strict=True) for step in one[:start]]
-        rests = [one[start:] for one, start in zip(branches, starts, strict=True)]
+        starts = [
+            next(index for index, step in enumerate(branch) if isinstance(step, AtomStep))
+            for branch in branches
+        ]
+        values = [
+            step for branch, start in zip(branches, starts, strict=True) for step in branch[:start]
+        ]
+        rests = [branch[start:] for branch, start in zip(branches, starts, strict=True)]
         if branches:
             self._steps[-1:-1] = [*values, ForkStep("fork", rests)]
 
@@ -256,7 +264,7 @@ class _Steps:
             branch._has_read_many = True
             *values, first = branch._steps
             assert isinstance(first, AtomStep)
-            if self._has_read_many and any(isinstance(one, ValueStep) for one in values):
+            if self._has_read_many and any(isinstance(step, ValueStep) for step in values):
                 continue
             takes_scans = not usual.columns and (planned.rule.each_tick or usual.order)
             if takes_scans or not self._scans(first):
@@ -362,7 +370,9 @@ class _Steps:
             lookup = _Lookup(DELTA if driven else SCAN, [], [], list(known.items()))
         elif in_order is not None:
             columns = sorted(known)
-            lookup = _Lookup(spec.index_on(columns), columns, [known[n] for n in columns], [])
+            lookup = _Lookup(
+                spec.index_on(columns), columns, [known[column] for column in columns], []
+            )
         else:
             lookup = _lookup(spec, known)
         self._is_in_loop |= bool(binds) or planned.rule.grouping is not None
@@ -402,31 +412,40 @@ class _Steps:
         limits, is_hashed, _ = ranges[choice]
         column, tests = column_of(planned, place, ranges[choice])
         atom = planned.literals[place]
-        solves = (*tests, *(one.source for one in limits))
+        solves = (*tests, *(limit.source for limit in limits))
         is_asked_for = isinstance(atom, ir.Atom) and atom.order and atom.order.column == column
         order = Order(column, is_lazy=not is_asked_for, solves=solves)
         lazy = relation if order.is_lazy else None
-        comparisons = [one.comparison for one in limits]
+        comparisons = [limit.comparison for limit in limits]
         if is_hashed:
-            return order._replace(equal=tuple(self._hint(one, lazy) for one in comparisons))
+            return order._replace(
+                equal=tuple(self._hint(comparison, lazy) for comparison in comparisons)
+            )
         return self._bounded(order, comparisons, limits[0].type, lazy)
 
     def _bounded(
         self, order: Order, found: Sequence[Comparison], type_: ir.Type, lazy: int | None = None
     ) -> Order:
         """Add the bounds that comparisons put on a value of this type.  For `lazy`, see `_hint`."""
-        shifts = [one.shift for one in found if one.shift is not None]
+        shifts = [comparison.shift for comparison in found if comparison.shift is not None]
         is_exact = without_none(type_) in EXACT and not shifts
         strict = ("<", ">")
         ends = [
-            (one.op, Bound(self._hint(one, lazy), is_exact and one.op in strict, one.shift or 0.0))
-            for one in found
+            (
+                comparison.op,
+                Bound(
+                    self._hint(comparison, lazy),
+                    is_exact and comparison.op in strict,
+                    comparison.shift or 0.0,
+                ),
+            )
+            for comparison in found
         ]
         return order._replace(
             least=tuple(end for op, end in ends if "<" not in op),
             most=tuple(end for op, end in ends if ">" not in op),
             safe=safe_range(type_, shifts) if shifts else None,
-            reads_ties=not is_exact and any(one.op in strict for one in found),
+            reads_ties=not is_exact and any(comparison.op in strict for comparison in found),
         )
 
     def _hint(self, comparison: Comparison, lazy: int | None = None) -> Data:

@@ -100,19 +100,25 @@ class Limits:
         expressions: Expressions,
     ) -> None:
         self._expressions = expressions
-        self._types = {**types, **{one.name: one.type for one in columns}}
-        self._forms: dict[Source, ir.Type] = {one.name: one.type for one in columns if one.converts}
+        self._types = {**types, **{column.name: column.type for column in columns}}
+        self._forms: dict[Source, ir.Type] = {
+            column.name: column.type for column in columns if column.converts
+        }
         self._given: list[tuple[Comparison, Source]] = [
-            (Comparison(one.value, "==", ir.Var(one.name)), one.name) for one in columns
+            (Comparison(column.value, "==", ir.Var(column.name)), column.name) for column in columns
         ]
-        tests = {n: one.test for n, one in enumerate(body) if isinstance(one, ir.Condition)}
+        tests = {
+            index: literal.test
+            for index, literal in enumerate(body)
+            if isinstance(literal, ir.Condition)
+        }
         for place, test in tests.items():
             if isinstance(test, ir.Binary) and test.op in REVERSED:
                 self._given.append((Comparison(test.left, test.op, test.right), place))
                 self._given.append((Comparison(test.right, REVERSED[test.op], test.left), place))
         pairs = [pair for test in tests.values() for pair in assignments(test)]
         sources = Counter(name for name, _ in pairs)
-        sources.update(name for one in body for name in ranged(one))
+        sources.update(name for literal in body for name in ranged(literal))
         self._assigned = {name: value for name, value in pairs if sources[name] == 1}
 
     def of(self, atom: ir.Literal, types: Sequence[ir.Type]) -> list[Limit]:
@@ -120,8 +126,8 @@ class Limits:
         if not self._given or not is_positive(atom):
             return []
         own = {name: types[column] for name, column in own_columns(atom, types).items()}
-        found = (one for given in self._given for one in self._limits(*given, own))
-        return sorted(found, key=lambda one: repr(one.comparison))
+        found = (limit for given in self._given for limit in self._limits(*given, own))
+        return sorted(found, key=lambda limit: repr(limit.comparison))
 
     def _limits(
         self, given: Comparison, source: Source, own: Mapping[str, ir.Type]
@@ -132,7 +138,7 @@ class Limits:
             if frozenset() < variables_of(self._assigned[name]) <= own.keys()
         }
         if assigned:
-            values: dict[ir.Expr, ir.Expr] = {ir.Var(name): one for name, one in assigned.items()}
+            values: dict[ir.Expr, ir.Expr] = {ir.Var(name): expr for name, expr in assigned.items()}
             given = given._replace(value=transform.expr(given.value, values.get))
         whole = ir.TupleExpr((given.value, given.known))
         if variables_of(given.value).isdisjoint(own) or mentions(whole, ir.Wild, ir.Random):
@@ -144,25 +150,25 @@ class Limits:
         def type_of(expr: ir.Expr) -> ir.Type:
             return self._expressions.type(expr, types)
 
-        def is_of_row(one: Comparison) -> bool:
-            names = variables_of(one.value)
-            is_own = names <= own.keys() and not names <= variables_of(one.known)
-            return is_own and not mentions(one.value, *MOMENTARY)
+        def is_of_row(comparison: Comparison) -> bool:
+            names = variables_of(comparison.value)
+            is_own = names <= own.keys() and not names <= variables_of(comparison.known)
+            return is_own and not mentions(comparison.value, *MOMENTARY)
 
         found = [*filter(is_of_row, solutions(given, type_of))]
         # The whole value needs an index of its own, unless a term needs no further variable.
-        if all(variables_of(one.known) - variables_of(given.known) for one in found):
+        if all(variables_of(comparison.known) - variables_of(given.known) for comparison in found):
             found += filter(is_of_row, [given])
-        for one in found:
-            type_ = type_of(one.value)
-            form = self._forms.get(source, ANY) if one is given else ANY
-            if one.op == "==" or _are_sorted(type_, type_of(one.known)):
-                needs = variables_of(one.known)
-                narrows = variables_of(one.value)
-                yield Limit(one, source, type_, form, needs, narrows, frozenset(assigned))
+        for comparison in found:
+            type_ = type_of(comparison.value)
+            form = self._forms.get(source, ANY) if comparison is given else ANY
+            if comparison.op == "==" or _are_sorted(type_, type_of(comparison.known)):
+                needs = variables_of(comparison.known)
+                narrows = variables_of(comparison.value)
+                yield Limit(comparison, source, type_, form, needs, narrows, frozenset(assigned))
 
 
-def _are_sorted(one: ir.Type, other: ir.Type) -> bool:
+def _are_sorted(type_: ir.Type, other: ir.Type) -> bool:
     """Return whether an ordered index serves a comparison of values of two types."""
-    types = {without_none(one), without_none(other)}
+    types = {without_none(type_), without_none(other)}
     return types == {INT, FLOAT} or (len(types) == 1 and types <= SORTED.keys())

@@ -22,7 +22,7 @@ REVERSED = {"==": "==", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
 _DAY = timedelta(days=1)
 _MICROSECOND = timedelta(microseconds=1)
-_FIRST, _LAST = ((one - EPOCH.date()).days for one in (date.min, date.max))
+_FIRST, _LAST = ((limit - EPOCH.date()).days for limit in (date.min, date.max))
 _MICROS_PER_DAY = _DAY // _MICROSECOND
 SORTED: dict[ir.Type, tuple[float, float]] = {
     INT: (-4e18, 4e18),

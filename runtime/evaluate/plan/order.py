@@ -63,19 +63,19 @@ def rivals(planned: PlannedRule, place: int, waiting: Sequence[int], bound: Name
     A rival must be joined to that atom, by a variable or by a limit.  So running it first narrows
     the atom's lookup.
     """
-    atoms = {one: atom for one in waiting if is_positive(atom := planned.loose[one])}
-    free = {one: ranged(atom) - bound for one, atom in atoms.items()}
-    limits = ((one.needs | one.narrows) - bound for at in atoms for one in planned.limits[at])
+    atoms = {index: atom for index in waiting if is_positive(atom := planned.loose[index])}
+    free = {index: ranged(atom) - bound for index, atom in atoms.items()}
+    limits = ((limit.needs | limit.narrows) - bound for at in atoms for limit in planned.limits[at])
     joined = free.pop(place)
     links = [*free.values(), *limits]
     while (more := joined.union(*(names for names in links if names & joined))) != joined:
         joined = more
     found = [
-        one
-        for one, names in free.items()
-        if names & joined and bindings(atoms[one])[0].needs <= bound
+        index
+        for index, names in free.items()
+        if names & joined and bindings(atoms[index])[0].needs <= bound
     ]
-    return sorted(found, key=lambda one: prefer(planned, one, bound), reverse=True)
+    return sorted(found, key=lambda index: prefer(planned, index, bound), reverse=True)
 
 
 def sought(planned: PlannedRule, arg: ir.Expr, type_: ir.Type, bound: Names) -> ir.Expr | None:
@@ -108,7 +108,11 @@ def bounds(planned: PlannedRule, arg: ir.Expr, bound: Names) -> list[Comparison]
             if isinstance(test, ir.Binary) and test.op in ("<", "<=", ">", ">="):
                 found.append(Comparison(test.left, test.op, test.right))
                 found.append(Comparison(test.right, REVERSED[test.op], test.left))
-    return [one for one in found if one.value == arg and usable(one.known, bound)]
+    return [
+        comparison
+        for comparison in found
+        if comparison.value == arg and usable(comparison.known, bound)
+    ]
 
 
 def _is_guard(planned: PlannedRule, atom: ir.Atom) -> bool:
@@ -150,11 +154,13 @@ def _worth(planned: PlannedRule, place: int, atom: ir.Atom, bound: Names) -> tup
     spec = planned.relations[relation]
     known = _known_columns(planned, place, atom, bound)
     by_key = spec.key > 0 and known.issuperset(range(spec.key))
-    joins = bool(known) and (spec.ephemeral or any(_varies(planned, atom.args[n]) for n in known))
+    joins = bool(known) and (
+        spec.ephemeral or any(_varies(planned, atom.args[position]) for position in known)
+    )
     is_early = bool(known) and (by_key or joins or not _awaits_event(planned, bound))
     is_call = spec.ephemeral and not known
     ranges = () if by_key or spec.ephemeral else ranges_of(planned, place, bound, known)
-    narrowness = _ONE_ROW if spec.key == 0 else max((one.sides for one in ranges), default=0)
+    narrowness = _ONE_ROW if spec.key == 0 else max((range_.sides for range_ in ranges), default=0)
     is_below = relation not in planned.stratum
     return 2 * is_early, by_key, joins, is_call, narrowness, len(known), spec.ephemeral, is_below
 

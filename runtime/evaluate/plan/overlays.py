@@ -32,7 +32,7 @@ def with_bodies(
     def merged(rule: RelationRule) -> RelationRule:
         if rule.grouping is None or not rule.body or rule.body[0][1] not in feeding:
             return rule
-        staying, *others = (_with_body(rule, one) for one in feeding[rule.body[0][1]])
+        staying, *others = (_with_body(rule, feeder) for feeder in feeding[rule.body[0][1]])
         return replace(staying, name=rule.name, more=tuple(others))
 
     return [merged(rule) for rule in rules if rule.head not in feeding]
@@ -51,9 +51,21 @@ def before_the_call(rule: RelationRule) -> tuple[RelationRule, list[RelationRule
     """
     if rule.more is None or rule.source is None:
         return rule, []
-    spared = [*takewhile(lambda one: isinstance(one, ir.Atom) and one.negated, rule.source.body)]
-    tests = [(one, read) for one, read in rule.body if isinstance(one, ir.Atom) and one in spared]
-    whole = replace(rule, body=tuple(one for one in rule.body if one not in tests), more=None)
+    spared = [
+        *takewhile(
+            lambda literal: isinstance(literal, ir.Atom) and literal.negated, rule.source.body
+        )
+    ]
+    tests = [
+        (literal, read)
+        for literal, read in rule.body
+        if isinstance(literal, ir.Atom) and literal in spared
+    ]
+    whole = replace(
+        rule,
+        body=tuple(body_entry for body_entry in rule.body if body_entry not in tests),
+        more=None,
+    )
     ended = [
         replace(whole, body=((replace(atom, negated=False), read), *tests[:place], *whole.body))
         for place, (atom, read) in enumerate(tests)

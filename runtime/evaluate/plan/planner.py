@@ -103,9 +103,14 @@ class _Planner:
         schema = Schema(program)
         self._collections = schema.collections
         self._types = RuleChecker(schema, values)
-        self._schemas = {c.name: CollectionSchema(c, values) for c in program.collections}
+        self._schemas = {
+            collection.name: CollectionSchema(collection, values)
+            for collection in program.collections
+        }
         ephemeral = ephemeral_collections(program)
-        self._ephemeral = {r.name for r in program.rules if is_ephemeral(program, r, ephemeral)}
+        self._ephemeral = {
+            rule.name for rule in program.rules if is_ephemeral(program, rule, ephemeral)
+        }
         self._feeding: dict[str, list[ir.Rule]] = defaultdict(list)
         for rule in program.rules:
             self._feeding[rule.head].append(rule)
@@ -295,8 +300,10 @@ class _Planner:
         """Return each (collection, tick number) that rules read."""
         program = self._program
         atoms = [lit for rule in program.rules for lit in rule.body if isinstance(lit, ir.Atom)]
-        read = sorted({(a.collection, a.at) for a in atoms if a.at is not None})
-        times = [at for _, at in read] + [f.at for f in program.facts if f.at is not None]
+        read = sorted({(atom.collection, atom.at) for atom in atoms if atom.at is not None})
+        times = [at for _, at in read] + [
+            facts.at for facts in program.facts if facts.at is not None
+        ]
         self._plan.last_time = max(times, default=0)
         return read
 
@@ -388,7 +395,9 @@ class _Planner:
         if relation == rule.head:
             return
         results = _variables(arity)
-        read = tuple(one if at in columns else ir.Wild() for at, one in enumerate(results))
+        read = tuple(
+            variable if at in columns else ir.Wild() for at, variable in enumerate(results)
+        )
         self._rules.append(
             RelationRule(
                 rule.name,
@@ -411,10 +420,15 @@ class _Planner:
         if rule.op == "<~":
             return self._sent(c, ephemeral)
         if c.kind == "table":
-            table = next(t for t in self._plan.tables if t.name == c.name)
+            table = next(
+                table_plan for table_plan in self._plan.tables if table_plan.name == c.name
+            )
             return self._table_change(rule.op, table, c, kind)
         plans = self._plan.staged
-        staged = next((s for s in plans if s.relation == self._visible[c.name]), None)
+        staged = next(
+            (staged_plan for staged_plan in plans if staged_plan.relation == self._visible[c.name]),
+            None,
+        )
         if staged is None:
             staged = StagedPlan(self._visible[c.name])
             plans.append(staged)
@@ -457,7 +471,7 @@ class _Planner:
     def _sent(self, c: ir.Collection, ephemeral: bool) -> int:
         """Return the relation with the rows that are sent on a channel."""
         wire = c.wire or c.name
-        send = next((s for s in self._plan.sends if s.wire == wire), None)
+        send = next((send_plan for send_plan in self._plan.sends if send_plan.wire == wire), None)
         if send is None:
             send = SendPlan(wire, self._visible[c.name], durable=c.durable)
             self._plan.sends.append(send)
@@ -489,7 +503,7 @@ class _Planner:
         """
         reads: dict[str, list[str]] = {}
         for rule in self._rules:
-            literals = (pair for one in (rule, *(rule.more or ())) for pair in one.body)
+            literals = (pair for variant in (rule, *(rule.more or ())) for pair in variant.body)
             sources = [str(relation) for _, relation in literals if relation != NO_RELATION]
             reads.setdefault(str(rule.head), []).extend(sources)
         for number, (keeping, _) in self._totals.items():

@@ -37,9 +37,14 @@ class Range(NamedTuple):
 def solved(planned: PlannedRule, place: int, arg: ir.Expr, bound: Names) -> Comparison | None:
     """Return how to compute a free int of an atom, if an equation adds to that variable."""
     for limit in planned.limits[place]:
-        one = limit.comparison
-        if one.op == "==" and one.amount and one.value == arg and limit.applies(bound):
-            return one
+        comparison = limit.comparison
+        if (
+            comparison.op == "=="
+            and comparison.amount
+            and comparison.value == arg
+            and limit.applies(bound)
+        ):
+            return comparison
     return None
 
 
@@ -57,26 +62,31 @@ def ranges_of(planned: PlannedRule, place: int, bound: Names, known: Container[i
     by_value: dict[str, list[Limit]] = {}  # by its text, because the constant 2 equals 2.0
     for limit in planned.limits[place]:
         if limit.applies(bound) and not limit.narrows <= bound | found:
-            one = limit.comparison
-            is_hashed = one.op == "==" and one.shift is None
-            by_value.setdefault("" if is_hashed else repr(one.value), []).append(limit)
-    ranges = (Range(some, not value, _sides(planned, some)) for value, some in by_value.items())
-    useful = [one for one in ranges if one.sides]
+            comparison = limit.comparison
+            is_hashed = comparison.op == "==" and comparison.shift is None
+            by_value.setdefault("" if is_hashed else repr(comparison.value), []).append(limit)
+    ranges = (
+        Range(alike_limits, not value, _sides(planned, alike_limits))
+        for value, alike_limits in by_value.items()
+    )
+    useful = [range_ for range_ in ranges if range_.sides]
     # A value such as `at + 60` is not worth an index if `at` has bounds itself.
-    columns = {one.limits[0].narrows for one in useful if not _is_computed(one)}
+    columns = {range_.limits[0].narrows for range_ in useful if not _is_computed(range_)}
     useful = [
-        one
-        for one in useful
-        if one.is_hashed or not _is_computed(one) or one.limits[0].narrows not in columns
+        range_
+        for range_ in useful
+        if range_.is_hashed or not _is_computed(range_) or range_.limits[0].narrows not in columns
     ]
-    return sorted(useful, key=lambda one: (-one.sides, not one.is_hashed, _is_computed(one)))
+    return sorted(
+        useful, key=lambda range_: (-range_.sides, not range_.is_hashed, _is_computed(range_))
+    )
 
 
 def _sides(planned: PlannedRule, limits: Sequence[Limit]) -> int:
     ops = {
-        one.comparison.op[0]
-        for one in limits
-        if one.needs - planned.constants or mentions(one.comparison.known, *MOMENTARY)
+        limit.comparison.op[0]
+        for limit in limits
+        if limit.needs - planned.constants or mentions(limit.comparison.known, *MOMENTARY)
     }
     return 2 if "=" in ops else len(ops)
 
@@ -98,14 +108,16 @@ def column_of(planned: PlannedRule, place: int, found: Range) -> tuple[int, list
         return atom.args.index(found.limits[0].comparison.value), []
     own = own_columns(atom, types)
     tests = {
-        at: one.test
-        for at, one in enumerate(planned.literals)
-        if isinstance(one, ir.Condition) and frozenset() < variables_of(one) <= own.keys()
-        if not mentions(one, *MOMENTARY)
+        at: literal.test
+        for at, literal in enumerate(planned.literals)
+        if isinstance(literal, ir.Condition) and frozenset() < variables_of(literal) <= own.keys()
+        if not mentions(literal, *MOMENTARY)
     }
-    constants = [(n, arg.value) for n, arg in enumerate(atom.args) if isinstance(arg, ir.Const)]
+    constants = [
+        (position, arg.value) for position, arg in enumerate(atom.args) if isinstance(arg, ir.Const)
+    ]
     limits = found.limits if found.is_hashed else found.limits[:1]
-    values = [(one.comparison.value, one.form) for one in limits]
+    values = [(limit.comparison.value, limit.form) for limit in limits]
     whole = ir.TupleExpr((*tests.values(), *(value for value, _ in values)))
     is_timed = planned.rule.name.startswith(TIMED) and mentions(whole, ir.Call)
     renamed: dict[ir.Expr, ir.Expr] = {
@@ -116,7 +128,7 @@ def column_of(planned: PlannedRule, place: int, found: Range) -> tuple[int, list
     written = repr(
         (transform.expr(whole, renamed.get), constants, forms, found.is_hashed, is_timed)
     )
-    if written not in (known := [one.written for one in spec.computed]):
+    if written not in (known := [column.written for column in spec.computed]):
         compiled = planned.compiler(own.__getitem__)
         checks: list[Data] = [
             ("binary", "==", ("reg", column), planned.constant(value, types[column]))

@@ -68,7 +68,7 @@ class PlannedRule:
     def constants(self) -> frozenset[str]:
         """The variables that have the same value in all matches, as after `state == "open"`."""
         found: set[str] = set()
-        while pairs := [*filter(None, (assigned(one, found) for one in self.literals))]:
+        while pairs := [*filter(None, (assigned(literal, found) for literal in self.literals))]:
             found.update(name for name, _ in pairs)
         return frozenset(found)
 
@@ -78,8 +78,8 @@ class PlannedRule:
         rule = self.rule
         expressions = self.callbacks.expressions
         types = [
-            self.column_types(one, relation) if isinstance(one, ir.Atom) else ()
-            for one, relation in rule.body
+            self.column_types(literal, relation) if isinstance(literal, ir.Atom) else ()
+            for literal, relation in rule.body
         ]
         columns = [*self._head_columns()]
         for place, literal in enumerate(self.literals):
@@ -103,7 +103,9 @@ class PlannedRule:
     @cached_property
     def limiting(self) -> frozenset[str]:
         """The variables that some limit needs."""
-        return frozenset[str]().union(*(one.needs for some in self.limits for one in some))
+        return frozenset[str]().union(
+            *(limit.needs for alike_limits in self.limits for limit in alike_limits)
+        )
 
     @cached_property
     def loose(self) -> list[ir.Literal]:
@@ -121,8 +123,8 @@ class PlannedRule:
             return atom if args == atom.args else replace(atom, args=args)
 
         return [
-            loosened(place, one) if self.limiting and is_positive(one) else one
-            for place, one in enumerate(self.literals)
+            loosened(place, literal) if self.limiting and is_positive(literal) else literal
+            for place, literal in enumerate(self.literals)
         ]
 
     @cached_property

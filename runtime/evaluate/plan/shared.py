@@ -62,7 +62,10 @@ class SharedPlans:
 
         callbacks = CallbackTable(program, externals, self._rosters, node, seed)
         made, read, callbacks.recipes, waking = self._shared(program, externals)
-        schemas = {c.name: CollectionSchema(c, callbacks.values) for c in program.collections}
+        schemas = {
+            collection.name: CollectionSchema(collection, callbacks.values)
+            for collection in program.collections
+        }
         planned = Planned(made, read, callbacks, callbacks.functions(), schemas, waking)
         if "random" not in callbacks.recipes.names:
             self._known[id(program)] = program, planned

@@ -69,7 +69,7 @@ def _remarks(role: Role, running: ir.Program, wanted: str) -> Remarks:
     """Return what gives each rule its source, and the note of `check` on its cost."""
     rules = {rule.name: rule for rule in running.rules}
     heads = {(rule.span, rule.head) for rule in role.program.rules}
-    notes = {one.span: one for one in notes_on(role.program, role.externals)}
+    notes = {note.span: note for note in notes_on(role.program, role.externals)}
     file = os.path.basename(wanted.rpartition(":")[0])
 
     def remarks(planned: RulePlan) -> list[str] | None:
@@ -135,8 +135,10 @@ class _Text:
         helpers = []
         if rule.totals is not None:
             helpers.append(("or, while its totals are maintained", rule.totals.reading))
-            helpers += (("less the matches that the call ends", one) for one in rule.totals.ended)
-        helpers += (("and the matches that the call adds", one) for one in rule.more)
+            helpers += (
+                ("less the matches that the call ends", relation) for relation in rule.totals.ended
+            )
+        helpers += (("and the matches that the call adds", relation) for relation in rule.more)
         for title, number in helpers:
             self._names = self._plan.rules[number].names
             yield from self._steps(title, self._plan.rules[number].full)
@@ -243,7 +245,7 @@ class _Text:
         return text
 
     def _bounds(self, bounds: Sequence[Bound]) -> str:
-        values = ((self._expr(one.value), one.shift) for one in bounds)
+        values = ((self._expr(bound.value), bound.shift) for bound in bounds)
         return " and ".join(f"({text} + {by:.15g})" if by else text for text, by in values)
 
     # ---------------------------------------------------------- expressions
@@ -274,7 +276,11 @@ class _Text:
             case ("set", items):
                 return "{" + self._exprs(items) + "}"
             case ("map", pairs):
-                return "{" + ", ".join(f"{self._expr(k)}: {self._expr(v)}" for k, v in pairs) + "}"
+                return (
+                    "{"
+                    + ", ".join(f"{self._expr(key)}: {self._expr(item)}" for key, item in pairs)
+                    + "}"
+                )
             case ("field", place, _, _, _, of):
                 return f"{self._expr(of)}[{place}]"
             case ("conform", _, _, inner):
@@ -304,7 +310,9 @@ def _labels(plan: Plan) -> list[str]:
         for relation in (send.standing, send.events):
             if relation is not None:
                 operators[relation] = " <~"
-    names = [one.name + operators.get(number, "") for number, one in enumerate(plan.relations)]
+    names = [
+        relation.name + operators.get(number, "") for number, relation in enumerate(plan.relations)
+    ]
     counts = Counter(names)
     numbers: Counter[str] = Counter()
     labels = []

@@ -64,7 +64,10 @@ def totals_rules(
     plain = tuple(arg for arg in rule.args if not isinstance(arg, ir.Aggregate))
     aggregates = tuple(arg for arg in rule.args if isinstance(arg, ir.Aggregate))
     cut = rule.grouping.cut
-    if any(one.name not in _SMALL and not cut or mentions(one, *MOMENTARY) for one in aggregates):
+    if any(
+        aggregate.name not in _SMALL and not cut or mentions(aggregate, *MOMENTARY)
+        for aggregate in aggregates
+    ):
         return None
     if any(isinstance(literal, ir.Atom) and literal.order for literal, _ in rule.body):
         return None  # an ordered index serves this rule
@@ -87,10 +90,10 @@ def totals_rules(
     arity = len(args) + grouping.running
     relations.append(RelationPlan(name, arity, grouping.group, "view", [("any",)] * arity))
     callbacks.untyped.add(view)
-    results = tuple(ir.Var(f"$total {n}") for n in range(arity - grouping.group))
-    groups = {one: ir.Var(f"$group {n}") for n, one in enumerate(split.computed)}
+    results = tuple(ir.Var(f"$total {number}") for number in range(arity - grouping.group))
+    groups = {expr: ir.Var(f"$group {number}") for number, expr in enumerate(split.computed)}
     atom = ir.Atom(name, (*split.shared, *groups.values(), *results))
-    row = (*(groups.get(one, one) for one in plain), *results[: len(aggregates)], *atom.args)
+    row = (*(groups.get(expr, expr) for expr in plain), *results[: len(aggregates)], *atom.args)
     reading = replace(rule, args=row, body=(*split.rest, (atom, view)), grouping=None)
     return replace(keeping, grouping=grouping), reading
 
@@ -102,9 +105,9 @@ def _first_ranks(
     *plain, index = rule.args
     assert isinstance(index, ir.Aggregate) and rule.source and rule.grouping
     per = per_of(index)
-    if not all(isinstance(one, LEAVES) for one in (*plain, *per)) or {*split.shared} - {*per}:
+    if not all(isinstance(arg, LEAVES) for arg in (*plain, *per)) or {*split.shared} - {*per}:
         return None
-    others = (one for one in plain if isinstance(one, ir.Var) and one.name in split.own)
+    others = (arg for arg in plain if isinstance(arg, ir.Var) and arg.name in split.own)
     columns = tuple(dict.fromkeys((*split.shared, *others)))
     by = split.shared[0] if len(split.shared) == 1 else ir.TupleExpr(split.shared)
     args: tuple[ir.HeadArg, ...] = (*columns, replace(index, by=by))
@@ -138,10 +141,12 @@ def _best_split(
     The first attempt leaves out what each group reads only once.  The second one covers only one
     atom and its tests, and the last one all that it can.
     """
-    events = (one for one, read in rule.body if is_positive(one) and relations[read].ephemeral)
+    events = (
+        literal for literal, read in rule.body if is_positive(literal) and relations[read].ephemeral
+    )
     named = (arg.name for arg in rule.args if isinstance(arg, ir.Var))
     given = frozenset(named).union(*map(ranged, events))
-    every = frozenset[str]().union(*(variables_of(one) for one, _ in rule.body))
+    every = frozenset[str]().union(*(variables_of(literal) for literal, _ in rule.body))
     tables = [
         place
         for place, (literal, read) in reversed([*enumerate(rule.body)])
@@ -149,8 +154,8 @@ def _best_split(
     ]
     for outside in (given, every, None):
         covers = (_covered(rule, place, outside, relations, callbacks) for place in tables)
-        if splits := [*filter(None, (_split(rule, *one, relations) for one in covers))]:
-            return max(splits, key=lambda one: len(one.kept))
+        if splits := [*filter(None, (_split(rule, *cover, relations) for cover in covers))]:
+            return max(splits, key=lambda candidate: len(candidate.kept))
     return None
 
 
@@ -188,7 +193,7 @@ def _covered(
     own = ranged(rule.body[first][0])
     while True:
         waiting = (place for place in range(len(rule.body)) if place not in places)
-        found = next(((one, new) for one in waiting if (new := binds(one)) is not None), None)
+        found = next(((index, new) for index in waiting if (new := binds(index)) is not None), None)
         if found is None:
             return places, own
         places.append(found[0])
@@ -199,9 +204,9 @@ def _assigns_exactly(
     rule: RelationRule, name: str, value: ir.Expr, callbacks: CallbackTable
 ) -> bool:
     """Return whether a variable is identical with a value in each match, and not just equal."""
-    tests = (one.test for one, _ in rule.body if isinstance(one, ir.Condition))
+    tests = (literal.test for literal, _ in rule.body if isinstance(literal, ir.Condition))
     sources = sum(other == name for test in tests for other, _ in assignments(test))
-    if sources == 1 and all(name not in ranged(one) for one, _ in rule.body):
+    if sources == 1 and all(name not in ranged(literal) for literal, _ in rule.body):
         return True
     type_ = callbacks.expressions.type(value, rule.types)
     return equals_exactly(type_) and rule.types.get(name) == type_
@@ -212,7 +217,7 @@ def _split(
 ) -> _Split | None:
     """Split a body, if totals over the literals at `places` would spare reading rows."""
     kept = tuple(rule.body[place] for place in places)
-    rest = tuple(one for place, one in enumerate(rule.body) if place not in places)
+    rest = tuple(body_entry for place, body_entry in enumerate(rule.body) if place not in places)
     joined = frozenset[str]().union(*(ranged(literal) for literal, _ in rest))
     plain = [arg for arg in rule.args if not isinstance(arg, ir.Aggregate)]
     computed = [

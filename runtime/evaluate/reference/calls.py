@@ -70,9 +70,9 @@ class KeyWrites:
     def _set(self, old: Row | None) -> list[Row] | None:
         """Return the old row with its new cells; None if a column gets two values."""
         new = dict(self.cells)
-        if old is None or any(order_key(new[at]) != order_key(one) for at, one in self.cells):
+        if old is None or any(order_key(new[at]) != order_key(cell) for at, cell in self.cells):
             return None
-        return [tuple(new.get(place, one) for place, one in enumerate(old))]
+        return [tuple(new.get(place, cell) for place, cell in enumerate(old))]
 
 
 def amount_of(row: Row) -> int:
@@ -99,18 +99,20 @@ def answer_of(
     merges = dict(schema.merged)
     found = dict[object, Row]()
     for row in derived:
-        key = order_key(tuple(one for place, one in enumerate(row) if place not in merges))
+        key = order_key(tuple(cell for place, cell in enumerate(row) if place not in merges))
         known = found.setdefault(key, row)
         found[key] = tuple(
-            merges[place](known[place], one) if place in merges else one
-            for place, one in enumerate(row)
+            merges[place](known[place], cell) if place in merges else cell
+            for place, cell in enumerate(row)
         )
     rows = sorted(found.values(), key=order_key)
     if not operation.first:
         return rows
     names = [column.name for column in schema.collection.columns]
     descends = {names.index(operation.by): operation.descending}
-    descends |= {names.index(one.removeprefix("-")): one[0] == "-" for one in operation.then}
+    descends |= {
+        names.index(column.removeprefix("-")): column[0] == "-" for column in operation.then
+    }
     for place in reversed(descends):
         rows.sort(key=lambda row: order_key(row[place]), reverse=descends[place])  # noqa: B023
     if after is not None:
@@ -129,7 +131,7 @@ def answer_of(
 
 def _as_in_a_page(row: Row, schema: CollectionSchema) -> Row:
     types = (column.type for column in schema.collection.columns)
-    is_untyped = [ir.Plain("Any") in leaves(one) for one in types]
+    is_untyped = [ir.Plain("Any") in leaves(type_) for type_ in types]
     if not any(is_untyped):
         return row
     pairs = zip(row, is_untyped, strict=True)

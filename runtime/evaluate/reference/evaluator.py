@@ -120,12 +120,23 @@ class ReferenceEvaluator:
         self._overdue: dict[object, TickFailed] = {}
         """The calls that make the next tick fail, because they take too long."""
         values = Values(program.lattices, externals.lattices if externals else {})
-        self._schemas = {c.name: CollectionSchema(c, values) for c in program.collections}
-        self._wires = {c.wire or c.name: c.name for c in self._of_kind("channel")}
-        self._durable_channels = {c.name for c in self._of_kind("channel") if c.durable}
+        self._schemas = {
+            collection.name: CollectionSchema(collection, values)
+            for collection in program.collections
+        }
+        self._wires = {
+            collection.wire or collection.name: collection.name
+            for collection in self._of_kind("channel")
+        }
+        self._durable_channels = {
+            collection.name for collection in self._of_kind("channel") if collection.durable
+        }
         self._rosters = {
-            c.name: [self._schemas[c.name].row((a,)) for a in (rosters or {}).get(c.role, ())]
-            for c in self._of_kind("roster")
+            collection.name: [
+                self._schemas[collection.name].row((address,))
+                for address in (rosters or {}).get(collection.role, ())
+            ]
+            for collection in self._of_kind("roster")
         }
         sizes = {name: len(set(rows)) for name, rows in self._rosters.items()}
         self._moment = Moment(node, seed, sizes)
@@ -146,13 +157,15 @@ class ReferenceEvaluator:
             for rule in program.rules
         }
         ephemeral = ephemeral_collections(program)
-        self._ephemeral = {r.name for r in program.rules if is_ephemeral(program, r, ephemeral)}
+        self._ephemeral = {
+            rule.name for rule in program.rules if is_ephemeral(program, rule, ephemeral)
+        }
         self._waking = waking_events(program)
         self._strata = [self._rules_of(group) for group in strata(program)]
         self._empty = {name: Relation(schema) for name, schema in self._schemas.items()}
         self._last_rules: dict[ir.Operator, list[RuleEvaluator]] = {}
         """The rules that run on the result of the fixpoint, by operator."""
-        shown = {c.name for c in self._of_kind(*SHOWN)}
+        shown = {collection.name for collection in self._of_kind(*SHOWN)}
         for rule in program.rules:
             if rule.op != "<=" or rule.head in shown:
                 self._last_rules.setdefault(rule.op, []).append(self._rules[rule.name])
@@ -161,24 +174,29 @@ class ReferenceEvaluator:
         added, the added rows, and the resulting relation.
         """
         atoms = [lit for rule in program.rules for lit in rule.body if isinstance(lit, ir.Atom)]
-        self._remembered = {(a.collection, a.at) for a in atoms if a.at is not None}
-        times = [at for _, at in self._remembered] + [f.at for f in program.facts if f.at]
+        self._remembered = {(atom.collection, atom.at) for atom in atoms if atom.at is not None}
+        times = [at for _, at in self._remembered] + [
+            facts.at for facts in program.facts if facts.at
+        ]
         self._last_time = max(times, default=0)
         self._arrivals: dict[str, dict[Any, Row]] = {}
         self._queue: dict[Any, tuple[str, str, Row]] = {}
-        tables = {c.name: Relation(self._schemas[c.name]) for c in self._of_kind("table")}
+        tables = {
+            collection.name: Relation(self._schemas[collection.name])
+            for collection in self._of_kind("table")
+        }
         self._state = NodeState(tables=tables)
         self._stood: set[tuple[str, object]] = set()
         self._tells = True
         self._hidden: Set[str] = frozenset()
 
     def _of_kind(self, *kinds: str) -> list[ir.Collection]:
-        return [c for c in self.program.collections if c.kind in kinds]
+        return [collection for collection in self.program.collections if collection.kind in kinds]
 
     def _rules_of(self, group: Iterable[str]) -> tuple[list[RuleEvaluator], bool]:
         """Return the `<=` rules of a stratum, and whether they depend on each other."""
         members = set(group)
-        rules = [r for r in self.program.rules if r.op == "<=" and r.head in members]
+        rules = [rule for rule in self.program.rules if rule.op == "<=" and rule.head in members]
         recursive = any(
             isinstance(literal, ir.Atom) and literal.collection in members
             for rule in rules
@@ -258,7 +276,11 @@ class ReferenceEvaluator:
 
     def probe(self, now: float, arrivals: Sequence[Arrival]) -> TickFailed | None:
         try:
-            TickRun(self, now, [(c, self._schemas[c].row(row)) for c, row in arrivals]).run()
+            TickRun(
+                self,
+                now,
+                [(collection, self._schemas[collection].row(row)) for collection, row in arrivals],
+            ).run()
         except TickFailed as failure:
             return failure
         return None
@@ -341,7 +363,7 @@ class ReferenceEvaluator:
     def select(self, selections: Sequence[Selection], work: int = 0) -> list[Iterator[list[Row]]]:
         copies: dict[str, list[Row]] = {}
         work = work or WORK
-        for name in dict.fromkeys(one.collection for one in selections):
+        for name in dict.fromkeys(selection.collection for selection in selections):
             rows = self._state.contents.get(name.removeprefix(SIZE), ())
             if name.startswith(SIZE):
                 copies[name] = [(len(rows),)]
@@ -350,7 +372,7 @@ class ReferenceEvaluator:
             if (work := work - 16 * len(rows)) < 0:
                 raise TooBig(name)
             copies[name] = list(rows)
-        return [one.steps(copies[one.collection]) for one in selections]
+        return [selection.steps(copies[selection.collection]) for selection in selections]
 
     def fired(self) -> frozenset[str]:
         return frozenset(name for name, rule in self._rules.items() if rule.fired)
@@ -363,7 +385,10 @@ class ReferenceEvaluator:
         state = self._state
         parts = [
             _digestible(state.tables),
-            sorted((name, _keys(s.events), _keys(s.view)) for name, s in state.staged.items()),
+            sorted(
+                (name, _keys(staged.events), _keys(staged.view))
+                for name, staged in state.staged.items()
+            ),
             _digestible(state.standing),
             _digestible(state.views),
             sorted(
@@ -420,11 +445,11 @@ class TickRun:
                 history[name, at] = self._db[name]
         shown = self._changes(views, before.views)
         durable = {
-            c.name: changed
-            for c in self._node._of_kind("table")
-            if c.durable
+            collection.name: changed
+            for collection in self._node._of_kind("table")
+            if collection.durable
             and self._node._tells
-            and any(changed := difference(tables[c.name], before.tables[c.name]))
+            and any(changed := difference(tables[collection.name], before.tables[collection.name]))
         }
         tick = Tick(
             number=self._number,
@@ -574,9 +599,9 @@ class TickRun:
         """Go on semi-naively: each match of a round has a row that the last round added."""
         endless = {rule.name for rule in endless_rules(self._node.program)}
         room = limits.tick_matches()
-        news = {one.rule.head: self._changing(one.rule.head) for one in rules}
+        news = {rule.rule.head: self._changing(rule.rule.head) for rule in rules}
         for rounds in count(NAIVE_ROUNDS):
-            derived = [(one.rule, one.derive_from(news, self._lookup)) for one in rules]
+            derived = [(rule.rule, rule.derive_from(news, self._lookup)) for rule in rules]
             news = {head: Relation(relation.schema) for head, relation in news.items()}
             for rule, rows in derived:
                 relation = self._db[rule.head]
@@ -609,7 +634,7 @@ class TickRun:
         """Run a rule of a service's calls.  If it takes too long, all of its calls fail."""
         rule = evaluator.rule
         overdue = self._node._overdue
-        atoms = (one for one in filter(is_positive, rule.body) if one.args[0] == ir.Var(CALL_ID))
+        atoms = (atom for atom in filter(is_positive, rule.body) if atom.args[0] == ir.Var(CALL_ID))
         calls = [row[0] for atom in islice(atoms, 1) for row in self._db[atom.collection]]
         for call in overdue.keys() & calls:
             raise overdue[call]

@@ -72,7 +72,7 @@ class RuleEvaluator:
         self.aggregated = 0
         """How many matches the aggregates of the head had in the last run."""
         self._atoms = [literal for literal in rule.body if isinstance(literal, ir.Atom)]
-        waited = (a.collection for a in self._atoms if not a.negated and a.at is None)
+        waited = (atom.collection for atom in self._atoms if not atom.negated and atom.at is None)
         events = (name for name in waited if not schemas[name].persists)
         self.event = next(events, "")
         """A non-persistent collection in the body.  If it is empty, the rule derives nothing."""
@@ -218,7 +218,10 @@ class RuleEvaluator:
                 value, group = values[place]
                 ranked.setdefault(order_key(group), []).append(value)
             order = {
-                group: {order_key(v): rank for rank, v in enumerate(distinct(values))}
+                group: {
+                    order_key(distinct_value): rank
+                    for rank, distinct_value in enumerate(distinct(values))
+                }
                 for group, values in ranked.items()
             }
 
@@ -272,7 +275,9 @@ class LenientRule(RuleEvaluator):
         for match in plan.matches(lookup):
             if match[0] is None:
                 with suppress(Failure):
-                    parts.setdefault(order_key(tuple(c(match) for c in plain)), []).append(match)
+                    parts.setdefault(
+                        order_key(tuple(compute(match) for compute in plain)), []
+                    ).append(match)
         rows = []
         for matches in parts.values():
             with suppress(TickFailed):

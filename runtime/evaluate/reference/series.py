@@ -55,10 +55,14 @@ def series(tick: Callable[[float], Tick], now: float, limit: int, patience: floa
     return Series(
         last.number,
         last.again,
-        rows_in=sum(one.rows_in for one in done),
-        rows_out=sum(one.rows_out for one in done),
+        rows_in=sum(done_tick.rows_in for done_tick in done),
+        rows_out=sum(done_tick.rows_out for done_tick in done),
         count=len(done),
-        shown=[one for one in done if one.events or one.added or one.removed],
+        shown=[
+            done_tick
+            for done_tick in done
+            if done_tick.events or done_tick.added or done_tick.removed
+        ],
         packed=pack_changes(_together(done)),
     )
 
