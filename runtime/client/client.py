@@ -245,7 +245,11 @@ class RemoteNode(SharedState):
         declared = self._known(question)
         columns = declared.names
         if declared.arguments is None:
-            known = [name for name, one in self.collections.items() if one.arguments is not None]
+            known = [
+                name
+                for name, collection in self.collections.items()
+                if collection.arguments is not None
+            ]
             raise RequestFailed(
                 f"{question!r} is not a question, because it is no input whose first column is "
                 f"`request`; {self.program} has: {', '.join(known) or 'none'}"
@@ -388,7 +392,9 @@ class RemoteNode(SharedState):
                         f"{collection} has no column {name!r}; it has: {', '.join(known.names)}"
                     )
                 place = known.names.index(name)
-                (row,) = known.sendable([[value if one == name else None for one in known.names]])
+                (row,) = known.sendable(
+                    [[value if known_name == name else None for known_name in known.names]]
+                )
                 tests.append(Comparison(place, "==", row[place]))
         (rows,) = await self.selected([Selection(collection, tuple(tests), limit)])
         return known.received(rows)
@@ -396,14 +402,15 @@ class RemoteNode(SharedState):
     async def selected(self, selections: Sequence[Selection]) -> list[list[Row]]:
         """Return the rows of several selections after the same tick, as the node sends them."""
         asked = [
-            one._replace(limit=None) if (one.limit or 0) > LIMIT else one for one in selections
+            selection._replace(limit=None) if (selection.limit or 0) > LIMIT else selection
+            for selection in selections
         ]
         rows = await self._session.rows("select", *asked)
         found = []
         start = 0
-        for one in selections:
+        for selection in selections:
             end = rows.index((), start)
-            found.append(in_order(rows[start:end])[: one.limit])
+            found.append(in_order(rows[start:end])[: selection.limit])
             start = end + 1
         return found
 

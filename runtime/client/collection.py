@@ -102,7 +102,10 @@ def collections_in(welcome: Mapping[str, Any]) -> dict[str, CollectionInfo]:
 
     For the calls of a service, the columns include their defaults and former names.
     """
-    found = {name: CollectionInfo.of(*one) for name, one in welcome["collections"].items()}
+    found = {
+        name: CollectionInfo.of(*description)
+        for name, description in welcome["collections"].items()
+    }
     for name, declared in welcome.get("parameters", {}).items():
         operation = name.removesuffix(f".{ANSWER}")
         returns = found.get(f"{SERVING}.returns.{operation}")  # a brief welcome lacks it
@@ -112,7 +115,9 @@ def collections_in(welcome: Mapping[str, Any]) -> dict[str, CollectionInfo]:
             columns = tuple(map(ir.Column, row.type.fields, row.type.items))
             found[name] = CollectionInfo("scratch", columns)
         if name in found:
-            columns = tuple(_with(one, declared.get(one.name)) for one in found[name].columns)
+            columns = tuple(
+                _with(column, declared.get(column.name)) for column in found[name].columns
+            )
             found[name] = CollectionInfo(found[name].kind, columns)
     return found
 

@@ -203,7 +203,9 @@ def declared_roles(nodes: Iterable[str]) -> dict[str, list[str]]:
             and stem not in named
             and stem[-1:] != "-"
         ):
-            found[stem] = [*takewhile(left.__contains__, (f"{stem}{n}" for n in count()))]
+            found[stem] = [
+                *takewhile(left.__contains__, (f"{stem}{attempt}" for attempt in count()))
+            ]
             left -= {*found[stem]}
     return dict(sorted((found | {role: [role] for role in left}).items()))
 

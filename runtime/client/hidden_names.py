@@ -14,22 +14,29 @@ from collections.abc import Iterable, Iterator
 def with_aliases(source: str) -> str:
     """Rewrite a module's `source` so that it refers to each shadowed type by an alias."""
     module = ast.parse(source)
-    hidden = [name for one in module.body if isinstance(one, ast.ClassDef) for name in _hidden(one)]
+    hidden = [
+        name
+        for statement in module.body
+        if isinstance(statement, ast.ClassDef)
+        for name in _hidden(statement)
+    ]
     words = set(re.findall(r"\w+", source))
     aliases = dict[str, str]()
-    for name in sorted({one.id for one in hidden}):
+    for name in sorted({name.id for name in hidden}):
         alias = f"{name}_type"
         while alias in words:
             alias += "_"
         words.add(aliases.setdefault(name, alias))
     lines = source.encode().split(b"\n")  # the `ast` module gives columns in bytes
-    for one in sorted(hidden, key=lambda one: -one.col_offset):
-        line = lines[one.lineno - 1]
-        alias = aliases[one.id]
-        lines[one.lineno - 1] = line[: one.col_offset] + alias.encode() + line[one.end_col_offset :]
-    imports = [one for one in module.body if isinstance(one, ast.ImportFrom)]
-    origins = {name.name: one.module for one in imports for name in one.names}
-    classes = {one.name for one in module.body if isinstance(one, ast.ClassDef)}
+    for reference in sorted(hidden, key=lambda name: -name.col_offset):
+        line = lines[reference.lineno - 1]
+        alias = aliases[reference.id]
+        lines[reference.lineno - 1] = (
+            line[: reference.col_offset] + alias.encode() + line[reference.end_col_offset :]
+        )
+    imports = [statement for statement in module.body if isinstance(statement, ast.ImportFrom)]
+    origins = {name.name: import_.module for import_ in imports for name in import_.names}
+    classes = {statement.name for statement in module.body if isinstance(statement, ast.ClassDef)}
     for name, alias in aliases.items():
         if name in classes:
             lines.append(f"\n{alias} = {name}\n".encode())
@@ -41,24 +48,29 @@ def with_aliases(source: str) -> str:
 
 def _hidden(class_: ast.ClassDef) -> Iterator[ast.Name]:
     """Yield each use of a type name in a class where a member or a parameter shadows it."""
-    fields = [one for one in class_.body if isinstance(one, ast.AnnAssign)]
+    fields = [statement for statement in class_.body if isinstance(statement, ast.AnnAssign)]
     methods = [
-        one for one in class_.body if isinstance(one, ast.FunctionDef | ast.AsyncFunctionDef)
+        statement
+        for statement in class_.body
+        if isinstance(statement, ast.FunctionDef | ast.AsyncFunctionDef)
     ]
-    members = {*(ast.unparse(one.target) for one in fields), *(one.name for one in methods)}
-    annotations: list[ast.expr | None] = [one.annotation for one in fields]
+    members = {
+        *(ast.unparse(field.target) for field in fields),
+        *(method.name for method in methods),
+    }
+    annotations: list[ast.expr | None] = [field.annotation for field in fields]
     for method in methods:
-        parameters = [one for one in ast.walk(method.args) if isinstance(one, ast.arg)]
-        annotations += [method.returns, *(one.annotation for one in parameters)]
+        parameters = [node for node in ast.walk(method.args) if isinstance(node, ast.arg)]
+        annotations += [method.returns, *(parameter.annotation for parameter in parameters)]
         inside = [*ast.walk(method)]
-        calls = [one for one in inside if isinstance(one, ast.Call)]
-        types = [one.func for one in calls if isinstance(one.func, ast.Name)]
-        types += _names(one.args[0] for one in calls if ast.unparse(one.func) == "cast")
-        types += _names(one.annotation for one in inside if isinstance(one, ast.AnnAssign))
-        own = {one.id for one in _names([method]) if isinstance(one.ctx, ast.Store)}
-        own |= {one.arg for one in parameters}
-        yield from (one for one in types if one.id in own)
-    yield from (one for one in _names(annotations) if one.id in members)
+        calls = [node for node in inside if isinstance(node, ast.Call)]
+        types = [call.func for call in calls if isinstance(call.func, ast.Name)]
+        types += _names(call.args[0] for call in calls if ast.unparse(call.func) == "cast")
+        types += _names(node.annotation for node in inside if isinstance(node, ast.AnnAssign))
+        own = {name.id for name in _names([method]) if isinstance(name.ctx, ast.Store)}
+        own |= {parameter.arg for parameter in parameters}
+        yield from (name for name in types if name.id in own)
+    yield from (name for name in _names(annotations) if name.id in members)
 
 
 def _names(trees: Iterable[ast.AST | None]) -> Iterator[ast.Name]:

@@ -57,22 +57,25 @@ def methods(program: ir.Program, target: str, blocking: bool) -> str:
     types = _Types(program)
     if program.service is not None:
         return _module(program, types, _service_lines(program, types, blocking), target, blocking)
-    inputs = [one for one in program.collections if one.kind == "input"]
-    outputs = [one for one in program.collections if one.kind == "output"]
-    watched = [one for one in outputs if not _in_dialogue(one)]
+    inputs = [collection for collection in program.collections if collection.kind == "input"]
+    outputs = [collection for collection in program.collections if collection.kind == "output"]
+    watched = [output for output in outputs if not _in_dialogue(output)]
     (client,) = _identifiers([program.name], _TAKEN)
     class_names = _identifiers(map(_class_name, outputs), (*_TAKEN, client))
-    classes = {one.name: name for one, name in zip(outputs, class_names, strict=True)}
+    classes = {output.name: name for output, name in zip(outputs, class_names, strict=True)}
     served = [*inputs, *watched]
-    names = _identifiers((one.name for one in served), ("node", "self", "timeout"))
-    lines = [line for one in outputs for line in _row_class(one, classes[one.name], types)]
+    names = _identifiers((collection.name for collection in served), ("node", "self", "timeout"))
+    lines = [line for output in outputs for line in _row_class(output, classes[output.name], types)]
     lines += _client_class(client, program, blocking)
-    for one, name in zip(served, names, strict=True):
-        if one.kind == "input":
-            answers = [(a, classes[a.name]) for a in answers_to(program, one.name)]
-            lines += _input_method(one, name, answers, types, blocking)
+    for collection, name in zip(served, names, strict=True):
+        if collection.kind == "input":
+            answers = [
+                (declaration, classes[declaration.name])
+                for declaration in answers_to(program, collection.name)
+            ]
+            lines += _input_method(collection, name, answers, types, blocking)
         else:
-            lines += _output_method(one, name, classes[one.name], types)
+            lines += _output_method(collection, name, classes[collection.name], types)
     return _module(program, types, lines, target, blocking)
 
 
@@ -82,7 +85,9 @@ def _options_class(name: str, options: Mapping[str, str]) -> list[str]:
 
 
 def _client_class(name: str, program: ir.Program, blocking: bool) -> list[str]:
-    has_callers = program.service and any(one.has_caller for one in program.service.operations)
+    has_callers = program.service and any(
+        operation.has_caller for operation in program.service.operations
+    )
     return [
         "",
         "",
@@ -98,26 +103,33 @@ def _client_class(name: str, program: ir.Program, blocking: bool) -> list[str]:
 def _service_lines(program: ir.Program, types: _Types, blocking: bool) -> list[str]:
     """Return a method for each operation and query of a service, and one to watch each query."""
     service = Written(program)
-    called = [one for one in service.operations.values() if one.kind in ("operation", "query")]
+    called = [
+        operation
+        for operation in service.operations.values()
+        if operation.kind in ("operation", "query")
+    ]
     (client,) = _identifiers([program.name], _TAKEN)
-    answers = {one.name: service.collections.get(part(one.name, ANSWER)) for one in called}
+    answers = {
+        operation.name: service.collections.get(part(operation.name, ANSWER))
+        for operation in called
+    }
     row_names = _identifiers(
         (f"{_class_name(service.collections[name])}Row" for name in answers), (*_TAKEN, client)
     )
     rows = dict(zip(answers, row_names, strict=True))
-    lines = [line for one in _OPTIONS.items() for line in _options_class(*one)]
+    lines = [line for options in _OPTIONS.items() for line in _options_class(*options)]
     for name, answer in answers.items():
         lines += _row_class(answer, rows[name], types, dialogue=False) if answer else ()
     lines += _client_class(client, program, blocking)
     names = _identifiers(answers, ("node", "self"))
     watches = _identifiers((f"watch_{name}" for name in names), names)
     define, wait, each = ("def", "", "for") if blocking else ("async def", "await ", "async for")
-    for one, name, watch in zip(called, names, watches, strict=True):
-        declared = service.collections[one.name]
-        row = rows[one.name] if answers[one.name] else ""
-        columns = declared.columns[: len(declared.columns) - one.has_caller]
-        labels = _identifiers((c.name for c in columns), ("self", "options", "ok", row))
-        annotations = [types.annotation(c.type, given=True) for c in columns]
+    for operation, name, watch in zip(called, names, watches, strict=True):
+        declared = service.collections[operation.name]
+        row = rows[operation.name] if answers[operation.name] else ""
+        columns = declared.columns[: len(declared.columns) - operation.has_caller]
+        labels = _identifiers((column.name for column in columns), ("self", "options", "ok", row))
+        annotations = [types.annotation(column.type, given=True) for column in columns]
         for place in reversed(range(len(columns))):  # Python wants defaults last
             if not columns[place].default:
                 break
@@ -126,25 +138,25 @@ def _service_lines(program: ir.Program, types: _Types, blocking: bool) -> list[s
         parameters = "".join(
             f"{label}: {type_}, " for label, type_ in zip(labels, annotations, strict=True)
         )
-        options = "QueryOptions" if one.kind == "query" else "CallOptions"
+        options = "QueryOptions" if operation.kind == "query" else "CallOptions"
         if not _OPTIONS[options].keys().isdisjoint(labels):
             options = types.options(options, labels)
         signature = f"        self, {parameters}**options: Unpack[{options}]"
-        arguments = ", ".join((value_text(one.name), *labels, "**options"))
+        arguments = ", ".join((value_text(operation.name), *labels, "**options"))
         typed = "Ok(*ok)"
-        if answer := answers[one.name]:
+        if answer := answers[operation.name]:
             made = types.row(row, answer.columns, "row")
             # A later version may add columns.
             made = made.replace("(*row)", f"(*row[:{len(answer.columns)}])")
             typed = f"ok.with_rows([{made} for row in ok.rows])"
         result = f"Ok[{row or 'None'}]"
         lines += ["", f"    {define} {name}(", signature, f"    ) -> {result}:"]
-        lines.append(f"        {_summary(declared, f'Call the {one.kind}')}")
+        lines.append(f"        {_summary(declared, f'Call the {operation.kind}')}")
         lines += [
             f"        ok: Ok[Any] = {wait}self.node.ask({arguments})",
             f"        return {typed}",
         ]
-        if one.kind == "query":
+        if operation.kind == "query":
             iterator = "Iterator" if blocking else "AsyncIterator"
             lines += ["", f"    {define} {watch}(", signature, f"    ) -> {iterator}[{result}]:"]
             lines.append(f"        {_docstring('Yield the answer whenever it has changed.')}")
@@ -201,8 +213,10 @@ def _columns(
 ) -> dict[str, str]:
     """Return the names and annotations of the columns that a client sees."""
     columns = collection.columns[dialogue and _in_dialogue(collection) :]
-    names = _identifiers((one.name for one in columns), ("self", "timeout", *taken))
-    return {name: types.annotation(one.type) for name, one in zip(names, columns, strict=True)}
+    names = _identifiers((column.name for column in columns), ("self", "timeout", *taken))
+    return {
+        name: types.annotation(column.type) for name, column in zip(names, columns, strict=True)
+    }
 
 
 def _row_class(
@@ -217,34 +231,37 @@ def _row_class(
 
 
 def _input_method(
-    one: ir.Collection,
+    collection: ir.Collection,
     name: str,
     answers: Sequence[tuple[ir.Collection, str]],
     types: _Types,
     blocking: bool,
 ) -> Iterator[str]:
-    """Yield the source lines of the method for the input `one`.
+    """Yield the source lines of the method for the input `collection`.
 
     `answers` has the outputs that can answer this input, each with the name of its class.
     """
     define, wait = ("def", "") if blocking else ("async def", "await ")
     classes = [class_name for _, class_name in answers]
-    columns = _columns(one, types, classes)
+    columns = _columns(collection, types, classes)
     parameters = "".join(f", {column}: {type_}" for column, type_ in columns.items())
     values = "".join(f", {column}" for column in columns)
-    if not _in_dialogue(one):
+    if not _in_dialogue(collection):
         yield from ("", f"    {define} {name}(self{parameters}) -> None:")
-        yield f"        {_summary(one, 'Insert a row')}"
+        yield f"        {_summary(collection, 'Insert a row')}"
         row = f"({values[2:]},)" if columns else "()"
-        yield f"        {wait}self.node.insert({value_text(one.name)}, [{row}])"
+        yield f"        {wait}self.node.insert({value_text(collection.name)}, [{row}])"
         return
     answer = _identifiers(["answer"], columns)[0]
     yield ""
     yield f"    {define} {name}("
     yield f"        self{parameters}, *, timeout: float | None = 10.0"
     yield f"    ) -> {' | '.join(classes) or 'None'}:"
-    yield f"        {_summary(one, 'Ask, and return the answer')}"
-    yield f"        {answer} = {wait}self.node.ask({value_text(one.name)}{values}, timeout=timeout)"
+    yield f"        {_summary(collection, 'Ask, and return the answer')}"
+    yield (
+        f"        {answer} = {wait}self.node.ask({value_text(collection.name)}{values}, "
+        "timeout=timeout)"
+    )
     rows = [types.row(class_name, output.columns[1:], answer) for output, class_name in answers]
     for (output, _), row in zip(answers[:-1], rows, strict=False):
         yield f"        if {answer}.collection == {value_text(output.name)}:"
@@ -271,7 +288,7 @@ def _docstring(text: str) -> str:
 
 def _escaped(text: str) -> str:
     """Escape a text for use between double quotes."""
-    return "".join('\\"' if one == '"' else repr(one)[1:-1] for one in text)
+    return "".join('\\"' if character == '"' else repr(character)[1:-1] for character in text)
 
 
 def _identifiers(names: Iterable[str], taken: Iterable[str] = ()) -> list[str]:
@@ -279,7 +296,10 @@ def _identifiers(names: Iterable[str], taken: Iterable[str] = ()) -> list[str]:
     used = set(taken)
     found = []
     for name in names:
-        name = "".join(c if f"_{c}".isidentifier() else "_" for c in normalize("NFKC", name))
+        name = "".join(
+            character if f"_{character}".isidentifier() else "_"
+            for character in normalize("NFKC", name)
+        )
         if not name.isidentifier() or name.startswith("__"):
             name = f"n{name}"
         while iskeyword(name) or name in used:
@@ -300,9 +320,13 @@ class _Types:
         self.lines: list[str] = []
         self.imports: set[tuple[str, str]] = set()
         self._classes: dict[tuple[str, ...], str] = {}
-        rows = [_class_name(one) for one in program.collections]
-        self._taken = {*_TAKEN, program.name, *(f"{one}Row" for one in rows)}
-        self._taken |= {_class_name(one) for one in program.collections if one.kind == "output"}
+        rows = [_class_name(collection) for collection in program.collections]
+        self._taken = {*_TAKEN, program.name, *(f"{row}Row" for row in rows)}
+        self._taken |= {
+            _class_name(collection)
+            for collection in program.collections
+            if collection.kind == "output"
+        }
 
     def annotation(self, type_: ir.Type, given: bool = False) -> str:
         """Return the annotation for a column's values.
@@ -339,7 +363,10 @@ class _Types:
         if type_.members:
             names = _identifiers(type_.members)
             pairs = zip(names, type_.choices, strict=True)
-            body = (f"{name} = {value_text(v)}{_override(name, type(v))}" for name, v in pairs)
+            body = (
+                f"{name} = {value_text(value)}{_override(name, type(value))}"
+                for name, value in pairs
+            )
             return self._class(type_.python, "enum", f"{type_.name.title()}Enum", body)
         if type_.choices:
             self.imports.add(("typing", "Literal"))
@@ -426,7 +453,7 @@ def _override(name: str, base: type) -> str:
 
 def _fields(names: Iterable[str]) -> list[str]:
     """Convert `names` to valid field names of a NamedTuple."""
-    return _identifiers(f"field{one}" if one[0] == "_" else one for one in names)
+    return _identifiers(f"field{name}" if name[0] == "_" else name for name in names)
 
 
 def answers_to(program: ir.Program, question: str) -> Iterator[ir.Collection]:
@@ -450,6 +477,10 @@ def answers_to(program: ir.Program, question: str) -> Iterator[ir.Collection]:
                 for column, value in enumerate(rule.args)
                 if not passed.isdisjoint(variables_of(value))
             }
-    for one in program.collections:
-        if one.kind == "output" and _in_dialogue(one) and (one.name, 0) in reached:
-            yield one
+    for collection in program.collections:
+        if (
+            collection.kind == "output"
+            and _in_dialogue(collection)
+            and (collection.name, 0) in reached
+        ):
+            yield collection

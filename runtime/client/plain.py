@@ -110,11 +110,11 @@ class PlainQuestions(PlainRequests):
         """Tell the engine which inputs and outputs of a program it can handle without Python."""
         self.forget()
         self._collections |= collections
-        for name, one in collections.items():
-            if one.arguments is not None and not one.may_hold_dicts:
-                self.learn(name, one.arguments)
-            elif one.kind == "output" and not one.forms:
-                self.learn(name, (name, one.names[1:]))
+        for name, collection in collections.items():
+            if collection.arguments is not None and not collection.may_hold_dicts:
+                self.learn(name, collection.arguments)
+            elif collection.kind == "output" and not collection.forms:
+                self.learn(name, (name, collection.names[1:]))
 
     def _released(self, answer: asyncio.Future[Any], *details: Any) -> Released:
         name, values, repeatable, read_only = details

@@ -216,8 +216,8 @@ class Session:
         """Return for how long a question of this client may keep the node from answering."""
         self._take_over()
         limits = self.welcome.get("long_calls", {})
-        waiting = (one for one in self._requests.values() if not one.answer.done())
-        asked = {one.arguments[0] for one in waiting if one.verb == "ask"}
+        waiting = (request for request in self._requests.values() if not request.answer.done())
+        asked = {request.arguments[0] for request in waiting if request.verb == "ask"}
         return max((limits[name] or self.timeout or 0 for name in asked & limits.keys()), default=0)
 
     def _is_foreign(self, connection: NodeConnection) -> bool:
@@ -333,7 +333,9 @@ class Session:
         """Return whether the parameters of the operation `name` differ on the new `connection`."""
         if not self.welcome:  # the first connection of a fork
             return False
-        old, new = (one["collections"] for one in (self.welcome, connection.welcome.result()))
+        old, new = (
+            message["collections"] for message in (self.welcome, connection.welcome.result())
+        )
         return REPLY in new and old.get(name) != new.get(name)
 
     # -- requests
@@ -601,7 +603,7 @@ class Session:
     def _take_over(self, numbers: Sequence[int] | None = None) -> None:
         """Move sent requests from the engine to Python: those with these `numbers`, or all."""
         if self.plain is not None and self.plain.unanswered:
-            self._requests |= {one.number: one for one in self.plain.requests(numbers)}
+            self._requests |= {request.number: request for request in self.plain.requests(numbers)}
 
     def plain_cancelled(self, answer: asyncio.Future[Any]) -> None:
         """Tell the node that nobody waits for a plain request any more."""
@@ -648,7 +650,13 @@ class Session:
         self._take_over(numbers)
         take = self._requests.pop
         pairs = zip(numbers, rows, strict=True)
-        set_results([(one.answer, (output, row)) for n, row in pairs if (one := take(n, None))])
+        set_results(
+            [
+                (request.answer, (output, row))
+                for number, row in pairs
+                if (request := take(number, None))
+            ]
+        )
         self._count_answer()
 
     def _count_answer(self) -> None:

@@ -271,7 +271,7 @@ class Caller:
             return None  # a node of release 0.5.0 cannot report changes
         signature = self._signature(name)
         options = (*OPTIONS, signature.cursor_option, signature.limit_option)
-        given = {key: one for key, one in named.items() if key not in options}
+        given = {key: value for key, value in named.items() if key not in options}
         arguments = signature.arguments(values, given, named.get(CALLER, ""))
         return self._session.changed(name, arguments)
 

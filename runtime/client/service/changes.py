@@ -82,8 +82,8 @@ def _cursor(places: Sequence[_Place]) -> str:
 def _places(cursor: object) -> list[_Place]:
     with suppress(Malformed, ValueError, TypeError, RecursionError):
         kind, *parts = unpack(urlsafe_b64decode(f"{cursor}=="))
-        if kind == 1 and parts and all([*map(type, one)] == [str, int, int] for one in parts):
-            return [_Place(*one) for one in parts]
+        if kind == 1 and parts and all([*map(type, part)] == [str, int, int] for part in parts):
+            return [_Place(*part) for part in parts]
     raise RequestFailed(
         f"{shortened(cursor)} is no cursor of a feed",
         cure="pass the `cursor` of a change or of a snapshot",
@@ -227,8 +227,8 @@ class _Group:
 
 
 def _row_form(table: str, columns: Sequence[ir.Column]) -> Callable[[Any], Any]:
-    names = tuple(one.name for one in columns)
-    row = ir.Column("row", ir.TupleOf(tuple(one.type for one in columns), table, names))
+    names = tuple(column.name for column in columns)
+    row = ir.Column("row", ir.TupleOf(tuple(column.type for column in columns), table, names))
     (form,) = CollectionInfo("table", (row,)).forms
     return form
 
@@ -254,7 +254,7 @@ async def changes(node: Client, after: str | None) -> AsyncIterator[RowChange]:
     """Yield the changes after a cursor, for ever."""
     async with AsyncExitStack() as stack:
         groups = await _groups(node, stack)
-        places = [await one.beginning() for one in groups] if after is None else _places(after)
+        places = [await group.beginning() for group in groups] if after is None else _places(after)
         if len(places) != len(groups):
             raise _expired("the cursor is of another cluster")
         while True:
@@ -277,9 +277,9 @@ async def changes(node: Client, after: str | None) -> AsyncIterator[RowChange]:
 async def snapshot(node: Client) -> FeedSnapshot:
     """Return the rows of all tables of the feed, and the cursor after them."""
     async with AsyncExitStack() as stack:
-        parts = [await one.snapshot() for one in await _groups(node, stack)]
+        parts = [await group.snapshot() for group in await _groups(node, stack)]
     rows: dict[str, list[Any]] = {}
     for tables, _ in parts:
-        for name, some in tables.items():
-            rows.setdefault(name, []).extend(some)
+        for name, table_rows in tables.items():
+            rows.setdefault(name, []).extend(table_rows)
     return FeedSnapshot(rows, _cursor([place for _, place in parts]))

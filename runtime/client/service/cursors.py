@@ -149,7 +149,9 @@ class Pages:
         those without invalidating cursors.
         """
         given = zip(self._parameters, arguments, strict=False)
-        named = sorted((one.name, value) for one, value in given if (value,) != one.default)
+        named = sorted(
+            (column.name, value) for column, value in given if (value,) != column.default
+        )
         compared = [
             (self._row.fields[place], getattr(self._row.items[place], "name", ""))
             for place in self._places[:columns]

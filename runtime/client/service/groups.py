@@ -45,7 +45,10 @@ class GroupSessions:
         session = self._sessions.get(role, self._main)
         name = attempts.signature.name
         # During an upgrade the groups may differ.  The main node then checks the versions.
-        mine, theirs = (one.welcome["collections"].get(name) for one in (self._main, session))
+        mine, theirs = (
+            group_session.welcome["collections"].get(name)
+            for group_session in (self._main, session)
+        )
         return session if mine == theirs else self._main
 
     async def _once(

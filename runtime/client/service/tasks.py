@@ -71,9 +71,9 @@ async def run_tasks(
     `log_rows`, the log gets only the class of an exception, because its text may quote a row.
     """
     node = RemoteNode(dial, LONGEST)
-    tasks = (one for one in service.operations if one.kind == "task")
+    tasks = (operation for operation in service.operations if operation.kind == "task")
     runner = _Runner(
-        node, {one.name: _Task(one, functions, running) for one in tasks}, log, log_rows
+        node, {task.name: _Task(task, functions, running) for task in tasks}, log, log_rows
     )
     try:
         await node.open()

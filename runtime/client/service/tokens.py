@@ -71,7 +71,9 @@ class Token(str):
         later, earlier = (self, other) if self.position >= other.position else (other, self)
         if not earlier.needs:
             return later
-        newer = {n: last for n, last in earlier.needs.items() if last > later.needs.get(n, 0)}
+        newer = {
+            name: last for name, last in earlier.needs.items() if last > later.needs.get(name, 0)
+        }
         if not newer or len({later.cluster, earlier.cluster} - {""}) > 1:
             return later
         return Token.of(later.cluster, later.position, {**later.needs, **newer}.items())

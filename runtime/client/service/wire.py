@@ -93,8 +93,8 @@ class Signature:
         self.cursor_option = cursor_option(self._names) if has_pages else ""
         self.limit_option = cursor_option(self._names, "limit") if has_pages else ""
         """The names of the options that take a cursor and a page size, if there are pages."""
-        self._forms = [Values().conform(one.type) for one in self.parameters]
-        data = [type_data(Values(), one.type) for one in self.parameters]
+        self._forms = [Values().conform(parameter.type) for parameter in self.parameters]
+        data = [type_data(Values(), parameter.type) for parameter in self.parameters]
         self._natively = _engine.Forms(data, limits.ARGUMENT) if _ENGINE else None
         self._returns = collections.get(f"{SERVING}.returns.{name}")
         self._row: Callable[[Any], Any] = self._returns.record if self._returns else tuple
@@ -145,18 +145,23 @@ class Signature:
 
     def present_name(self, name: str) -> str:
         """Return the name of a parameter, given that name or its former one."""
-        renamed = (one.name for one in self.parameters if one.was == name)
+        renamed = (parameter.name for parameter in self.parameters if parameter.was == name)
         return name if name in self._names else next(renamed, name)
 
     def _completed(self, values: Sequence[object], named: Mapping[str, object]) -> list[object]:
         rest = self.parameters[len(values) :]
         given = {self.present_name(name): value for name, value in named.items()}
-        found = {one.name: one.default[0] for one in rest if one.default} | given
+        found = {column.name: column.default[0] for column in rest if column.default} | given
         is_repeated = len(values) > len(self._names) or len(given) < len(named)
-        if is_repeated or found.keys() != {one.name for one in rest}:
+        if is_repeated or found.keys() != {column.name for column in rest}:
             raise BadCall(f"{self.name} takes {', '.join(self._names) or 'no arguments'}")
-        pairs = zip(self.parameters, (*values, *(found[one.name] for one in rest)), strict=True)
-        return [one.default[0] if value is ... and one.default else value for one, value in pairs]
+        pairs = zip(
+            self.parameters, (*values, *(found[column.name] for column in rest)), strict=True
+        )
+        return [
+            column.default[0] if value is ... and column.default else value
+            for column, value in pairs
+        ]
 
     def whole(self, row: Sequence[Any]) -> tuple[Any, ...]:
         """Return the arguments of a call, given its input row, which may end with the caller."""
@@ -189,9 +194,11 @@ class Signature:
                     cure="declare the operation under another name, or wait until "
                     "the service has forgotten the keys from before its upgrade",
                 )
-            calls = [found for one in calls for found in one.before(change, newer, _default_of)]
+            calls = [
+                found for spelling in calls for found in spelling.before(change, newer, _default_of)
+            ]
             newer = change.before
-            names = [one.name for one in change.before.columns]
+            names = [column.name for column in change.before.columns]
             for call in calls:
                 if call.is_possible:
                     yield self._hash(key, names, call.arguments, call.caller)
@@ -201,14 +208,14 @@ class Signature:
         row = row[: self._width]
         if len(row) < self._width:
             added = self._answer.columns[len(row) :] if self._answer else ()
-            if not (added and all(one.default for one in added)):
+            if not (added and all(column.default for column in added)):
                 raise BadCall(
                     f"{self.name} has succeeded in another version, so its answer lacks "
                     f"`{[*self.returns][len(row)]}`",
                     cure="do not repeat an operation. A "
                     "new column of an answer may have a `Default` for this case",
                 )
-            row = (*row, *(one.default[0] for one in added))
+            row = (*row, *(column.default[0] for column in added))
         return self._row(self._conform(row) if self._conform else row)
 
     def rows(
@@ -250,8 +257,8 @@ def callable_inputs(collections: Mapping[str, CollectionInfo]) -> list[str]:
     """Return the names of the operations and queries of a service."""
     return [
         name
-        for name, one in collections.items()
-        if one.kind == "input" and not name.startswith(f"{SERVING}.")
+        for name, collection in collections.items()
+        if collection.kind == "input" and not name.startswith(f"{SERVING}.")
     ]
 
 
@@ -279,7 +286,7 @@ def _plain(value: Any, levels: int = limits.ARGUMENT) -> Any:
             f"it is nested deeper than {limits.ARGUMENT} levels\n  help: pass it as JSON text"
         )
     parts = value.items() if isinstance(value, dict) else value
-    items = [one if type(one) in _SIMPLE else _plain(one, levels - 1) for one in parts]
+    items = [item if type(item) in _SIMPLE else _plain(item, levels - 1) for item in parts]
     return tuple(items if isinstance(value, tuple) else sorted(items, key=order_key))
 
 
@@ -351,8 +358,10 @@ class Attempts:
         # Release 0.5.0 has hashed the members of an object in the order in which they came.
         spellings = [in_order] if in_order and signature.can_recall else []
         spellings.append(self.arguments)
-        ids = [signature.id_of(key, one, caller) for one in spellings]
-        ids += (id_ for one in spellings for id_ in signature.earlier_ids(key, one, caller))
+        ids = [signature.id_of(key, spelling, caller) for spelling in spellings]
+        ids += (
+            id_ for spelling in spellings for id_ in signature.earlier_ids(key, spelling, caller)
+        )
         self.id, *recalls = dict.fromkeys(ids)
         self._recalls = recalls
         self._is_checked = signature.earlier is not None
@@ -366,7 +375,7 @@ class Attempts:
         """Go on with the signature of a new connection, or raise RequestFailed."""
         old = self.signature
         caller = self.caller
-        kept = {one.name for one in signature.parameters}
+        kept = {parameter.name for parameter in signature.parameters}
 
         pairs = zip(signature.parameters, old.parameters, strict=False)
         size = len(signature.parameters)
@@ -374,9 +383,13 @@ class Attempts:
 
         def rebound(arguments: Sequence[object]) -> tuple[Any, ...]:
             lost = zip(old.parameters[size:], arguments[size:], strict=False)
-            if goes_back and all(one.default and value == _default_of(one) for one, value in lost):
+            if goes_back and all(
+                column.default and value == _default_of(column) for column, value in lost
+            ):
                 return signature.arguments(arguments[:size], {}, caller)
-            given = dict(zip((one.name for one in old.parameters), arguments, strict=False))
+            given = dict(
+                zip((parameter.name for parameter in old.parameters), arguments, strict=False)
+            )
             if signature.has_caller and not old.has_caller:
                 given = {
                     name: value

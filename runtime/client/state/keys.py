@@ -30,11 +30,11 @@ class Keys(NamedTuple):
         after: Any = None,
     ) -> Keys:
         """Return the keys that meet all conditions that are given."""
-        for one in (key, prefix, start, end, after):
-            if one is not None:
-                checked_key(one)
-        starts = [one for one in (key, prefix, start, _next(after)) if one is not None]
-        ends = [one for one in (_next(key), _beyond(prefix), end) if one is not None]
+        for bound in (key, prefix, start, end, after):
+            if bound is not None:
+                checked_key(bound)
+        starts = [bound for bound in (key, prefix, start, _next(after)) if bound is not None]
+        ends = [bound for bound in (_next(key), _beyond(prefix), end) if bound is not None]
         return cls(max(starts, key=order_key, default=None), min(ends, key=order_key, default=None))
 
     def has(self, key: Any) -> bool:

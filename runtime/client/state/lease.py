@@ -148,11 +148,11 @@ async def leased(
         raise lost from None
 
 
-def _is_same(one: object, other: object) -> bool:
+def _is_same(first: object, second: object) -> bool:
     """Return whether two answers name the same lock token or job number.
 
     Only their first items are compared, because the user's block may change the others.
     """
-    if isinstance(one, tuple) and isinstance(other, tuple):
-        return one[:1] == other[:1]
-    return one == other
+    if isinstance(first, tuple) and isinstance(second, tuple):
+        return first[:1] == second[:1]
+    return first == second

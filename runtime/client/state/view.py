@@ -60,8 +60,8 @@ class View:
             rows = await self._read(limit, follow=False, latest=True)
         except _EarlierRelease:
             rows = [row[1:] for row in await self.node.contents(self.view) if self._has(row)]
-        async for some in _in_order(rows, limit):
-            yield some
+        async for batch in _in_order(rows, limit):
+            yield batch
 
     async def _read(self, limit: int | None, follow: bool, latest: bool) -> list[Row]:
         while True:
@@ -111,9 +111,9 @@ class View:
         try:
             async for first in watch:
                 latest = {
-                    one.row[1]: one.row[1 : None if one.added else 2]
-                    for one in (first, *watch.ready())
-                    if self._has(one.row) and not (begun and one.first)
+                    change.row[1]: change.row[1 : None if change.added else 2]
+                    for change in (first, *watch.ready())
+                    if self._has(change.row) and not (begun and change.first)
                 }
                 yield [*latest.values()]
         finally:
@@ -128,10 +128,10 @@ class View:
         rows = await self._patiently(self._read, COPIED if since else None, True, False)
         cursor, whole = rows.pop()
         copy: dict[Any, Row] | None = {} if whole else None
-        async for some in _in_order(rows):
-            _apply(some, copy)
+        async for batch in _in_order(rows):
+            _apply(batch, copy)
             if not since:
-                yield some
+                yield batch
         is_copy_ahead = since not in (None, cursor)
         cursor = since or cursor
         while True:
@@ -182,9 +182,9 @@ async def _differences(copy: dict[Any, Row], rows: list[Row]) -> list[Row]:
     """Return the changes that lead from a copy to these rows.  Keys that are gone come first."""
     left = dict(copy)
     changed = list[Row]()
-    async for some in _in_order(rows):
+    async for batch in _in_order(rows):
         # Compare by `repr`, because `1 == True` in Python.
-        changed += (row for row in some if repr(left.pop(row[0], None)) != repr(row))
+        changed += (row for row in batch if repr(left.pop(row[0], None)) != repr(row))
     return [*zip(left), *changed]
 
 
@@ -201,7 +201,7 @@ async def _in_order(rows: list[Row], limit: int | None = None) -> AsyncGenerator
         run.sort(key=key)
         await _pause(len(rows))
     is_sorted = all(
-        key(one[-1]) < key(other[0]) for one, other in zip(runs, runs[1:], strict=False)
+        key(run[-1]) < key(next_run[0]) for run, next_run in zip(runs, runs[1:], strict=False)
     )
     merged: Iterator[Row] = islice(chain(*runs) if is_sorted else merge(*runs, key=key), limit)
     while some := [*islice(merged, STEP)]:

@@ -51,10 +51,14 @@ def typescript(program: ir.Program, command: str) -> str:
     code = re.sub(r"/\*\*.*?\*/|// .*", "", shared)
     names = _Names((*re.findall(r"\w+", code), *_RESERVED.split()))
     client = names.identifier(program.name)
-    called = [one for one in service.operations.values() if one.kind in ("operation", "query")]
+    called = [
+        operation
+        for operation in service.operations.values()
+        if operation.kind in ("operation", "query")
+    ]
     members = _Names(_MEMBERS)
-    methods = [members.unused(one.name) for one in called]
-    calls = [_Call(service, one, names) for one in called]
+    methods = [members.unused(operation.name) for operation in called]
+    calls = [_Call(service, operation, names) for operation in called]
     lines = [
         '/// <reference lib="es2020" />',
         _comment(f"A client of the service {program.name}. `{command}` has written this file."),
@@ -119,17 +123,21 @@ class _Call:
 
     def declarations(self) -> Iterator[str]:
         yield from ("", f"export interface {self._arguments} {{")
-        for one in self._parameters:
-            yield f"  {_key(one.name)}{'?' * _may_be_omitted(one)}: {_type(one.type, True)};"
+        for column in self._parameters:
+            yield (
+                f"  {_key(column.name)}{'?' * _may_be_omitted(column)}: {_type(column.type, True)};"
+            )
         yield "}"
         if self._columns:
             yield f"export interface {self._row} {{"
-            yield from (f"  {_key(one.name)}: {_type(one.type, False)};" for one in self._columns)
+            yield from (
+                f"  {_key(column.name)}: {_type(column.type, False)};" for column in self._columns
+            )
             yield "}"
         call = {"name": self._operation.name}
         call |= {"takes": _record(self._parameters), "row": _record(self._columns)}
         if self._has_pages:
-            names = [one.name for one in self._parameters]
+            names = [column.name for column in self._parameters]
             call |= {option: cursor_option(names, option) for option in ("cursor", "limit")}
         yield f"const {self._shape}: CallShape = {json.dumps(call)};"
 
@@ -166,10 +174,10 @@ def _reasons(service: Written, called: Sequence[ir.Operation]) -> list[str]:
 
     A reason that a rule computes may be any string.
     """
-    rules = [rule for one in called for rule in service.rules_of(one.name)]
-    heads = {part(one.name, REFUSE) for one in called}
+    rules = [rule for operation in called for rule in service.rules_of(operation.name)]
+    heads = {part(operation.name, REFUSE) for operation in called}
     stated = [rule.args[0] for rule in rules if rule.head in heads]
-    texts = [one.value for one in stated if isinstance(one, ir.Const)]
+    texts = [arg.value for arg in stated if isinstance(arg, ir.Const)]
     is_open = len(texts) < len(stated)
     texts += [*service.invariants, *service.tables, REPEATED]
     return [*map(json.dumps, dict.fromkeys(texts)), *["(string & {})"] * is_open]
@@ -181,7 +189,7 @@ def _type(type_: ir.Type, is_given: bool) -> str:
     With `is_given`, return the type that a caller may pass.
     """
     kind, parts = shape(type_)
-    inner = [_type(one, is_given) for one in parts]
+    inner = [_type(part_type, is_given) for part_type in parts]
     readonly = "readonly " * is_given
     if kind == "optional":
         return f"{inner[0]} | null"
@@ -190,7 +198,7 @@ def _type(type_: ir.Type, is_given: bool) -> str:
     if kind == "object":
         return f"{{ [key: string]: {inner[0]} }}"
     if isinstance(type_, ir.TupleOf) and type_.fields:
-        marks = ("?" * (is_given and is_optional(one)) for one in type_.items)
+        marks = ("?" * (is_given and is_optional(item_type)) for item_type in type_.items)
         return f"{{ {'; '.join(map('{}{}: {}'.format, map(_key, type_.fields), marks, inner))} }}"
     if kind == "tuple" or isinstance(type_, ir.TupleOf):
         return f"{readonly}[{', '.join(inner)}]"
@@ -204,7 +212,9 @@ def _type(type_: ir.Type, is_given: bool) -> str:
 
 def _has_literals(type_: ir.Plain) -> bool:
     """Return whether a type has choices, and TypeScript can write each one exactly."""
-    return bool(type_.choices) and all(isinstance(v, str) or abs(v) < _SAFE for v in type_.choices)
+    return bool(type_.choices) and all(
+        isinstance(choice, str) or abs(choice) < _SAFE for choice in type_.choices
+    )
 
 
 def _shape(type_: ir.Type) -> Any:
@@ -224,7 +234,7 @@ def _shape(type_: ir.Type) -> Any:
 
 
 def _record(columns: Iterable[ir.Column]) -> Any:
-    return {"record": [[one.name, _shape(one.type)] for one in columns]}
+    return {"record": [[column.name, _shape(column.type)] for column in columns]}
 
 
 def _key(name: str) -> str:
@@ -234,5 +244,7 @@ def _key(name: str) -> str:
 
 def _comment(text: str) -> str:
     """Return a text as a doc comment.  `*/` and `@` are escaped, so the text stays only text."""
-    line = "".join(one if one.isprintable() else " " for one in " ".join(text.split()))
+    line = "".join(
+        character if character.isprintable() else " " for character in " ".join(text.split())
+    )
     return "/** {} */".format(line.replace("*/", "*\\/").replace("@", "\\@"))
