@@ -127,11 +127,15 @@ def _existing(path: Path) -> Path:
 
 def _choose(target: str, module: types.ModuleType, name: str) -> Target:
     """Return what `name` stands for in a module; without a name, its only cluster or program."""
-    clusters = {n: v for n, v in vars(module).items() if isinstance(v, Cluster)}
+    clusters = {
+        attribute: value for attribute, value in vars(module).items() if isinstance(value, Cluster)
+    }
     programs = {
-        n: v
-        for n, v in vars(module).items()
-        if isinstance(v, ProgramMeta) and v is not Program and v.__module__ == module.__name__
+        attribute: value
+        for attribute, value in vars(module).items()
+        if isinstance(value, ProgramMeta)
+        and value is not Program
+        and value.__module__ == module.__name__
     }
     if name:
         value: Any = module
@@ -184,5 +188,7 @@ def _outermost(programs: dict[str, Any]) -> list[Any]:
 
 
 def _choices(clusters: dict[str, Any], programs: dict[str, Any]) -> str:
-    listed = [f"the cluster {n}" for n in clusters] + [f"the program {n}" for n in programs]
+    listed = [f"the cluster {name}" for name in clusters] + [
+        f"the program {name}" for name in programs
+    ]
     return f"it has {', '.join(listed)}" if listed else "it has no Program class and no Cluster"

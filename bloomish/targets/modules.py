@@ -159,10 +159,10 @@ def _refuse_exception(error: BaseException, file: str) -> NoReturn:
     """Refuse a program file that raised an exception, at its innermost line in that file."""
     frames = traceback.extract_tb(error.__traceback__)
     ours = os.path.dirname(os.path.abspath(__file__))
-    mine = [f for f in frames if f.filename == file] or [
-        f
-        for f in frames
-        if not f.filename.startswith("<frozen") and os.path.dirname(f.filename) != ours
+    mine = [frame for frame in frames if frame.filename == file] or [
+        frame
+        for frame in frames
+        if not frame.filename.startswith("<frozen") and os.path.dirname(frame.filename) != ours
     ]
     span = ir.Span(file)
     if mine:

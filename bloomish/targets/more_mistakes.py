@@ -40,7 +40,7 @@ def more_mistakes(first: ProgramError, text: str, names: dict[str, Any]) -> list
                 break
             found.append(error)
         error = None
-    return sorted(found[1:], key=lambda one: one.span.line)
+    return sorted(found[1:], key=lambda mistake: mistake.span.line)
 
 
 def _run(statement: ast.stmt, names: dict[str, Any], missing: set[str]) -> ProgramError | None:
@@ -80,7 +80,14 @@ def _around(statements: list[ast.stmt], error: ProgramError, file: str) -> ast.s
     if error.span.file != file:
         return None
     line = error.span.line
-    return next((one for one in statements if one.lineno <= line <= (one.end_lineno or 0)), None)
+    return next(
+        (
+            statement
+            for statement in statements
+            if statement.lineno <= line <= (statement.end_lineno or 0)
+        ),
+        None,
+    )
 
 
 def _declares(statement: ast.stmt) -> bool:

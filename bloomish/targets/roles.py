@@ -36,12 +36,12 @@ class Role:
     @property
     def processes(self) -> tuple[str, ...]:
         """The names under which a cluster file lists the role's nodes, or their members."""
-        return tuple(one for node in self.nodes for one in self.groups.get(node, (node,)))
+        return tuple(process for node in self.nodes for process in self.groups.get(node, (node,)))
 
     @property
     def durable(self) -> bool:
         """Whether its nodes keep rows on disk."""
-        return any(one.durable or one.sink for one in self.program.collections)
+        return any(collection.durable or collection.sink for collection in self.program.collections)
 
 
 @dataclass(frozen=True)
@@ -81,7 +81,7 @@ class Roles:
     @property
     def processes(self) -> tuple[str, ...]:
         """The names under which a cluster file lists all nodes, or their members."""
-        return tuple(one for role in self.roles for one in role.processes)
+        return tuple(process for role in self.roles for process in role.processes)
 
     @property
     def groups(self) -> dict[str, tuple[str, ...]]:
@@ -90,7 +90,9 @@ class Roles:
 
     def node_of(self, process: str) -> str:
         """Return the node that a process runs, alone or as a member of its group."""
-        return next((node for node, some in self.groups.items() if process in some), process)
+        return next(
+            (node for node, processes in self.groups.items() if process in processes), process
+        )
 
 
 def roles(target: Target, nodes: Sequence[str] = ()) -> Roles:
@@ -120,7 +122,7 @@ def roles(target: Target, nodes: Sequence[str] = ()) -> Roles:
             found.append(Role(role.name, program, externals, rosters[role.name], groups))
         return Roles(deployment.name, target, tuple(found), rosters)
     if len(target.programs) != 1:
-        names = ", ".join(one.program.name for one in target.programs)
+        names = ", ".join(compiled.program.name for compiled in target.programs)
         raise BloomishError(f"{target.spec} has several programs ({names}) and no Cluster")
     (compiled,) = target.programs
     program = compiled.program
@@ -131,7 +133,11 @@ def roles(target: Target, nodes: Sequence[str] = ()) -> Roles:
         )
     name = program.name.lower()
     running = tuple(nodes) or (f"{name}-0",)
-    rosters = {one.role: running for one in program.collections if one.kind == "roster"}
+    rosters = {
+        collection.role: running
+        for collection in program.collections
+        if collection.kind == "roster"
+    }
     only = Role(name, with_durable_ways({name: program})[name], compiled.externals, running)
     return Roles(program.name, target, (only,), rosters | {name: running})
 
@@ -139,12 +145,12 @@ def roles(target: Target, nodes: Sequence[str] = ()) -> Roles:
 def _groups(role: ir.Role, names: Sequence[str], are_members: bool) -> dict[str, tuple[str, ...]]:
     """Return the members of each node of a replicated role, given its nodes or their members."""
     if not are_members:
-        return {node: tuple(f"{node}-{n}" for n in range(role.members)) for node in names}
+        return {node: tuple(f"{node}-{number}" for number in range(role.members)) for node in names}
     groups: dict[str, tuple[str, ...]] = {}
     for name in names:
         node = name.rpartition("-")[0]
         if not node.startswith(f"{role.name}-"):
-            members = ", ".join(f"{name}-{n}" for n in range(role.members))
+            members = ", ".join(f"{name}-{number}" for number in range(role.members))
             raise NoSuchRole(
                 f"the role {role.name} is replicated, so {name} is a group of processes",
                 cure=f"in the cluster file, give an address to each of them instead: {members}",
@@ -182,7 +188,11 @@ def service_roles(declared: Roles) -> list[Role]:
         if service.partition is None:
             found.append(role)
         elif service.partition.group == 0:
-            nodes = (node for one in service.partition.roles for node in declared.role(one).nodes)
+            nodes = (
+                node
+                for role_name in service.partition.roles
+                for node in declared.role(role_name).nodes
+            )
             found.append(replace(role, name=role.name.removesuffix("0"), nodes=tuple(nodes)))
     return found
 
@@ -193,7 +203,7 @@ def unfilled_rosters(target: Target) -> tuple[str, ...]:
     if target.cluster is not None or not is_whole_file or len(target.programs) != 1:
         return ()
     program = target.programs[0].program
-    rosters = [one for one in program.collections if one.kind == "roster"]
+    rosters = [collection for collection in program.collections if collection.kind == "roster"]
     if program.service or not rosters:
         return ()
     first = rosters[0]
