@@ -31,8 +31,8 @@ def collections_of(rules: Iterable[ir.Rule], facts: Iterable[ir.Facts]) -> dict[
     places = [(fact.collection, len(fact.rows[0]), fact.span) for fact in facts]
     for rule in rules:
         places.append((rule.head, len(rule.args), rule.span))
-        atoms = (one for one in rule.body if isinstance(one, ir.Atom))
-        places += [(one.collection, len(one.args), one.span) for one in atoms]
+        atoms = (literal for literal in rule.body if isinstance(literal, ir.Atom))
+        places += [(atom.collection, len(atom.args), atom.span) for atom in atoms]
     for name, size, span in places:
         if name not in found:
             columns = (ir.Column("", ANY),) * size
@@ -51,29 +51,34 @@ def with_columns(
     types = _types(program, given or {})
     collections = tuple(
         replace(
-            one,
+            collection,
             columns=tuple(
-                replace(column, name=name, type=_common(types[one.name, place]))
+                replace(column, name=name, type=_common(types[collection.name, place]))
                 for place, (column, name) in enumerate(
-                    zip(one.columns, names[one.name], strict=True)
+                    zip(collection.columns, names[collection.name], strict=True)
                 )
             ),
         )
-        for one in program.collections
+        for collection in program.collections
     )
-    columns = {one.name: one.columns for one in collections}
+    columns = {collection.name: collection.columns for collection in collections}
     facts = _joined(program.facts, columns)
     return replace(program, collections=collections, facts=facts), types
 
 
 def _atoms(rule: ir.Rule) -> Iterator[tuple[str, tuple[ir.HeadArg, ...]]]:
     yield rule.head, rule.args
-    yield from ((one.collection, one.args) for one in rule.body if isinstance(one, ir.Atom))
+    yield from (
+        (literal.collection, literal.args) for literal in rule.body if isinstance(literal, ir.Atom)
+    )
 
 
 def _names(program: ir.Program) -> dict[str, list[str]]:
     """Return the names of all columns.  A column that already has a name keeps it."""
-    found = {one.name: [column.name for column in one.columns] for one in program.collections}
+    found = {
+        collection.name: [column.name for column in collection.columns]
+        for collection in program.collections
+    }
     for rule in program.rules:
         for collection, args in _atoms(rule):
             names = found[collection]
@@ -159,9 +164,9 @@ def _type_of(
 
 def _common(types: set[ir.Type]) -> ir.Type:
     """Return the column type that can hold values of all these `types`."""
-    for one, other in ((ADDRESS, STR), (FLOAT, INT)):
-        if one in types and types <= {one, other}:
-            return one
+    for narrow, wide in ((ADDRESS, STR), (FLOAT, INT)):
+        if narrow in types and types <= {narrow, wide}:
+            return narrow
     return next(iter(types)) if len(types) == 1 else ANY
 
 

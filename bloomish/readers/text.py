@@ -131,12 +131,12 @@ def lines(
     legacy = _Legacy(name, "" if encoding == "utf-8" else encoding.upper())
     verbatim = is_table and encoding == "utf-8" and bool(re.match(rb"[^\r\n]*\n", head))
     number = quotes = 0
-    for some in _split(chain([head], chunks), encoding, name, idle, verbatim):
-        if (whole := "".join(some)).isascii() and '"' not in whole and "\0" not in whole:
-            number += len(some) if whole else 0
-            yield from some
+    for batch in _split(chain([head], chunks), encoding, name, idle, verbatim):
+        if (whole := "".join(batch)).isascii() and '"' not in whole and "\0" not in whole:
+            number += len(batch) if whole else 0
+            yield from batch
             continue
-        for line in some:
+        for line in batch:
             number = number + 1
             in_cell = quotes % 2
             quotes += line.count('"') if verbatim else 0

@@ -78,7 +78,7 @@ def parse(text: str, filename: str) -> Iterator[Statement]:
 class _Parser:
     def __init__(self, text: str, filename: str) -> None:
         self._places = Places(text, filename)
-        self._tokens = [one for one in _TOKEN.finditer(text) if one.lastgroup != "space"]
+        self._tokens = [match for match in _TOKEN.finditer(text) if match.lastgroup != "space"]
         self._at = 0
 
     # ---------------------------------------------------------------- tokens
@@ -153,7 +153,9 @@ class _Parser:
         if time not in _TIMES:
             fix = "write `@next`, `@async`, or no time for the same tick"
             raise refusal(span, "the head of a rule cannot have a fixed tick", fix)
-        if not any(isinstance(one, ir.Atom) for one in body) or (time == "async" and not args):
+        if not any(isinstance(literal, ir.Atom) for literal in body) or (
+            time == "async" and not args
+        ):
             fix = "begin heads that are sent, and some predicate of each body, with a location"
             raise refusal(span, "this rule has no location", fix)
         return ir.Rule("", name, args, _TIMES[time], tuple(body), span=span)

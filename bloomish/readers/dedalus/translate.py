@@ -46,20 +46,20 @@ def translate(name: str, sources: Sources, span: ir.Span) -> tuple[ir.Program, l
     for rule in sources.rules:
         check_rule_size(rule)
     warnings = list(sources.warnings)
-    defined = {one.head for one in sources.rules} | {one.collection for one in sources.facts}
+    defined = {rule.head for rule in sources.rules} | {facts.collection for facts in sources.facts}
     provided = _PROVIDED.keys() - defined
-    for one in collections_of(sources.rules, sources.facts).values():
-        check_width(one)
-        if one.name not in defined and one.name not in provided:
-            what = f"`{one.name}` has no facts and no rules, so it is always empty"
-            warnings.append(Warn(one.span, what))
+    for collection in collections_of(sources.rules, sources.facts).values():
+        check_width(collection)
+        if collection.name not in defined and collection.name not in provided:
+            what = f"`{collection.name}` has no facts and no rules, so it is always empty"
+            warnings.append(Warn(collection.span, what))
     rules: list[ir.Rule] = []
     for rule in numbered(sources.rules):
         rule, unknown = _without_unknown(_placed(rule))
         warnings += unknown
         rules += _over_distinct(rule)
     collections = collections_of(rules, sources.facts)
-    given: dict[Place, ir.Type] = {(one, 0): ADDRESS for one in collections}
+    given: dict[Place, ir.Type] = {(collection_name, 0): ADDRESS for collection_name in collections}
     for relation in sorted(provided & collections.keys()):
         size = max(len(collections[relation].columns), 3)
         columns = [ir.Column(*column) for column in _PROVIDED[relation].items()][:size]
@@ -76,12 +76,15 @@ def translate(name: str, sources: Sources, span: ir.Span) -> tuple[ir.Program, l
         notation="dedalus", span=span,
     )  # fmt: skip
     program, types = with_columns(program, given)
-    for one in program.collections:
-        for place, column in enumerate(one.columns):
-            if column.type == ANY and len(types[one.name, place]) > 1:
-                found = " and ".join(sorted(map(type_text, types[one.name, place])))
-                what = f"column {place + 1} of `{one.name}` is used as {found}, so it has no type"
-                warnings.append(Warn(one.span, what))
+    for collection in program.collections:
+        for place, column in enumerate(collection.columns):
+            if column.type == ANY and len(types[collection.name, place]) > 1:
+                found = " and ".join(sorted(map(type_text, types[collection.name, place])))
+                what = (
+                    f"column {place + 1} of `{collection.name}` is used as {found}, so it has no "
+                    "type"
+                )
+                warnings.append(Warn(collection.span, what))
     schema = Schema(_carried(program))
     # Run all checks except that of types, which are never an error in Dedalus.
     for check in (heads, safety, recursion):
@@ -92,26 +95,32 @@ def translate(name: str, sources: Sources, span: ir.Span) -> tuple[ir.Program, l
 def _placed(rule: ir.Rule) -> ir.Rule:
     """Bind a rule's location and its receiver to every node, if the body leaves them unbound."""
     bound = frozenset().union(*map(ranged, rule.body))
-    first = next(one for one in rule.body if isinstance(one, ir.Atom))
+    first = next(literal for literal in rule.body if isinstance(literal, ir.Atom))
     ends = (*first.args[:1], *(rule.args[:1] if rule.op == "<~" else ()))
-    free = dict.fromkeys(x for x in ends if isinstance(x, ir.Var) and x.name not in bound)
-    nodes = (ir.Atom(ALL_NODES, (one,), span=rule.span) for one in free)
+    free = dict.fromkeys(arg for arg in ends if isinstance(arg, ir.Var) and arg.name not in bound)
+    nodes = (ir.Atom(ALL_NODES, (variable,), span=rule.span) for variable in free)
     return replace(rule, body=(*rule.body, *nodes))
 
 
 def _without_unknown(rule: ir.Rule) -> tuple[ir.Rule, list[Warn]]:
     """Replace variables that only occur in a negated predicate by `_`, and warn of them."""
-    told = (one for one in rule.body if not isinstance(one, ir.Atom) or not one.negated)
+    told = (
+        literal for literal in rule.body if not isinstance(literal, ir.Atom) or not literal.negated
+    )
     known = frozenset().union(*map(variables_of, (*rule.args, *told)))
     body = []
     warnings = []
     for literal in rule.body:
         if isinstance(literal, ir.Atom):
-            free = [x for x in literal.args if isinstance(x, ir.Var) and x.name not in known]
-            args = (ir.Wild() if one in free else one for one in literal.args)
+            free = [
+                arg for arg in literal.args if isinstance(arg, ir.Var) and arg.name not in known
+            ]
+            args = (ir.Wild() if arg in free else arg for arg in literal.args)
             literal = replace(literal, args=tuple(args))
-            for one in free:
-                what = f"`{one.name}` occurs only in a negated predicate, so it means any value"
+            for variable in free:
+                what = (
+                    f"`{variable.name}` occurs only in a negated predicate, so it means any value"
+                )
                 warnings.append(Warn(literal.span, f"{what}, like `_`"))
         body.append(literal)
     return replace(rule, body=tuple(body)), warnings
@@ -119,19 +128,19 @@ def _without_unknown(rule: ir.Rule) -> tuple[ir.Rule, list[Warn]]:
 
 def _over_distinct(rule: ir.Rule) -> list[ir.Rule]:
     """Let a sum range over the distinct values of the named variables, as Molly does."""
-    atoms = [one for one in rule.body if is_positive(one)]
+    atoms = [literal for literal in rule.body if is_positive(literal)]
     sums = any(isinstance(arg, ir.Aggregate) and arg.name == "sum" for arg in rule.args)
-    if not sums or not any(ir.Wild() in one.args for one in atoms):
+    if not sums or not any(ir.Wild() in atom.args for atom in atoms):
         return [rule]
-    location = next(one.args[:1] for one in rule.body if isinstance(one, ir.Atom))
-    named = (arg for one in atoms for arg in one.args if isinstance(arg, ir.Var))
-    row = dict.fromkeys(one for one in (*location, *named) if one != ir.Wild())
+    location = next(literal.args[:1] for literal in rule.body if isinstance(literal, ir.Atom))
+    named = (arg for atom in atoms for arg in atom.args if isinstance(arg, ir.Var))
+    row = dict.fromkeys(expr for expr in (*location, *named) if expr != ir.Wild())
     return over_distinct(rule, tuple(row), f"{rule.name}@vars", "distinct")
 
 
 def _carried(program: ir.Program) -> ir.Program:
     """Add a hidden channel for each predicate that is sent, and the rule that delivers its rows."""
-    declared = {one.name: one for one in program.collections}
+    declared = {collection.name: collection for collection in program.collections}
     rules = []
     channels = {}
     arrivals = []
@@ -163,7 +172,9 @@ def _clock_rule(arity: int) -> ir.Rule:
 
 
 def _reads(rule: ir.Rule, collection: str) -> bool:
-    return any(isinstance(one, ir.Atom) and one.collection == collection for one in rule.body)
+    return any(
+        isinstance(literal, ir.Atom) and literal.collection == collection for literal in rule.body
+    )
 
 
 def is_arrival(rule: ir.Rule) -> bool:

@@ -44,20 +44,27 @@ def read(text: str, filename: str = "") -> Compiled:
     if not source.rules and not source.facts:
         raise refusal(ir.Span(filename, 1), "this text has no fact and no clause")
     rules, facts = _apart(*with_demand(source.rules, [*source.facts.values()]))
-    called = dict.fromkeys(c.function for r in rules for c in walk(r) if isinstance(c, ir.Call))
+    called = dict.fromkeys(
+        expr.function for rule in rules for expr in walk(rule) if isinstance(expr, ir.Call)
+    )
     collections = _collections(rules, facts)
     program = ir.Program(
         name=program_name(filename, "Clauses"),
         collections=tuple(collections.values()),
-        rules=numbered(rename.rule(one, lambda name: collections[name].name) for one in rules),
-        facts=tuple(replace(one, collection=collections[one.collection].name) for one in facts),
+        rules=numbered(rename.rule(rule, lambda name: collections[name].name) for rule in rules),
+        facts=tuple(
+            replace(table_facts, collection=collections[table_facts.collection].name)
+            for table_facts in facts
+        ),
         functions=tuple(LIBRARY[name]._decl for name in called),
         notation="pydatalog",
         span=ir.Span(filename, 1, 1),
     )
     program = typed(program)
     check(program)
-    functions = {one.name: LIBRARY[one.name].__wrapped__ for one in program.functions}
+    functions = {
+        function.name: LIBRARY[function.name].__wrapped__ for function in program.functions
+    }
     return Compiled(program, Externals(functions))
 
 
@@ -81,16 +88,16 @@ def _collections(rules: Sequence[ir.Rule], facts: Iterable[ir.Facts]) -> dict[st
     found = collections_of(rules, facts)
     origins = {rule.head: rule.origin for rule in rules}
     taken: set[str] = set()
-    for name, one in found.items():
+    for name, collection in found.items():
         kind: ir.Kind = "scratch" if origins.get(name) == ORIGIN else "output"
         stem = re.split(r"[/[]", name)[0].strip("_") or "relation"
-        columns = one.columns
+        columns = collection.columns
         if name.endswith("/0"):
             columns = (ir.Column("holds", ir.Plain("bool")),)
         elif is_function(name):
             columns = (*(replace(column, key=True) for column in columns[:-1]), columns[-1])
         found[name] = replace(
-            one,
+            collection,
             name=unique(f"{stem}_" if keyword.iskeyword(stem) else stem, taken),
             kind=kind if name in origins else "table",
             columns=columns,

@@ -35,10 +35,10 @@ def aggregated(function: ir.Atom, call: ast.Call, body: Body) -> list[ir.Rule]:
     name = aggregate_of(call)
     keys = function.args[:-1]
     rule = ir.Rule("", function.collection, keys, "<=", (*body.literals,), span=function.span)
-    given = {one.arg: one.value for one in call.keywords}
+    given = {keyword.arg: keyword.value for keyword in call.keywords}
     if "key" in given and _REQUIRED[name]:  # the older name of the first argument
         given[_REQUIRED[name][0]] = given.pop("key")
-    missing = [f"`{one}=`" for one in _REQUIRED[name] if one not in given]
+    missing = [f"`{required}=`" for required in _REQUIRED[name] if required not in given]
     if missing or len(call.args) != (name != "rank"):
         what = " and ".join(missing) or f"{int(name != 'rank')} variables before its keywords"
         raise refusal(body.text.span(call), f"`{name}_` needs {what}, as in pyDatalog")
@@ -59,7 +59,9 @@ def aggregated(function: ir.Atom, call: ast.Call, body: Body) -> list[ir.Rule]:
     match name:
         case "sum" | "mean":
             used = (*keys, *values, *terms("for_each"))
-            row = dict.fromkeys(ir.Var(one) for arg in used for one in sorted(variables_of(arg)))
+            row = dict.fromkeys(
+                ir.Var(variable) for arg in used for variable in sorted(variables_of(arg))
+            )
             total = ir.Aggregate("sum" if name == "sum" else "avg", value)
             return over_distinct(head(total), tuple(row), helper, ORIGIN)
         case "len":

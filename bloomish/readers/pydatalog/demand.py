@@ -38,7 +38,9 @@ def with_demand(
             keys = _at(range(len(rule.args) - 1), rule.args)
             guards[place].insert(0, ir.Atom(given(rule.head), (*keys, ir.Wild()), negated=True))
     rules = [*rules, *later.helpers]
-    needed = _needed([replace(x, body=(*x.body, *guards[n])) for n, x in enumerate(rules)])
+    needed = _needed(
+        [replace(rule, body=(*rule.body, *guards[index])) for index, rule in enumerate(rules)]
+    )
     found = []
     calls = list(facts)
     cycles = cycles_of(rules)
@@ -71,9 +73,12 @@ def with_demand(
 
 def _called(relation: str, args: Sequence[ir.Expr], span: ir.Span) -> list[ir.Literal]:
     """Return literals that bind `args` to the values for which `relation` is called."""
-    given = [ir.Var(f"given_{n}") if isinstance(x, ir.TupleExpr) else x for n, x in enumerate(args)]
+    given = [
+        ir.Var(f"given_{position}") if isinstance(arg, ir.TupleExpr) else arg
+        for position, arg in enumerate(args)
+    ]
     patterns = ((arg, whole) for arg, whole in zip(args, given, strict=True) if arg is not whole)
-    tests = (one for arg, whole in patterns for one in unpacked(arg, whole, span))
+    tests = (condition for arg, whole in patterns for condition in unpacked(arg, whole, span))
     return [ir.Atom(_needs(relation), tuple(given)), *tests]
 
 
@@ -85,7 +90,7 @@ def _runnable(body: Sequence[ir.Literal]) -> tuple[ir.Literal, ...]:
     try:
         order(body)
     except UnboundVariables as stuck:
-        return tuple(one for one in body if one not in stuck.waiting)
+        return tuple(literal for literal in body if literal not in stuck.waiting)
     return tuple(body)
 
 
@@ -101,16 +106,20 @@ def _loosen(rules: list[ir.Rule], calls: Iterable[int]) -> None:
     wrong = {
         name
         for rule in rules
-        for one in rule.body
-        if isinstance(one, ir.Atom) and one.negated and one.collection in cycles[rule.head]
+        for literal in rule.body
+        if isinstance(literal, ir.Atom)
+        and literal.negated
+        and literal.collection in cycles[rule.head]
         for name in cycles[rule.head]
     }
     for place in calls:
         rule = rules[place]
         if rule.head in wrong:
-            for one in rule.body[::-1]:
-                if isinstance(one, ir.Atom) and one.collection in cycles[rule.head]:
-                    fewer = replace(rule, body=_runnable([x for x in rule.body if x is not one]))
+            for literal in rule.body[::-1]:
+                if isinstance(literal, ir.Atom) and literal.collection in cycles[rule.head]:
+                    fewer = replace(
+                        rule, body=_runnable([other for other in rule.body if other is not literal])
+                    )
                     rule = fewer if is_safe(fewer) and fewer.body else rule
         rules[place] = rule
 
@@ -121,7 +130,10 @@ def _needed(rules: Sequence[ir.Rule]) -> Needed:
     offers = _offers(rules)
     callers = defaultdict[str, list[ir.Rule]](list)
     for rule in rules:
-        for name in {rule.head, *(x.collection for x in rule.body if isinstance(x, ir.Atom))}:
+        for name in {
+            rule.head,
+            *(literal.collection for literal in rule.body if isinstance(literal, ir.Atom)),
+        }:
             callers[name].append(rule)
     pending = deque(rules)
     while pending:
@@ -129,14 +141,22 @@ def _needed(rules: Sequence[ir.Rule]) -> Needed:
         known = needed.get(rule.head, ())
         if (rule.head, 0) not in offers or _can_run(rule, known, needed):
             continue
-        free = [n for n, arg in enumerate(rule.args) if isinstance(arg, ir.Var | ir.TupleExpr)]
+        free = [
+            position
+            for position, arg in enumerate(rule.args)
+            if isinstance(arg, ir.Var | ir.TupleExpr)
+        ]
         columns = [*known]
         if is_function(rule.head):
             columns = [*range(len(rule.args) - 1)]
         elif _can_run(rule, {*known, *free}, needed):
             columns = sorted({*known, *free})
-            for _, place in sorted((offers[rule.head, n], -n) for n in free if n not in known):
-                fewer = [one for one in columns if one != -place]
+            for _, place in sorted(
+                (offers[rule.head, position], -position)
+                for position in free
+                if position not in known
+            ):
+                fewer = [position for position in columns if position != -place]
                 columns = fewer if _can_run(rule, fewer, needed) else columns
         if tuple(columns) != known:  # a clause may pass on what it needs to its own callers
             needed[rule.head] = tuple(columns)
@@ -152,7 +172,11 @@ def _offers(rules: Sequence[ir.Rule]) -> dict[tuple[str, int], int]:
     found: dict[tuple[str, int], int] = {}
     for rule in rules:
         bound = set[str]()
-        passed = set() if is_query(rule.head) else {x for a in rule.args for x in variables_of(a)}
+        passed = (
+            set()
+            if is_query(rule.head)
+            else {variable for arg in rule.args for variable in variables_of(arg)}
+        )
         for literal in rule.body:
             if isinstance(literal, ir.Atom):
                 for place, arg in enumerate(literal.args):

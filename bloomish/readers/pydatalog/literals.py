@@ -78,9 +78,9 @@ class Body:
 
     def read(self, node: ast.expr) -> None:
         """Add the literals of a condition."""
-        for one in conjuncts(node):
+        for conjunct in conjuncts(node):
             before = len(self.literals)
-            self._literal(one)
+            self._literal(conjunct)
             self._bound = self._bound.union(*map(variables_of, self.literals[before:]))
 
     def _literal(self, node: ast.expr) -> None:
@@ -156,12 +156,12 @@ class Body:
         self.literals.append(ir.Condition(ir.Binary("==", left, right), span))
 
     def _member(self, item: ast.expr, values: ast.expr, negated: bool, span: ir.Span) -> None:
-        one = self.term(item)
+        expr = self.term(item)
         match values:
             case ast.Tuple(elts=elts) | ast.List(elts=elts):
                 terms = tuple(map(self.term, elts))
                 if negated:
-                    tests = (ir.Binary("!=", one, term) for term in terms)
+                    tests = (ir.Binary("!=", expr, term) for term in terms)
                     self.literals += [ir.Condition(test, span) for test in tests]
                     return
                 source: ir.Expr = ir.TupleExpr(terms)
@@ -170,13 +170,13 @@ class Body:
             case _:
                 source = self.term(values)
         if negated:
-            found = ir.Call("has", (source, one))
+            found = ir.Call("has", (source, expr))
             self.literals.append(ir.Condition(ir.Unary("not", found), span))
-        elif self._is_pattern(one):
+        elif self._is_pattern(expr):
             whole = self.new("tuple")
-            self.literals += [ir.Each((whole,), source, span), *unpacked(one, whole, span)]
+            self.literals += [ir.Each((whole,), source, span), *unpacked(expr, whole, span)]
         else:
-            self.literals.append(ir.Each((one,), source, span))
+            self.literals.append(ir.Each((expr,), source, span))
 
     def _negated(self, node: ast.expr, span: ir.Span) -> None:
         """Add a negation. Variables that only occur inside it stand for any value."""
@@ -232,7 +232,9 @@ class Body:
                 return self._computed(op, self.term(left), self.term(right), node)
             case ast.Subscript(value=ast.Name(id=name)) if name in self._named:
                 if isinstance(cut := node.slice, ast.Slice):
-                    bounds = (x or ast.Constant(None) for x in (cut.lower, cut.upper, cut.step))
+                    bounds = (
+                        bound or ast.Constant(None) for bound in (cut.lower, cut.upper, cut.step)
+                    )
                     return ir.Call("sliced", (ir.Var(name), *map(self.term, bounds)))
                 return ir.Call("item", (ir.Var(name), self.term(node.slice)))
             case ast.Subscript(value=ast.Subscript() as inner):
@@ -272,11 +274,11 @@ class Body:
 
 
 def _folded(sign: str, compute: Callable[[Any, Any], Any], left: Any, right: Any) -> Any:
-    for one, other in ((left, right), (right, left)):
-        if isinstance(one, str | bytes | tuple) and sign == "%":
+    for side, other_side in ((left, right), (right, left)):
+        if isinstance(side, str | bytes | tuple) and sign == "%":
             raise TypeError("`%` takes numbers; write format_('{}', X)")
-        if isinstance(one, str | bytes | tuple) and sign == "*" and isinstance(other, int):
-            if len(repr(one)) * other > LONGEST:
+        if isinstance(side, str | bytes | tuple) and sign == "*" and isinstance(other_side, int):
+            if len(repr(side)) * other_side > LONGEST:
                 raise OverflowError(_TOO_LARGE)
     return compute(left, right)
 

@@ -26,16 +26,23 @@ def typed(program: ir.Program) -> ir.Program:
     found, types = _with_columns(program, {})
     if not _mixed(types) or not _needs_integers(program):
         return found
-    facts = (replace(one, rows=tuple(map(whole.__wrapped__, one.rows))) for one in program.facts)
+    facts = (
+        replace(table_facts, rows=tuple(map(whole.__wrapped__, table_facts.rows)))
+        for table_facts in program.facts
+    )
     rules = tuple(
         replace(
             rule,
-            args=tuple(transform.head_arg(one, _made_whole) for one in rule.args),
-            body=tuple(transform.literal(one, _made_whole) for one in rule.body),
+            args=tuple(transform.head_arg(arg, _made_whole) for arg in rule.args),
+            body=tuple(transform.literal(literal, _made_whole) for literal in rule.body),
         )
         for rule in program.rules
     )
-    computes = any(isinstance(x, ir.Call) and x.function == "whole" for r in rules for x in walk(r))
+    computes = any(
+        isinstance(expr, ir.Call) and expr.function == "whole"
+        for rule in rules
+        for expr in walk(rule)
+    )
     functions = (*program.functions, *[whole._decl] * computes)
     program = replace(program, facts=tuple(facts), rules=rules, functions=functions)
     floats: dict[Place, ir.Type] = {
@@ -63,11 +70,14 @@ def _mixed(types: Types) -> bool:
 
 def _needs_integers(program: ir.Program) -> bool:
     """Return whether there is a large integer, a product in a recursion, `in`, or a call."""
-    values = [value for one in program.facts for row in one.rows for value in row]
+    values = [value for facts in program.facts for row in facts.rows for value in row]
     for rule in program.rules:
-        if any(isinstance(one, ir.Each) for one in rule.body):
+        if any(isinstance(literal, ir.Each) for literal in rule.body):
             return True
-        again = any(isinstance(one, ir.Atom) and one.collection == rule.head for one in rule.body)
+        again = any(
+            isinstance(literal, ir.Atom) and literal.collection == rule.head
+            for literal in rule.body
+        )
         for part in walk(rule):
             match part:
                 case ir.Const(value):

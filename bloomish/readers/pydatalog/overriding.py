@@ -39,7 +39,9 @@ def cycles_of(rules: Sequence[ir.Rule]) -> dict[str, set[str]]:
     graph = nx.DiGraph()
     for rule in rules:
         graph.add_node(rule.head)
-        graph.add_edges_from((rule.head, x.collection) for x in rule.body if isinstance(x, ir.Atom))
+        graph.add_edges_from(
+            (rule.head, literal.collection) for literal in rule.body if isinstance(literal, ir.Atom)
+        )
     return {name: cycle for cycle in nx.strongly_connected_components(graph) for name in cycle}
 
 
@@ -54,14 +56,18 @@ def overriding(rules: Sequence[ir.Rule]) -> Overriding:
         if not is_function(head) or len(places) == 1:
             continue
         tests = [_Applies(rules[place], place, cycles[head]) for place in places]
-        found.helpers += [one.helper for one in tests[1:] if one.helper]
+        found.helpers += [test.helper for test in tests[1:] if test.helper]
         for number, earlier in enumerate(tests):
             keys = earlier.rule.args[:-1]
             later = tests[number + 1 :]
-            found.guards[places[number]] = [one.at(keys, negated=True) for one in later]
+            found.guards[places[number]] = [
+                later_test.at(keys, negated=True) for later_test in later
+            ]
         for number, test in enumerate(tests):
             if number and not test.exact:
-                found.alarms += [_alarm(one, test, places[number]) for one in tests[:number]]
+                found.alarms += [
+                    _alarm(earlier_test, test, places[number]) for earlier_test in tests[:number]
+                ]
     return found
 
 
@@ -81,10 +87,12 @@ class _Applies:
 
     def _condition(self) -> ir.Expr | None:
         """Return the test as an expression over `keys`, or None if it reads a relation."""
-        values: dict[str, ir.Expr] = {one.name: one for one in self.keys}
+        values: dict[str, ir.Expr] = {variable.name: variable for variable in self.keys}
         tests: list[ir.Expr] = []
         pairs = zip(self.rule.args[:-1], self.keys, strict=True)
-        matches = (x for key, given in pairs for x in unpacked(key, given, self.rule.span))  # type: ignore[arg-type]
+        matches = (
+            condition for key, given in pairs for condition in unpacked(key, given, self.rule.span)
+        )  # type: ignore[arg-type]
         for literal in (*matches, *self.body):
             if pair := assigned(literal, values.keys()):
                 values[pair[0]] = _replaced(pair[1], values)
@@ -98,7 +106,7 @@ class _Applies:
 
     def at(self, keys: Sequence[ir.HeadArg], negated: bool) -> ir.Literal:
         """Return a literal that holds if the clause applies to `keys`; with `negated`, if not."""
-        given = tuple(one for one in keys if not isinstance(one, ir.Aggregate))
+        given = tuple(arg for arg in keys if not isinstance(arg, ir.Aggregate))
         if self.condition is None:
             assert self.helper is not None
             return ir.Atom(self.helper.head, given, negated, span=self.rule.span)
@@ -107,7 +115,9 @@ class _Applies:
 
 
 def _replaced(expr: ir.Expr, values: dict[str, ir.Expr]) -> ir.Expr:
-    return transform.expr(expr, lambda one: values[one.name] if isinstance(one, ir.Var) else None)
+    return transform.expr(
+        expr, lambda part: values[part.name] if isinstance(part, ir.Var) else None
+    )
 
 
 def _without_calls(
@@ -128,7 +138,7 @@ def _without_calls(
 def _alarm(earlier: _Applies, later: _Applies, place: int) -> tuple[ir.Atom, ir.Rule]:
     """Return a rule that fails where pyDatalog would fall back to an earlier clause."""
     rule = earlier.rule
-    keys = tuple(one for one in rule.args[:-1] if not isinstance(one, ir.Aggregate))
+    keys = tuple(arg for arg in rule.args[:-1] if not isinstance(arg, ir.Aggregate))
     missing = ir.Atom(rule.head, (*keys, ir.Wild()), negated=True, span=rule.span)
     body = (*earlier.body, later.at(keys, negated=False), missing)
     fails = ir.Call("no_value", (ir.Const(later.rule.span.line), ir.TupleExpr(keys)))

@@ -79,8 +79,8 @@ class Source:
                 ast.Call(func=ast.Attribute(attr="ask"), args=[ast.Constant(str(asked))])
             ):
                 text = Text(asked.strip(), "query")
-                for one in text.statements:
-                    self._query(one, Body(one, text, self.constants))
+                for statement in text.statements:
+                    self._query(statement, Body(statement, text, self.constants))
             case _:
                 self._query(node, body)
         if queries == self.queries:
@@ -107,8 +107,8 @@ class Source:
     def check_names(self) -> None:
         """Reject a negation or a query of something that nothing defines, as pyDatalog does."""
         known = self.defined | {rule.head for rule in self.rules}
-        for rule_1_ in self.rules:
-            for atom in rule_1_.body:
+        for rule in self.rules:
+            for atom in rule.body:
                 if not isinstance(atom, ir.Atom):
                     continue
                 if atom.collection not in known:
@@ -146,7 +146,10 @@ class Source:
         self.facts[_key(atom.collection, row)] = fact
 
     def _define(self, head: ir.Atom, body: Body) -> None:
-        self.defined |= {head.collection, *(x.collection for x in body.literals if is_positive(x))}
+        self.defined |= {
+            head.collection,
+            *(literal.collection for literal in body.literals if is_positive(literal)),
+        }
 
     def _rule(self, atom: ir.Atom, body: Body) -> None:
         """Add a rule.
@@ -184,8 +187,10 @@ class Source:
         if not isinstance(node, ast.Expr):
             raise body.text.refused(node)
         body.read(node.value)
-        told = (one for one in body.literals if not getattr(one, "negated", False))
-        names = (part.name for one in told for part in walk(one) if isinstance(part, ir.Var))
+        told = (literal for literal in body.literals if not getattr(literal, "negated", False))
+        names = (
+            part.name for literal in told for part in walk(literal) if isinstance(part, ir.Var)
+        )
         row = tuple(ir.Var(name) for name in dict.fromkeys(names) if is_variable(name))
         self.queries += 1
         head = f"query_{self.queries}/?/{len(row)}"

@@ -99,8 +99,8 @@ def _depth(statement: ast.AST) -> int:
     depth = 0
     level = [statement]
     while level:
-        joined = (conjuncts(one) if isinstance(one, ast.expr) else [one] for one in level)
-        level = [inner for one in chain(*joined) for inner in ast.iter_child_nodes(one)]
+        joined = (conjuncts(node) if isinstance(node, ast.expr) else [node] for node in level)
+        level = [inner for node in chain(*joined) for inner in ast.iter_child_nodes(node)]
         depth += 1
     return depth
 

@@ -164,13 +164,15 @@ class Builder:
         """Add a rule in a short form, unless it can never derive anything."""
         args = tuple(args)
         body = tuple(body)
-        real = tuple(one for one in body if getattr(one, "collection", "") not in self.beliefs)
+        real = tuple(
+            literal for literal in body if getattr(literal, "collection", "") not in self.beliefs
+        )
         short = tidy(args, real, self.lookups)
         if short is None:
             return
         self._ordinals[f"rule {head}"] += 1
         name = f"{head}_{self._ordinals[f'rule {head}']}"
-        used = {one.collection for one in short[1] if isinstance(one, ir.Atom)}
+        used = {literal.collection for literal in short[1] if isinstance(literal, ir.Atom)}
         notes = [self._tie(number, args, body, used) for number in range(len(body))]
         args, body = short
         notes += [self._volatile.get(part) for node in (*args, *body) for part in walk(node)]
@@ -192,7 +194,9 @@ class Builder:
         rows = []
         for row in relation.rows:
             columns = relation.columns(row, key)
-            atom = ir.Atom(name, (*columns, ir.TupleExpr(tuple(one.expr for one in row.values))))
+            atom = ir.Atom(
+                name, (*columns, ir.TupleExpr(tuple(value.expr for value in row.values)))
+            )
             rows.append(replace(row, body=(*row.body, atom)) if len(columns) == len(key) else row)
         return replace(relation, rows=tuple(rows), keys=(*relation.keys, tuple(key)))
 
@@ -230,7 +234,9 @@ class Builder:
         given = [*atom.args[: choice.order], atom.args[-1]]
         picked = variables_of(atom.args[-2])
         before = body[:number]
-        left = [one for one in self._left_open(given, needed, before) if variables_of(one) & picked]
+        left = [
+            expr for expr in self._left_open(given, needed, before) if variables_of(expr) & picked
+        ]
         return choice.tie(self.missing(given, left, before)) if left else None
 
     def _left_open(
@@ -241,11 +247,11 @@ class Builder:
         found = []
         pending = [*needed]
         while pending:
-            one = pending.pop(0)
-            if not covers(one):
-                inner = () if self.label(one) else parts(one)
+            arg = pending.pop(0)
+            if not covers(arg):
+                inner = () if self.label(arg) else parts(arg)
                 pending = [*inner, *pending]
-                found += [] if inner or isinstance(one, ir.Aggregate) else [one]
+                found += [] if inner or isinstance(arg, ir.Aggregate) else [arg]
         return found
 
     def leave_to_chance(self, head: str, ties: Iterable[Clause]) -> None:
@@ -305,16 +311,23 @@ class Builder:
         found = [(*_correlation(tuple(body), mine), head) for body, head in rows]
         selected = {tuple(theirs for theirs, _ in pairs) for pairs, _, _ in found}
         if len(selected) > 1 or any(variables_in((*rest, *head)) & mine for _, rest, head in found):
-            used = mine & variables_in(one for body, head in rows for one in (*body, *head))
+            used = mine & variables_in(part for body, head in rows for part in (*body, *head))
             row = tuple(ir.Var(name) for name in sorted(used))
-            found = [([(x, x) for x in row], (*around, *body), head) for body, head in rows]
+            found = [
+                ([(variable, variable) for variable in row], (*around, *body), head)
+                for body, head in rows
+            ]
             selected = {row}
         if not columns and selected in (set(), {()}):  # a collection needs a column
             holds = ir.Const(True)
             found = [([(holds, holds)], rest, head) for _, rest, head in found]
             selected = {(holds,)}
         (compared,) = selected or {()}
-        self.declare(name, [*((f"k{n + 1}", "Any") for n in range(len(compared))), *columns], kind)
+        self.declare(
+            name,
+            [*((f"k{position + 1}", "Any") for position in range(len(compared))), *columns],
+            kind,
+        )
         for pairs, rest, head in found:
             self.rule(name, (*(own for _, own in pairs), *head), rest)
         return name, compared
@@ -329,19 +342,25 @@ class Builder:
         """Store the rows of a relation in a new collection, and return a relation that reads it."""
         cells = zip(*(row.values for row in relation.rows), strict=True)
         values = tuple(map(self._any_of, relation.names, cells))
-        columns = [(n, one.column_type) for n, one in zip(relation.names, values, strict=True)]
+        columns = [
+            (column_name, value.column_type)
+            for column_name, value in zip(relation.names, values, strict=True)
+        ]
         ids: tuple[ir.Expr, ...] = ()
         if self.exact and not relation.distinct and any(row.ids for row in relation.rows):
             columns = [*columns, (ROWID, "Any")]
             ids = (self.var(ROWID),)
         rows = []
         for row in relation.rows:
-            head = [self.widened(x, one.type) for x, one in zip(row.values, values, strict=True)]
+            head = [
+                self.widened(value, column_value.type)
+                for value, column_value in zip(row.values, values, strict=True)
+            ]
             rows.append((row.body, [*head, *([ir.TupleExpr(row.ids)] if ids else ())]))
         _, compared = self.helper(name, rows, columns, outer, kind)
         if len(rows) == 1:
             self.keys[name] = self._keys(relation.rows[0], len(compared))
-        variables = tuple(one.expr for one in values)
+        variables = tuple(value.expr for value in values)
         atom = ir.Atom(name, (*compared, *variables, *ids))
         found = SqlRelation(relation.names, (Row((atom,), values, ids or variables),))
         return reduce(self.keyed, relation.keys, found)
@@ -370,9 +389,9 @@ class Builder:
                 continue
             for key in self.keys.get(atom.collection, ()):
                 chosen = [atom.args[place] for place in key]
-                if all(one in shown for one in chosen):
+                if all(expr in shown for expr in chosen):
                     if all(map(determined(chosen, row.body, self.keys), shown)):
-                        found.append(tuple(offset + shown.index(one) for one in chosen))
+                        found.append(tuple(offset + shown.index(expr) for expr in chosen))
         return found
 
     def read(self, relation: SqlRelation, alias: str, outer: Frame | None) -> list[Frame]:
@@ -396,7 +415,7 @@ class Builder:
                     label = f"{alias}.{name}" if alias.strip("#0123456789") else name
                     self.labels[expr] = "" if name == OTHERS else label
             body = [transform.literal(literal, renamed) for literal in row.body]
-            ids = tuple(transform.expr(one, renamed) for one in row.ids)
+            ids = tuple(transform.expr(row_id, renamed) for row_id in row.ids)
             frames.append(Frame(body, columns, ids, outer))
         return frames
 
@@ -406,7 +425,10 @@ class Builder:
         if len(frames) == 1:
             return first
         names = (*(name for _, name in first.columns), *("known" for _ in first.known))
-        rows = [Row((*x.body,), (*x.columns.values(), *x.known.values()), x.ids) for x in frames]
+        rows = [
+            Row((*frame.body,), (*frame.columns.values(), *frame.known.values()), frame.ids)
+            for frame in frames
+        ]
         (row,) = self.stored(SqlRelation(names, (*rows,)), self.part(what), first.outer).rows
         columns = dict(zip(first.columns, row.values, strict=False))
         known = dict(zip(first.known, row.values[len(columns) :], strict=True))
@@ -414,7 +436,7 @@ class Builder:
 
 
 def _identifier(wanted: str) -> str:
-    letters = (one if f"_{one}".isidentifier() else "_" for one in wanted)
+    letters = (character if f"_{character}".isidentifier() else "_" for character in wanted)
     stem = "".join(letters).strip("_") or "x"
     if not stem.isidentifier():
         return f"t{stem}"
@@ -429,8 +451,8 @@ def _correlation(body: Body, outer: frozenset[str]) -> tuple[list[tuple[ir.Expr,
         sides: tuple[ir.Expr, ...] = ()
         if isinstance(literal, ir.Condition) and isinstance(literal.test, ir.Binary):
             sides = parts(literal.test) if literal.test.op == "==" else ()
-        theirs = [one for one in sides if variables_of(one) and variables_of(one) <= outer]
-        own = [one for one in sides if not variables_of(one) & outer]
+        theirs = [expr for expr in sides if variables_of(expr) and variables_of(expr) <= outer]
+        own = [expr for expr in sides if not variables_of(expr) & outer]
         if theirs and own:
             pairs.append((theirs[0], own[0]))
         else:

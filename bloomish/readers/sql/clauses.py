@@ -108,14 +108,14 @@ def determined(given: Iterable[ir.HeadArg], body: Iterable[ir.Literal], keys: Ke
     size = -1
     while size != len(known):
         size = len(known)
-        known |= {x for one in known if isinstance(one, ir.TupleExpr) for x in one.items}
+        known |= {item for arg in known if isinstance(arg, ir.TupleExpr) for item in arg.items}
         for literal in body:
             match literal:
                 case ir.Condition(ir.Binary("==", left, right)) if covers(left) or covers(right):
                     known |= {left, right}
                 case ir.Atom(name, args, negated=False):
                     if any(all(covers(args[place]) for place in key) for key in keys.get(name, ())):
-                        known |= {*args, *(one for arg in args for one in parts(arg))}
+                        known |= {*args, *(expr for arg in args for expr in parts(arg))}
     return covers
 
 

@@ -31,7 +31,7 @@ def filtered(frames: Iterable[Frame], clause: exp.Expr | None, builder: Builder)
     for part in and_parts:
         if len(kept) > max(MOST_FRAMES, len(frames)):
             kept = [builder.one_frame(kept, "kept")]
-        kept = [one for frame in kept for one in holds(part, frame, builder)]
+        kept = [branch for frame in kept for branch in holds(part, frame, builder)]
     return kept or [frames[0].also(ir.Condition(ir.Const(False)))]
 
 
@@ -44,10 +44,12 @@ def holds(node: exp.Expr, frame: Frame, builder: Builder, want: bool = True) -> 
             return holds(node.this, frame, builder, not want)
         case exp.And() | exp.Or() if isinstance(node, exp.And) is want:
             left = holds(node.this, frame, builder, want)
-            return [both for one in left for both in holds(node.expression, one, builder, want)]
+            return [
+                both for branch in left for both in holds(node.expression, branch, builder, want)
+            ]
         case exp.And() | exp.Or() if any(map(_query_in, node.walk())):
             sides = (node.this, node.expression)
-            return [one for side in sides for one in holds(side, frame, builder, want)]
+            return [branch for side in sides for branch in holds(side, frame, builder, want)]
         case exp.Between() if not builder.exact:
             low = exp.GTE(this=node.this, expression=node.args["low"])
             high = exp.LTE(this=node.this, expression=node.args["high"])
@@ -130,7 +132,7 @@ def _asks(
     exists = want is not every
     rows = []
     for row in builder.query(query, frame, builder).rows:
-        columns = {("?", str(n)): one for n, one in enumerate(row.values)}
+        columns = {("?", str(position)): cell for position, cell in enumerate(row.values)}
         inner = Frame([*row.body], columns, outer=frame)
         if compare is None:
             rows.append((inner.body, ()))
@@ -139,13 +141,15 @@ def _asks(
         items = items.expressions if isinstance(items, exp.Tuple) else [items]
         others = (exp.column(place, "?", quoted=True) for _, place in columns)
         pairs = zip(items, others, strict=False)
-        tests = [compare.__class__(this=exp.paren(one), expression=other) for one, other in pairs]
+        tests = [
+            compare.__class__(this=exp.paren(first), expression=second) for first, second in pairs
+        ]
         test = exp.and_(*tests, copy=False)
         answer = not every
         if builder.exact and not exists:  # a comparison with NULL also decides
             test = exp.Is(this=exp.paren(test), expression=exp.Boolean(this=every))
             answer = False
-        rows += [(one.body, ()) for one in holds(test, inner, builder, answer)]
+        rows += [(branch.body, ()) for branch in holds(test, inner, builder, answer)]
     name, compared = builder.helper(
         builder.part("match" if exists else "excluded"), rows, (), frame
     )

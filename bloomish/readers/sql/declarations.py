@@ -60,7 +60,7 @@ class Table:
     @property
     def key(self) -> tuple[str, ...]:
         """The columns of the PRIMARY KEY."""
-        return next((one.columns for one in reversed(self.keys) if one.primary), ())
+        return next((key.columns for key in reversed(self.keys) if key.primary), ())
 
 
 def created(found: Words) -> tuple[str, Words] | None:
@@ -73,7 +73,7 @@ def created(found: Words) -> tuple[str, Words] | None:
     starts = ("AS WITH", "AS (", "AS VALUES", "AS FROM", "SELECT")
     queries = (after(rest[place : place + 2], *starts) for place in range(len(rest)))
     closed = rest and rest[0].inside and rest[0].end > rest[0].inside[-1].end
-    if not name or not closed or any(one is not None for one in queries):
+    if not name or not closed or any(query is not None for query in queries):
         return None
     return name, rest
 
@@ -92,9 +92,13 @@ def changed(found: Words) -> tuple[str, Words] | None:
 
 def extended(table: Table, tree: exp.Expr, found: Words, places: Clauses) -> Table:
     """Return a table with the columns and keys that a statement adds to it."""
-    outermost = (x for x in tree.find_all(exp.ColumnDef) if not x.find_ancestor(exp.ColumnDef))
-    typed = {one.name.lower(): one for one in outermost}
-    columns = {one.name: one for one in table.columns}
+    outermost = (
+        definition
+        for definition in tree.find_all(exp.ColumnDef)
+        if not definition.find_ancestor(exp.ColumnDef)
+    )
+    typed = {definition.name.lower(): definition for definition in outermost}
+    columns = {column.name: column for column in table.columns}
     keys = [*table.keys]
     for item in _added(found):
         if after(item, "LIKE", "INHERITS") is not None:
@@ -107,10 +111,16 @@ def extended(table: Table, tree: exp.Expr, found: Words, places: Clauses) -> Tab
         index, _ = named(without(found[(position(found, "INDEX") or 0) + 1 :], *IF))
         keys.append(Key(_listed(found[position(found, "ON") :]), name=index.split(".")[-1]))
     # If an expression is unique, then so are the columns that it is computed from.
-    keys = [replace(one, columns=tuple(x for x in one.columns if x in columns)) for one in keys]
-    table = replace(table, keys=tuple(one for one in keys if one.columns))
+    keys = [
+        replace(
+            key, columns=tuple(column_name for column_name in key.columns if column_name in columns)
+        )
+        for key in keys
+    ]
+    table = replace(table, keys=tuple(key for key in keys if key.columns))
     checked = (
-        replace(x, nullable=x.nullable and x.name not in table.key) for x in columns.values()
+        replace(column, nullable=column.nullable and column.name not in table.key)
+        for column in columns.values()
     )
     return replace(table, columns=tuple(checked))
 
@@ -124,7 +134,9 @@ def _added(found: Words) -> Iterator[Words]:
             if word.key == "INHERITS" or after(rest[place:], "PRIMARY KEY (") is not None:
                 yield rest[place : place + 3]
             elif (more := after(rest[place:], "PARTITIONED BY")) and more[0].inside:
-                yield from (one for one in items(more[0].inside) if one[1:] and not one[1].inside)
+                yield from (
+                    item for item in items(more[0].inside) if item[1:] and not item[1].inside
+                )
     elif after(found, "ALTER") is not None and (altered := changed(found)) is not None:
         adding = False
         for action in items(altered[1]):
@@ -137,7 +149,7 @@ def _added(found: Words) -> Iterator[Words]:
 
 def _is_column(item: Words, typed: Mapping[str, exp.ColumnDef]) -> bool:
     if after(item, "KEY", "INDEX") is not None:  # an index of MySQL, or a column of that name
-        brackets = next((one.inside for one in item[1:3] if one.inside), None)
+        brackets = next((word.inside for word in item[1:3] if word.inside), None)
         return not brackets or brackets[0].key.isdigit()
     return item[0].name in typed or after(item, *_NO_COLUMNS) is None
 
@@ -172,7 +184,7 @@ def _keys(item: Words) -> Iterator[Key]:
 
 def _listed(found: Words) -> tuple[str, ...]:
     """Return the names in the first pair of brackets, at any depth."""
-    pending = next((one.inside[::-1] for one in found if one.inside), [])
+    pending = next((word.inside[::-1] for word in found if word.inside), [])
     names = []
     while pending:
         word = pending.pop()

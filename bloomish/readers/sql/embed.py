@@ -40,7 +40,9 @@ def sql(text: Any, outputs: str | Iterable[str] = (), dialect: str = "") -> None
         if data.name in views:
             dict.__setitem__(here, data.name, by_name[data.name])
     for rule in added.rules:
-        read = (by_name[one.collection] for one in rule.body if isinstance(one, ir.Atom))
+        read = (
+            by_name[literal.collection] for literal in rule.body if isinstance(literal, ir.Atom)
+        )
         uses = frozenset({by_name[rule.head], sql_value, *read})
         stated = Stated(by_name[rule.head], rule.args, rule.op, rule.body, uses, rule.span)
         here.statements.rules.append(stated)

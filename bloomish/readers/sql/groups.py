@@ -70,9 +70,13 @@ def grouped(select: exp.Select, frames: Sequence[Frame], builder: Builder) -> li
     clause = _changes(asked, closes(select), builder) if asked else None
     if select.args.get("group") and not any(map(groups.covers, asked)):
         asked.append(Asked(exp.Count(this=exp.Star()), "count"))  # it has a row for each group
-    whole = [one for one in asked if select.args.get("group") and groups.covers(one)]
-    for one in sorted(asked, key=lambda one: one not in whole):
-        groups.add(one, clause, one in whole)
+    whole = [
+        asked_aggregate
+        for asked_aggregate in asked
+        if select.args.get("group") and groups.covers(asked_aggregate)
+    ]
+    for asked_aggregate in sorted(asked, key=lambda asked_aggregate: asked_aggregate not in whole):
+        groups.add(asked_aggregate, clause, asked_aggregate in whole)
     return [groups.frame]
 
 
@@ -84,18 +88,18 @@ class Groups:
         self.rows = rows
         values = {key: value(key, rows, builder) for key in keys}
         self.shown = {
-            one.expr: replace(one, expr=builder.var(key.name or "key", key.sql()))
-            for key, one in values.items()
+            key_value.expr: replace(key_value, expr=builder.var(key.name or "key", key.sql()))
+            for key, key_value in values.items()
         }
         """Maps the value of each group key to the value that stands for it in the grouped frame."""
-        slots = {slot: self.shown.get(one.expr) for slot, one in rows.columns.items()}
+        slots = {slot: self.shown.get(cell.expr) for slot, cell in rows.columns.items()}
         self.frame = rows.also(
             body=[],
-            columns={slot: one for slot, one in slots.items() if one is not None},
-            ids=tuple(one.expr for one in self.shown.values()),
+            columns={slot: cell for slot, cell in slots.items() if cell is not None},
+            ids=tuple(shown_value.expr for shown_value in self.shown.values()),
             known={
-                node: self.shown[one.expr]
-                for key, one in values.items()
+                node: self.shown[key_value.expr]
+                for key, key_value in values.items()
                 for node in (key, *bounds(key))
             },
             grouped=True,
@@ -104,7 +108,7 @@ class Groups:
     def covers(self, asked: Asked) -> bool:
         """Return whether an aggregate ranges over all rows, so that each group has a value."""
         kept = _within(asked, self.rows, self.builder)
-        return [len(one.body) for one in kept] == [len(self.rows.body)]
+        return [len(frame.body) for frame in kept] == [len(self.rows.body)]
 
     def add(self, asked: Asked, clause: Clause | None, whole: bool) -> None:
         """Add a collection that computes an aggregate for each group, and let the frame read it."""
@@ -117,7 +121,9 @@ class Groups:
             head, type_, tie = _aggregate(asked, [*self.shown], rest, builder)
             rows.append((rest.body, [*self.shown, head]))
             ties += [tie] if tie else []
-        columns: Columns = [(builder.label(one.expr), one.column_type) for one in shown]
+        columns: Columns = [
+            (builder.label(shown_value.expr), shown_value.column_type) for shown_value in shown
+        ]
         name = builder.part(asked.how)
         typed = [*columns, (asked.how, type_)]
         _, compared = builder.helper(name, rows, typed, self.frame.outer)
@@ -159,7 +165,7 @@ def _within(asked: Asked, frame: Frame, builder: Builder) -> list[Frame]:
     if argument is None or not value(argument, frame.also(), builder).null:
         return frames
     null = exp.Is(this=argument, expression=exp.null())
-    return [kept for one in frames for kept in holds(null, one, builder, False)]
+    return [kept for branch in frames for kept in holds(null, branch, builder, False)]
 
 
 def _aggregate(
@@ -176,9 +182,9 @@ def _aggregate(
     tie = None
     types: dict[str, ir.PlainName] = {"count": "int", "avg": "float"}
     type_ = types.get(asked.how, "Any" if argument.null else argument.type)
-    given = [*keys, *(value(one, frame, builder).expr for one in asked.order)]
+    given = [*keys, *(value(expr, frame, builder).expr for expr in asked.order)]
     if asked.picks and not determined(given, frame.body, builder.keys)(argument.expr):
-        shown = ", ".join(one.sql() for one in asked.order)
+        shown = ", ".join(expr.sql() for expr in asked.order)
         choice = Choice(0, 0, False, shown, builder.places.of(asked.node))
         tie = choice.tie(builder.missing(given, [argument.expr], tuple(frame.body)))
     return ir.Aggregate(asked.how, argument.expr), type_, tie
@@ -189,7 +195,7 @@ def _changes(asked: Sequence[Asked], final: bool, builder: Builder) -> Clause:
     if final:
         what = "rows that arrive after their window of time has closed are lost"
         return Clause("late", what, place, "let the WATERMARK wait long enough for late rows")
-    shown = ", ".join(shortened(one.node) for one in asked[:3])
+    shown = ", ".join(shortened(asked_aggregate.node) for asked_aggregate in asked[:3])
     verb = "changes" if len(asked) == 1 else "change"
     return Clause("aggregate", f"{shown} {verb} as rows arrive", place)
 
@@ -198,8 +204,15 @@ def _changes(asked: Sequence[Asked], final: bool, builder: Builder) -> Clause:
 
 
 def _nodes(select: exp.Select) -> list[exp.Expr]:
-    clauses = [*select.expressions, *(select.args.get(c) for c in ("having", "qualify", "order"))]
-    return [*dict.fromkeys(x for one in clauses if one is not None for x in aggregates(one))]
+    clauses = [
+        *select.expressions,
+        *(select.args.get(clause_name) for clause_name in ("having", "qualify", "order")),
+    ]
+    return [
+        *dict.fromkeys(
+            expr for clause in clauses if clause is not None for expr in aggregates(clause)
+        )
+    ]
 
 
 def _read(node: exp.Expr, builder: Builder) -> Asked:
@@ -232,7 +245,7 @@ def _read(node: exp.Expr, builder: Builder) -> Asked:
         how = "count" if counts else how
         argument = None
     picks = isinstance(function, PICKING) and not isinstance(node.parent, _ORDERLESS)
-    by = tuple(one.this if isinstance(one, exp.Ordered) else one for one in order)
+    by = tuple(expr.this if isinstance(expr, exp.Ordered) else expr for expr in order)
     return Asked(node, how, argument, distinct, test, by, picks)
 
 
@@ -240,7 +253,7 @@ def _counts(node: exp.Expr | None) -> bool:
     """Return whether a sum of `node` can only rise, like SUM(CASE WHEN ok THEN 1 ELSE 0 END)."""
     if isinstance(node, exp.Case | exp.If):
         last = node.args.get("default") or node.args.get("false") or exp.Literal.number(0)
-        results = [one.args["true"] for one in (node.args.get("ifs") or [node])]
+        results = [case.args["true"] for case in (node.args.get("ifs") or [node])]
         return all(map(_counts, [*results, last]))
     return isinstance(node, exp.Literal) and not node.is_string
 
@@ -251,8 +264,12 @@ def _keys(select: exp.Select, frame: Frame, builder: Builder) -> list[exp.Expr]:
     if group is None:
         return []
     if group.args.get("all"):
-        return [one for _, one in frame.items if not aggregates(one)]
-    sets = (one for name in ("grouping_sets", "cube", "rollup") for one in group.args.get(name, ()))
+        return [expr for _, expr in frame.items if not aggregates(expr)]
+    sets = (
+        grouping
+        for name in ("grouping_sets", "cube", "rollup")
+        for grouping in group.args.get(name, ())
+    )
     parts = [*group.expressions, *sets]
     keys = dict[exp.Expr, None]()
     while parts:
@@ -292,9 +309,9 @@ def _ungrouped(select: exp.Select, groups: Groups, builder: Builder) -> list[Ask
     def stops(node: exp.Expr) -> bool:
         return isinstance(node, (*AGGREGATES, exp.Query)) or node in known
 
-    clauses = [(one, set[str]()) for _, one in rows.items]
+    clauses = [(expr, set[str]()) for _, expr in rows.items]
     others = (select.args.get("having"), select.args.get("order"))
-    clauses += [(one, {*dict(rows.items)}) for one in others if one is not None]
+    clauses += [(other, {*dict(rows.items)}) for other in others if other is not None]
     for clause, named in clauses:
         for node in clause.dfs(prune=stops):
             if not isinstance(node, exp.Column) or stops(node) or node.output_name.lower() in named:

@@ -33,7 +33,11 @@ def not_code(dialect: str) -> str:
     names = [r'"(?>(?:[^"\\]++|\\.)*)"?' if dialect in _BACKSLASHES else r'"[^"]*+"?', "`[^`]*+`?"]
     names += [r"\[[^\]]*+\]?"] if dialect in ("tsql", "fabric") else []
     kinds = {"comment": comments, "name": names, "literal": literals}
-    return "(?s:" + "|".join(f"(?P<{kind}>{'|'.join(one)})" for kind, one in kinds.items()) + ")"
+    return (
+        "(?s:"
+        + "|".join(f"(?P<{kind}>{'|'.join(patterns)})" for kind, patterns in kinds.items())
+        + ")"
+    )
 
 
 def in_code(text: str, dialect: str, change: Callable[[str], str]) -> str:
@@ -57,8 +61,8 @@ def is_template(text: str, dialect: str) -> bool:
         return False
     pattern = f"(?P<jinja>{_TAG.pattern})|{not_code(dialect)}"
     return any(
-        one["jinja"] or (not one["comment"] and _OPEN_CALL.search(one[0]))
-        for one in re.finditer(pattern, text)
+        match["jinja"] or (not match["comment"] and _OPEN_CALL.search(match[0]))
+        for match in re.finditer(pattern, text)
     )
 
 

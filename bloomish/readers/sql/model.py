@@ -67,7 +67,7 @@ class SqlRelation:
 
     def columns(self, row: Row, names: Iterable[str]) -> list[ir.Expr]:
         """Return a row's values for the given columns, skipping columns that the row lacks."""
-        given = {name: one.expr for name, one in zip(self.names, row.values, strict=True)}
+        given = {name: value.expr for name, value in zip(self.names, row.values, strict=True)}
         return [
             given[name] if name in given else ir.Call("sql_column", (ir.Const(name), given[OTHERS]))
             for name in names

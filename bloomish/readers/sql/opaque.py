@@ -41,8 +41,8 @@ def picked(
     """
     chance: Chance = "row" if ties else ""
     chosen = _over_all(frames, clause, builder, by, order, chance, numbers=bool(by))
-    for frame, one in zip(frames, chosen, strict=True):
-        frame.body.append(ir.Condition(ir.Binary("==", one.expr, ir.Const(1)), clause.span))
+    for frame, choice in zip(frames, chosen, strict=True):
+        frame.body.append(ir.Condition(ir.Binary("==", choice.expr, ir.Const(1)), clause.span))
     return frames
 
 
@@ -65,11 +65,11 @@ def _over_all(
     rows = []
     for frame in frames:
         parts = (*by, *order.values(), *arguments)
-        shown = [value(one, frame, builder).expr for one in parts]
+        shown = [value(part, frame, builder).expr for part in parts]
         if numbers or chance:  # otherwise equal rows have equal values
             shown.append(ir.TupleExpr(tuple(map(ir.Var, sorted(variables_in(frame.body))))))
         rows.append((frame.body, [*shown, ir.Aggregate("collect", ir.Const(1))]))
-    columns: Columns = [(f"c{n}", "Any") for n in range(len(rows[0][1]))]
+    columns: Columns = [(f"c{position}", "Any") for position in range(len(rows[0][1]))]
     name, compared = builder.helper(builder.part(clause.kind), rows, columns, frames[0].outer)
     builder.clauses[name] = clause
     builder.lookups.add(name)
@@ -91,7 +91,7 @@ def _over_all(
 
 def windowed(select: exp.Select, frames: list[Frame], builder: Builder) -> list[Frame]:
     """Return the frames with the values of all window functions."""
-    named = {one.name.lower(): one.args for one in select.args.get("windows") or ()}
+    named = {window.name.lower(): window.args for window in select.args.get("windows") or ()}
     clauses = [*select.expressions, select.args.get("qualify"), select.args.get("order")]
     for clause in clauses:
         if clause is None:
@@ -100,7 +100,7 @@ def windowed(select: exp.Select, frames: list[Frame], builder: Builder) -> list[
             if node.find_ancestor(exp.Select) is select and node not in frames[0].known:
                 builder.judged_only(node, "a window function")
                 shared = named.get(str(node.args.get("alias") or "").lower(), {})
-                own = {name: one for name, one in node.args.items() if one}
+                own = {name: argument for name, argument in node.args.items() if argument}
                 values = _window(node, {**shared, **own}, frames, builder)
                 for frame, found in zip(frames, values, strict=True):
                     frame.known[node] = found
@@ -120,11 +120,11 @@ def _window(
     if isinstance(function, _NUMBERING) or _counts_rows(node):
         chance = "row"
     parts = function.iter_expressions() if chance else ()
-    arguments = [one for one in parts if not isinstance(one, exp.Order)]
+    arguments = [part for part in parts if not isinstance(part, exp.Order)]
     order = clauses.get("order") or exp.Order(expressions=[])
     return _over_all(
         frames, clause, builder, clauses.get("partition_by") or [],
-        {one.this.sql(): one.this for one in order.expressions},
+        {sort_key.this.sql(): sort_key.this for sort_key in order.expressions},
         chance, arguments, isinstance(function, exp.RowNumber),
     )  # fmt: skip
 

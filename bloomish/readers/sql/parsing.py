@@ -138,7 +138,8 @@ def query_at(found: Words) -> int | None:
     starts = ("AS SELECT", "AS WITH", "AS (")
     places = range(kind, len(found))
     return next(
-        (one + 1 for one in places if after(found[one : one + 2], *starts) is not None), None
+        (place + 1 for place in places if after(found[place : place + 2], *starts) is not None),
+        None,
     )
 
 
@@ -148,11 +149,11 @@ def _definition(found: Words, query: exp.Expr) -> exp.Expr | None:
     ALTER becomes CREATE OR REPLACE.  Return None if the statement is no plain definition.
     """
     kind = kind_at(found) or 0
-    head = {one.key for one in found[:kind]}
+    head = {word.key for word in found[:kind]}
     if not isinstance(query, exp.Query) or "RECURSIVE" in head or position(found[1:], "CREATE"):
         return None
     name, rest = named(without(found[kind + 1 :], "IF NOT EXISTS"))
-    columns = [exp.to_identifier(one[0].name) for one in items(rest[0].inside)]
+    columns = [exp.to_identifier(item[0].name) for item in items(rest[0].inside)]
     table = exp.Table(this=exp.to_identifier(name, quoted=True))
     return exp.Create(
         this=exp.Schema(this=table, expressions=columns),
@@ -173,14 +174,14 @@ def _prepare(tree: exp.Expr, offset: int, dialect: str) -> int:
         node, depth = pending.pop()
         deepest = max(deepest, depth)
         if node.meta.get("end") is not None:
-            node.meta.update({one: node.meta[one] + offset for one in ("start", "end")})
+            node.meta.update({edge: node.meta[edge] + offset for edge in ("start", "end")})
         if isinstance(node, exp.And | exp.Or | exp.DPipe | exp.Union):
             _balance(node)
         elif dialect == "oracle" and isinstance(node, exp.Column) and node.name.lower() == "rownum":
             called = node.replace(exp.Anonymous(this="ROWNUM"))
             called.meta.update(node.this.meta)
             pending.append((called, depth))
-        pending += [(one, depth + 1) for one in node.iter_expressions()]
+        pending += [(expr, depth + 1) for expr in node.iter_expressions()]
     return deepest
 
 
@@ -188,12 +189,18 @@ def _balance(top: exp.Expr) -> None:
     """Turn a long chain such as `a OR b OR c ...` into a tree of the same meaning."""
 
     def options(node: exp.Expr) -> dict[str, object]:
-        return {k: v for k, v in node.args.items() if v and k not in ("this", "expression")}
+        return {
+            key: value
+            for key, value in node.args.items()
+            if value and key not in ("this", "expression")
+        }
 
     own = {name: top.args[name] for name in ("distinct", "safe") if name in top.args}
     parts = [top.expression]
     node = top.this
-    while type(node) is type(top) and options(node) == {k: v for k, v in own.items() if v}:
+    while type(node) is type(top) and options(node) == {
+        key: value for key, value in own.items() if value
+    }:
         parts.append(node.expression)
         node = node.this
     if len(parts) <= _SHORT_CHAIN or top.args.get("by_name"):

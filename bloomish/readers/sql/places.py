@@ -48,7 +48,9 @@ class Clauses(Places):
             keywords = ("GROUP_CONCAT", "STRING_AGG", "LISTAGG")
         elif not keywords and isinstance(node, exp.Func):
             keywords = (node.sql_name().upper(),)
-        marks = [(n.meta["start"], n.meta["end"]) for n in node.walk() if n.meta.get("end")]
+        marks = [
+            (expr.meta["start"], expr.meta["end"]) for expr in node.walk() if expr.meta.get("end")
+        ]
         if not marks:
             parent = node.parent
             return self.of(parent, *keywords) if parent is not None else Span(self.filename)
@@ -65,7 +67,7 @@ class Clauses(Places):
             if self.tokens[place].text == ";":
                 break
             word, *more = (token.text.upper() for token in self.tokens[place : place + 2])
-            if any(one in (word, " ".join((word, *more))) for one in keywords):
+            if any(keyword in (word, " ".join((word, *more))) for keyword in keywords):
                 return place
         return first
 

@@ -67,7 +67,10 @@ def _every(source: exp.Expr) -> exp.Select:
 def _cut_outside(node: exp.Expr, outer: Frame | None, builder: Builder) -> exp.Select:
     """Return `SELECT * FROM (...) LIMIT n` for a set operation or subquery that has a limit."""
     inner = node.copy()
-    clauses = {one: inner.args.pop(one, None) for one in ("order", "limit", "offset")}
+    clauses = {
+        clause_name: inner.args.pop(clause_name, None)
+        for clause_name in ("order", "limit", "offset")
+    }
     builder.ctes["#"] = query(inner, outer, builder)
     whole = _every(exp.Table(this=exp.to_identifier("#", quoted=True)))
     for name, clause in clauses.items():
@@ -87,7 +90,7 @@ def defined(tree: exp.Create, builder: Builder) -> SqlRelation:
 def _define(cte: exp.CTE, recursive: bool, outer: Frame | None, builder: Builder) -> None:
     name = identifier(cte.args["alias"].this)
     names = [identifier(column) for column in cte.args["alias"].args.get("columns") or ()]
-    reads_itself = any(one.name.lower() == name for one in cte.this.find_all(exp.Table))
+    reads_itself = any(table.name.lower() == name for table in cte.this.find_all(exp.Table))
     if recursive and reads_itself and isinstance(cte.this, exp.Union):
         builder.ctes[name] = _recursive(name, names, cte.this, outer, builder)
     else:
@@ -103,11 +106,11 @@ def _recursive(
     distinct = union.args.get("distinct") is not False
     every = builder.exact and not distinct
     wanted = builder.part(f"{name}")
-    columns: Columns = [(one, "Any") for one in names]
-    variables = [builder.var(one) for one, _ in columns]
+    columns: Columns = [(output_name, "Any") for output_name in names]
+    variables = [builder.var(output_name) for output_name, _ in columns]
     rowid = [builder.var("rowid")] if every else []
     atom = ir.Atom(wanted, (*variables, *rowid))
-    values = tuple(Value(one, "Any", builder.exact) for one in variables)
+    values = tuple(Value(variable, "Any", builder.exact) for variable in variables)
     builder.ctes[name] = SqlRelation(
         tuple(names), (Row((atom,), values, (*(rowid or variables),)),)
     )
@@ -116,7 +119,7 @@ def _recursive(
     for number, part in enumerate((start, step)):
         for row in part.rows:
             ids = [ir.TupleExpr((ir.Const(number), *row.ids))] if every else []
-            rows.append((row.body, [*(one.expr for one in row.values), *ids]))
+            rows.append((row.body, [*(cell.expr for cell in row.values), *ids]))
     builder.helper(wanted, rows, [*columns, *((("rowid", "Any"),) if every else ())], outer)
     return builder.ctes[name]
 
@@ -128,7 +131,7 @@ def _select(node: exp.Select, outer: Frame | None, builder: Builder) -> SqlRelat
     known_clauses(node, builder)
     frames = from_clause(node, outer, builder)
     items = _items(node, frames[0], builder)
-    frames = [replace(one, items=items) for one in frames]
+    frames = [replace(frame, items=items) for frame in frames]
     frames = filtered(frames, node.args.get("where"), builder)
     if is_grouped(node):
         frames = filtered(grouped(node, frames, builder), node.args.get("having"), builder)
@@ -141,9 +144,11 @@ def _select(node: exp.Select, outer: Frame | None, builder: Builder) -> SqlRelat
         frames = _first(node, limit, [], frames, builder)
     rows = []
     for frame in frames:
-        values = tuple(value(one, frame, builder) for _, one in items)
-        shown = {one.expr for one in values}
-        rows.append(Row((*frame.body,), values, tuple(x for x in frame.ids if x not in shown)))
+        values = tuple(value(expr, frame, builder) for _, expr in items)
+        shown = {cell.expr for cell in values}
+        rows.append(
+            Row((*frame.body,), values, tuple(expr for expr in frame.ids if expr not in shown))
+        )
     taken: set[str] = set()
     names = tuple(name if name == OTHERS else unique(name, taken) for name, _ in items)
     return SqlRelation(names, tuple(rows), builder.exact and distinct is not None)
@@ -166,9 +171,9 @@ def _items(select: exp.Select, frame: Frame, builder: Builder) -> Items:
 def _starred(star: exp.Star, table: str, frame: Frame, builder: Builder) -> Items:
     """Return the columns of `*` or `t.*`, after applying EXCEPT, REPLACE and RENAME."""
     clauses = {name: star.args.get(name) or () for name in ("except_", "replace", "rename")}
-    left_out = {one.name.lower() for one in clauses["except_"]}
-    replaced = {one.alias.lower(): one.this for one in clauses["replace"]}
-    renamed = {one.name.lower(): one.alias.lower() for one in clauses["rename"]}
+    left_out = {excluded.name.lower() for excluded in clauses["except_"]}
+    replaced = {replacement.alias.lower(): replacement.this for replacement in clauses["replace"]}
+    renamed = {renaming.name.lower(): renaming.alias.lower() for renaming in clauses["rename"]}
     found: Items = []
     for alias, name in frame.columns:
         shown = is_called(alias, table) if table else (alias, name) not in frame.merged
@@ -201,12 +206,17 @@ def _first(
     if not by and is_grouped(select) and not select.args.get("group"):
         return frames  # there is one row
     ordered = select.args.get("order") or exp.Order(expressions=[])
-    order = {one.this.sql(): meant(one.this, frames[0].items) for one in ordered.expressions}
+    order = {
+        sort_key.this.sql(): meant(sort_key.this, frames[0].items)
+        for sort_key in ordered.expressions
+    }
     ties = options is None or not options.args.get("with_ties")
     what = "replaces the row of a key" if by else "drops a row"
     span = builder.places.of(clause, words.split()[0], "TOP")
     reason = Clause("top-n", f"{words} {what} when a better one arrives", span)
-    return picked(frames, order, reason, builder, ties, [meant(one, frames[0].items) for one in by])
+    return picked(
+        frames, order, reason, builder, ties, [meant(expr, frames[0].items) for expr in by]
+    )
 
 
 # ---------------------------------------------------------------- set operations
@@ -219,7 +229,10 @@ def _set_operation(node: exp.SetOperation, outer: Frame | None, builder: Builder
         builder.judged_only(node, "UNION BY NAME")
         places = {name: number for number, name in enumerate(right.names)}
         order = [places.get(name, 0) for name in left.names]
-        rows = [replace(r, values=tuple(r.values[n] for n in order)) for r in right.rows]
+        rows = [
+            replace(row, values=tuple(row.values[position] for position in order))
+            for row in right.rows
+        ]
         right = SqlRelation(left.names, tuple(rows))
     if len(left.names) != len(right.names) and OTHERS not in (*left.names, *right.names):
         what = f"{len(left.names)} columns cannot be combined with {len(right.names)}"
@@ -227,13 +240,14 @@ def _set_operation(node: exp.SetOperation, outer: Frame | None, builder: Builder
     if isinstance(node, exp.Union):
         if builder.exact and every:  # Each side must first remove its own duplicates.
             left, right = (
-                builder.stored(one, builder.part("distinct"), outer) if one.distinct else one
-                for one in (left, right)
+                builder.stored(side, builder.part("distinct"), outer) if side.distinct else side
+                for side in (left, right)
             )
         sides = ((number, row) for number, side in enumerate((left, right)) for row in side.rows)
         size = min(len(left.names), len(right.names))
         rows = [
-            replace(row, values=row.values[:size], ids=(ir.Const(n), *row.ids)) for n, row in sides
+            replace(row, values=row.values[:size], ids=(ir.Const(side_number), *row.ids))
+            for side_number, row in sides
         ]
         apart = not builder.exact  # rows of different parts have no common key
         return SqlRelation(left.names[:size], tuple(rows), distinct=apart or not every)
@@ -250,6 +264,6 @@ def _set_operation(node: exp.SetOperation, outer: Frame | None, builder: Builder
     compared = whole.body[0].args[: -len(whole.values)]
     rows = []
     for row in left.rows:
-        asked = ir.Atom(wanted, (*compared, *(one.expr for one in row.values)), negated=removes)
+        asked = ir.Atom(wanted, (*compared, *(cell.expr for cell in row.values)), negated=removes)
         rows.append(replace(row, body=(*row.body, asked)))
     return SqlRelation(left.names, tuple(rows), distinct=builder.exact)

@@ -84,7 +84,7 @@ def embedded(
     reader.builder.taken |= {*taken}
     reader.outputs = outputs
     reader.relations |= {
-        name.lower(): _relation(one, reader.builder) for name, one in known.items()
+        name.lower(): _relation(collection, reader.builder) for name, collection in known.items()
     }
     for statement in reader.script.statements:
         if not isinstance(statement.tree, exp.Create) or statement.tree.kind != "VIEW":
@@ -104,8 +104,10 @@ def _relation(collection: ir.Collection, builder: Builder) -> SqlRelation:
     columns = list(zip(collection.columns, variables, strict=True))
     keys = tuple(variable for column, variable in columns if column.key)
     shown = {
-        column.name.lower(): Value(v, "str" if column.type.name == "Address" else column.type.name)
-        for column, v in columns
+        column.name.lower(): Value(
+            variable, "str" if column.type.name == "Address" else column.type.name
+        )
+        for column, variable in columns
         if isinstance(column.type, ir.Plain) and column.type.name != "Any"
     }
     row = Row((ir.Atom(collection.name, variables),), tuple(shown.values()), keys or variables)
@@ -143,19 +145,21 @@ class _Reader:
 
     def _declare(self) -> None:
         """Find the tables with their columns and keys, and the views that are replaced later."""
-        for one in self.script.statements:
-            tree = one.tree
-            if one.error is not None:
-                raise one.error
-            if one.table is not None:
-                self.tables[one.table.name] = one.table
-            elif (altered := changed(one.words)) and (known := self.tables.get(altered[0])):
-                self.tables[known.name] = extended(known, tree, one.words, one.places)
-            elif isinstance(tree, exp.Create) and tree.kind == "VIEW" and one.said != "ignore":
+        for statement in self.script.statements:
+            tree = statement.tree
+            if statement.error is not None:
+                raise statement.error
+            if statement.table is not None:
+                self.tables[statement.table.name] = statement.table
+            elif (altered := changed(statement.words)) and (known := self.tables.get(altered[0])):
+                self.tables[known.name] = extended(known, tree, statement.words, statement.places)
+            elif (
+                isinstance(tree, exp.Create) and tree.kind == "VIEW" and statement.said != "ignore"
+            ):
                 name = plain_name(tree.this)
                 if tree.args.get("replace") and name in self._latest:
                     self._done.add(id(self._latest.pop(name)))
-                self._latest.setdefault(name, one)
+                self._latest.setdefault(name, statement)
 
     def _find(self, name: str, node: exp.Expr, builder: Builder) -> SqlRelation:
         if name not in self.relations and name in self._latest:
@@ -222,10 +226,10 @@ class _Reader:
             given = dict(zip(named, row.values, strict=True))
             new: dict[ir.HeadArg, ir.Expr] = {}
             for column, place in zip(table.names, target.values, strict=True):
-                one = given.get(column, defaults[column])
-                new[place.expr] = self._fitting(column, place, one, tree)
+                cell = given.get(column, defaults[column])
+                new[place.expr] = self._fitting(column, place, cell, tree)
             new.setdefault(target.ids[0], ir.TupleExpr((ir.Const(number), *row.ids)))
-            args = [new[one] for one in atom.args]
+            args = [new[arg] for arg in atom.args]
             if values:
                 facts.append(tuple(map(_constant, args)))
             else:
@@ -263,7 +267,9 @@ class _Reader:
 
 def _copies_rows(tree: exp.Expr) -> bool:
     """Return whether a statement is COPY with rows in the text, which would be lost."""
-    return isinstance(tree, exp.Copy) and "stdin" in (x.name.lower() for x in tree.args["files"])
+    return isinstance(tree, exp.Copy) and "stdin" in (
+        file.name.lower() for file in tree.args["files"]
+    )
 
 
 def _constant(expr: ir.Expr) -> object:

@@ -77,7 +77,7 @@ class Script:
 
 def known_dialect(name: str) -> str:
     """Return the name of a dialect, or raise an error that lists all of them."""
-    known = sorted(one.value for one in Dialects if one.value)
+    known = sorted(dialect.value for dialect in Dialects if dialect.value)
     if name not in known:
         raise BloomishError(
             f"there is no SQL dialect {name!r}; the dialects are {', '.join(known)}"
@@ -102,7 +102,7 @@ def read_script(
     dialects = [known_dialect(dialect or (named[2].lower() if named else DEFAULT_DIALECT))]
     if not dialect and not named:
         likely = "" if runs else model.dialect if model else guessed(text)
-        first = [likely] if likely and likely in {one.value for one in Dialects} else []
+        first = [likely] if likely and likely in {member.value for member in Dialects} else []
         dialects = [*dict.fromkeys((*first, *dialects, *OTHER_DIALECTS))]
     text = without_variables(text, dialects[0])
     if model is None or not model.in_project:
@@ -223,7 +223,7 @@ def declares(statement: Statement) -> bool:
             harmless = tree.name == "ALTER" or _WITHOUT_ROWS.match(text) is not None
             return harmless and not re.search(r"\bVIEW \S+ AS \(?(SELECT|WITH)\b", text, re.I)
         case exp.Select() if not tree.args.get("from_"):
-            called = (one.unalias() for one in tree.expressions)
-            called = (one.expression if isinstance(one, exp.Dot) else one for one in called)
-            return all(isinstance(one, exp.Anonymous) for one in called)
+            called = (expression.unalias() for expression in tree.expressions)
+            called = (call.expression if isinstance(call, exp.Dot) else call for call in called)
+            return all(isinstance(call, exp.Anonymous) for call in called)
     return False

@@ -74,12 +74,12 @@ def source(node: exp.Expr, left: Frame, builder: Builder) -> list[Frame]:
         builder.gap(node, "FINAL is not supported")
         node = node.this
     alias = node.alias.lower()
-    names = [one.lower() for one in node.alias_column_names]
+    names = [alias_name.lower() for alias_name in node.alias_column_names]
     if isinstance(node, exp.Subquery) and isinstance(node.this, exp.Table | exp.Subquery):
         frames = source(node.this, left, builder)  # only brackets
         if alias:
             for frame in frames:
-                frame.columns = {(alias, name): one for (_, name), one in frame.columns.items()}
+                frame.columns = {(alias, name): cell for (_, name), cell in frame.columns.items()}
     else:
         frames = _rows(node, alias, names, left, builder)
     for join in node.args.get("joins") or ():
@@ -115,11 +115,11 @@ def _rows(
     # The relation's columns are unknown, and one value, `OTHERS`, stands for its whole row. Give
     # that value to each column that the alias names.
     if names and relation.names == (OTHERS,):
-        rows = tuple(replace(r, values=r.values * (len(names) + 1)) for r in relation.rows)
+        rows = tuple(replace(row, values=row.values * (len(names) + 1)) for row in relation.rows)
         relation = SqlRelation((*names, OTHERS), rows)
     relation = relation.named(names)
     long = sum(len(row.body) for row in relation.rows) > MOST_LITERALS
-    long |= any(is_larger(one.expr, MOST_PARTS) for row in relation.rows for one in row.values)
+    long |= any(is_larger(cell.expr, MOST_PARTS) for row in relation.rows for cell in row.values)
     if relation.distinct or long or len(relation.rows) > MOST_FRAMES:
         relation = builder.stored(relation, builder.part(f"{alias or 'part'}"), outer)
     frames = builder.read(relation, alias or f"#{len(left.columns)}", outer)
@@ -152,12 +152,15 @@ def _function(node: exp.Expr, left: Frame, builder: Builder) -> SqlRelation:
     """
     builder.judged_only(node, "{} in FROM")
     call = node.find(exp.Anonymous)
-    inner = next((t for t in node.find_all(exp.Table) if isinstance(t.this, exp.Identifier)), None)
+    inner = next(
+        (table for table in node.find_all(exp.Table) if isinstance(table.this, exp.Identifier)),
+        None,
+    )
     if inner is None and call is not None and call.name.lower() in WINDOWS and call.expressions:
         inner = exp.to_table(call.expressions[0].sql())
     if inner is not None and inner is not node:  # TUMBLE or another function of streaming SQL
         relation = builder.table(plain_name(inner), inner)
-        rows = [replace(r, values=(*r.values, r.values[0])) for r in relation.rows]
+        rows = [replace(row, values=(*row.values, row.values[0])) for row in relation.rows]
         return SqlRelation((*relation.names, OTHERS), tuple(rows))
     if isinstance(node, exp.Table):
         node = node.this or node
@@ -167,7 +170,7 @@ def _function(node: exp.Expr, left: Frame, builder: Builder) -> SqlRelation:
         return builder.table(name or node.sql(), node)
     made = exp.Array(
         expressions=[
-            one.copy() for one in node.iter_expressions() if not isinstance(one, exp.TableAlias)
+            expr.copy() for expr in node.iter_expressions() if not isinstance(expr, exp.TableAlias)
         ]
     )
     return SqlRelation((OTHERS,), (Row((), (value(made, left, builder),)),))
@@ -180,7 +183,9 @@ def _as_window(node: exp.MatchRecognize) -> exp.Select:
     spec = exp.WindowSpec(kind="ROWS", start="UNBOUNDED", end="CURRENT ROW")
     called = exp.Anonymous(this="MATCH_RECOGNIZE")
     window = exp.Window(this=called, partition_by=by, order=order, spec=spec)
-    shown = [exp.alias_(window.copy(), one.this.alias) for one in node.args.get("measures") or ()]
+    shown = [
+        exp.alias_(window.copy(), measure.this.alias) for measure in node.args.get("measures") or ()
+    ]
     return exp.select(*shown, "*").from_(node.this)
 
 
@@ -215,11 +220,11 @@ def _join(lefts: list[Frame], node: exp.Expr, join: exp.Join, builder: Builder) 
     for left in lefts:
         partners = _partners(left, rights, names, join, builder)
         if kind == "SEMI":
-            matches = [(one.body, ()) for one in partners]
+            matches = [(partner.body, ()) for partner in partners]
             name, compared = builder.helper(builder.part("match"), matches, (), left)
             frames.append(left.also(ir.Atom(name, compared)))
         elif kind != "ANTI":
-            frames += [_merged(left, one, hidden) for one in partners]
+            frames += [_merged(left, partner, hidden) for partner in partners]
         if kind == "ANTI" or side in ("LEFT", "FULL"):
             whole = _merged(left, rights[0], hidden)
             frames.append(_alone(left, partners, whole, node, side or kind, builder))
@@ -231,7 +236,7 @@ def _join(lefts: list[Frame], node: exp.Expr, join: exp.Join, builder: Builder) 
     if method == "ASOF":
         builder.judged_only(node, "ASOF JOIN", "ASOF")
         columns = [*join.args["on"].find_all(exp.Column)] if join.args.get("on") else []
-        order = {one.sql(): one for one in (*columns, *map(exp.column, names))}
+        order = {column.sql(): column for column in (*columns, *map(exp.column, names))}
         span = builder.places.of(node, "ASOF")
         nearest = Clause("top-n", "ASOF JOIN replaces a partner when a nearer one arrives", span)
         frames = picked(frames, order, nearest, builder)
@@ -253,7 +258,7 @@ def _partners(
             inner.body.append(ir.Condition(test or ir.Const(False), builder.places.of(join.this)))
         on = join.args.get("on")
         found += [inner] if on is None else holds(on, inner, builder)
-    return [replace(one, outer=row.outer) for one in found]
+    return [replace(frame, outer=row.outer) for frame in found]
 
 
 def _alone(
@@ -263,7 +268,7 @@ def _alone(
 
     `whole` has all columns and identities of a joined row.
     """
-    matches = [(one.body, ()) for one in partners]
+    matches = [(partner.body, ()) for partner in partners]
     name, compared = builder.helper(builder.part("match"), matches, (), row)
     what = f"{kind} JOIN removes a row without a partner when the partner arrives"
     what += f" in {node.alias_or_name}" if kind in ("LEFT", "ANTI") else ""
@@ -277,5 +282,5 @@ def _alone(
         slot: row.columns.get(slot) or own.get(slot[1]) or Value(NULL, value.type, True)
         for slot, value in whole.columns.items()
     }
-    ids = tuple(one if one in row.ids else NULL for one in whole.ids)
+    ids = tuple(expr if expr in row.ids else NULL for expr in whole.ids)
     return replace(alone, columns=columns, ids=ids, merged=whole.merged)

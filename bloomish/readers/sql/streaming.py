@@ -50,7 +50,7 @@ _BOUNDS = ("start", "end", "rowtime", "proctime")
 
 def plain(text: str) -> str:
     """Return a statement without these additions. Everything else keeps its place."""
-    for pattern, word in (*_SAME.items(), *((one, "") for one in _NEEDLESS)):
+    for pattern, word in (*_SAME.items(), *((option, "") for option in _NEEDLESS)):
         text = re.sub(pattern, partial(_over, word), text, flags=re.I | re.S)
     return _COLUMNS.sub(_without_types, text)
 
@@ -61,7 +61,7 @@ def _over(word: str, found: re.Match[str]) -> str:
 
 
 def _without_types(found: re.Match[str]) -> str:
-    columns = re.sub(r"(\w+)(\s+[^,]+)", lambda one: one[1] + " " * len(one[2]), found[3])
+    columns = re.sub(r"(\w+)(\s+[^,]+)", lambda match: match[1] + " " * len(match[2]), found[3])
     return f"{found[1]}{found[2]}({columns})"
 
 
@@ -82,11 +82,11 @@ def closes(select: exp.Select) -> bool:
     from_ = select.args.get("from_")
     if group is None or from_ is None:
         return False
-    calls = [one.name.lower() for one in group.find_all(exp.Anonymous)]
-    named = any(one.name.lower().startswith("window_") for one in group.find_all(exp.Column))
+    calls = [call.name.lower() for call in group.find_all(exp.Anonymous)]
+    named = any(column.name.lower().startswith("window_") for column in group.find_all(exp.Column))
     return (
         bool(select.args.get("locks"))
-        or any(one in WINDOWS for one in calls)
+        or any(call in WINDOWS for call in calls)
         or (named and re.match(r"TABLE\s*\(", from_.this.sql(), re.I) is not None)
     )
 
@@ -95,5 +95,5 @@ def bounds(key: exp.Expr) -> list[exp.Expr]:
     """Return the expressions, such as TUMBLE_START(...), that GROUP BY TUMBLE(...) determines."""
     if not isinstance(key, exp.Anonymous) or key.name.lower() not in WINDOWS:
         return []
-    names = (f"{name}_{one}" for name in (key.name, "session") for one in _BOUNDS)
+    names = (f"{name}_{bound}" for name in (key.name, "session") for bound in _BOUNDS)
     return [exp.Anonymous(this=name, expressions=key.expressions) for name in names]

@@ -34,13 +34,23 @@ def table(declared: Table, builder: Builder, changing: Clause | None = None) -> 
     key = declared.key
     columns = sorted(declared.columns, key=lambda column: exact and column.name not in key)
     values = [
-        Value(builder.var(c.name), column_type(c, exact), exact and c.nullable) for c in columns
+        Value(builder.var(column.name), column_type(column, exact), exact and column.nullable)
+        for column in columns
     ]
-    typed = [(c.name, v.column_type) for c, v in zip(columns, values, strict=True)]
+    typed = [
+        (column.name, value.column_type) for column, value in zip(columns, values, strict=True)
+    ]
     typed += [(ROWID, "Any")] if exact and not key else []
-    variables = (*(v.expr for v in values), *([builder.var(ROWID)] if exact and not key else ()))
+    variables = (
+        *(value.expr for value in values),
+        *([builder.var(ROWID)] if exact and not key else ()),
+    )
     kind: ir.Kind = "const" if declared.said == "const" else "table"
-    nullable = {c.name: ir.Plain(v.type) for c, v in zip(columns, values, strict=True) if v.null}
+    nullable = {
+        column.name: ir.Plain(value.type)
+        for column, value in zip(columns, values, strict=True)
+        if value.null
+    }
     name = builder.declare(builder.name(declared.name), typed, kind, key if exact else (), nullable)
     atom = ir.Atom(name, variables)
     body: list[ir.Literal] = [atom]
@@ -61,12 +71,17 @@ def table(declared: Table, builder: Builder, changing: Clause | None = None) -> 
         builder.clauses[gone] = changing
         body.append(replace(atom, collection=gone, negated=True))
     names = [column.name for column in columns]
-    keys = (one.columns for one in sorted(declared.keys, key=lambda one: not one.primary))
-    builder.keys[name] = [tuple(map(names.index, one)) for one in keys]
+    keys = (
+        declared_key.columns
+        for declared_key in sorted(declared.keys, key=lambda declared_key: not declared_key.primary)
+    )
+    builder.keys[name] = [tuple(map(names.index, key_columns)) for key_columns in keys]
     by_name = dict(zip(names, values, strict=True))
     shown = tuple(column.name for column in declared.columns)
-    ids = tuple(by_name[one].expr for one in key) or variables[-1:]
-    return SqlRelation(shown, (Row(tuple(body), tuple(by_name[one] for one in shown), ids),))
+    ids = tuple(by_name[column_name].expr for column_name in key) or variables[-1:]
+    return SqlRelation(
+        shown, (Row(tuple(body), tuple(by_name[column_name] for column_name in shown), ids),)
+    )
 
 
 def column_type(column: SqlColumn, exact: bool = True) -> ir.PlainName:

@@ -60,9 +60,9 @@ def _needs_null(body: list[ir.Literal]) -> bool:
 
     In SQL, that is never true.
     """
-    tests = [one.test for one in body if isinstance(one, ir.Condition)]
+    tests = [literal.test for literal in body if isinstance(literal, ir.Condition)]
     equations = [
-        {one.left, one.right} for one in tests if isinstance(one, ir.Binary) and one.op == "=="
+        {test.left, test.right} for test in tests if isinstance(test, ir.Binary) and test.op == "=="
     ]
     nothing = frozenset().union(*(pair for pair in equations if ir.Const(None) in pair))
     return any(pair & nothing for pair in equations if ir.Const(None) not in pair)
@@ -72,7 +72,7 @@ def _used(args: Args, body: list[ir.Literal], lookups: Set[str]) -> list[ir.Lite
     """Leave out lookups whose value nothing uses."""
     for literal in reversed(body):
         if isinstance(literal, ir.Atom) and not literal.negated and literal.collection in lookups:
-            rest = [one for one in body if one is not literal]
+            rest = [other for other in body if other is not literal]
             value = variables_of(literal.args[-1])
             if not value & frozenset().union(*map(variables_of, (*args, *rest))):
                 return _used(args, rest, lookups)

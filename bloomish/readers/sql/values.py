@@ -55,7 +55,7 @@ def value(node: exp.Expr, frame: Frame, builder: Builder) -> Value:
             return _opaque(node, [])
         # A surrogate key identifies its arguments, as a tuple of them does.
         case exp.Anonymous(name="dbt_surrogate_key") if not builder.exact:
-            parts = (value(one, frame, builder).expr for one in node.expressions)
+            parts = (value(expression, frame, builder).expr for expression in node.expressions)
             return Value(ir.TupleExpr(tuple(parts)))
         case exp.Null() | exp.Boolean() | exp.Literal() | exp.Neg(this=exp.Literal()):
             try:
@@ -83,7 +83,7 @@ def value(node: exp.Expr, frame: Frame, builder: Builder) -> Value:
 
 def _opaque(node: exp.Expr, parts: Iterable[Value]) -> Value:
     """Return an unknown value, of which only the `parts` that it is computed from are known."""
-    values = ir.TupleExpr(tuple(dict.fromkeys(one.expr for one in parts)))
+    values = ir.TupleExpr(tuple(dict.fromkeys(part.expr for part in parts)))
     return Value(ir.Call("sql_value", (ir.Const(text_of(node)), values)))
 
 
@@ -141,12 +141,12 @@ def _called(node: exp.Expr, frame: Frame, builder: Builder) -> Value:
             known = known or part.name.upper() in _functions()
             if not known and not volatile(part, builder.places):
                 builder.functions.setdefault(part.name.lower())
-    if any(one.args.get("symmetric") for one in node.find_all(exp.Between)):
+    if any(between.args.get("symmetric") for between in node.find_all(exp.Between)):
         builder.judged_only(node, "BETWEEN SYMMETRIC")
     copy = node.copy()
     text = text_of(copy.transform(leaf, copy=False), "duckdb" if builder.exact else "")
-    values = tuple(one.expr for one in leaves)
-    constants = [one.value for one in values if isinstance(one, ir.Const)]
+    values = tuple(leaf_value.expr for leaf_value in leaves)
+    constants = [expr.value for expr in values if isinstance(expr, ir.Const)]
     if builder.exact or (len(constants) == len(values) and not _VARIABLE.search(text)):
         try:
             compute = compiled(text)
@@ -156,7 +156,7 @@ def _called(node: exp.Expr, frame: Frame, builder: Builder) -> Value:
             builder.judged_only(node, f"{{}}{what}")
         except (AttributeError, TypeError, ValueError):  # such as LOWER(1)
             builder.judged_only(node, "{}, which has no value,")
-    nulls = any(one.null for one in leaves) or not isinstance(node, exp.Predicate)
+    nulls = any(leaf_value.null for leaf_value in leaves) or not isinstance(node, exp.Predicate)
     return Value(
         ir.Call("sql_value", (ir.Const(text), ir.TupleExpr(values))), null=builder.exact and nulls
     )
@@ -185,7 +185,9 @@ def _named(node: exp.Column, frame: Frame, builder: Builder) -> Value | None:
     name = identifier(node.this)
     table = identifier(node.args.get("table"))
     if not table and (meant := dict(frame.items).get(name)) is not None:
-        others = [one for one in frame.items if one[0] != name]  # an alias cannot refer to itself
+        others = [
+            item for item in frame.items if item[0] != name
+        ]  # an alias cannot refer to itself
         found = value(meant, replace(frame, items=others), builder)
         if is_larger(found.expr, EXPRESSION):
             what = f"{name} exceeds the limit of {EXPRESSION:,} parts of an expression"
@@ -222,7 +224,7 @@ def field_of(node: exp.Column, frame: Frame, builder: Builder) -> Value | None:
         table = names[0] if size == 2 else None
         whole = own_column(exp.Column(this=names[size - 1], table=table), frame, builder)
         if whole is not None:
-            field = ".".join(one.name.lower() for one in names[size:])
+            field = ".".join(expr.name.lower() for expr in names[size:])
             return _part(whole, field, node.sql(), builder)
     return None
 
@@ -246,14 +248,18 @@ def of_own_row(query: exp.Expr, builder: Builder) -> bool:
     lists = [*query.find_all(exp.Unnest)]
     if builder.exact or not lists or query.find(exp.Table, exp.Window, *PICKING):
         return False
-    if any(one.find(exp.AggFunc) for one in lists):  # the aggregate belongs to the outer query
+    if any(
+        unnest.find(exp.AggFunc) for unnest in lists
+    ):  # the aggregate belongs to the outer query
         return False
     for cut in query.find_all(exp.Limit, exp.Fetch, exp.Offset):
         select = cut.parent
         order = select.args.get("order") if isinstance(select, exp.Select) else None
         if select is None or order is None:
             return False
-        if {one.unalias() for one in select.expressions} - {one.this for one in order.expressions}:
+        if {selected.unalias() for selected in select.expressions} - {
+            sort_key.this for sort_key in order.expressions
+        }:
             return False
     return True
 
@@ -287,7 +293,9 @@ def _has_one_row(node: exp.Expr) -> bool:
     while isinstance(node, exp.Subquery | exp.Paren):
         node = node.this
     clauses = ("group", "having", "limit", "offset", "qualify")
-    plain = isinstance(node, exp.Select) and not any(node.args.get(one) for one in clauses)
+    plain = isinstance(node, exp.Select) and not any(
+        node.args.get(clause_name) for clause_name in clauses
+    )
     return plain and all(map(aggregates, node.expressions))
 
 
@@ -321,7 +329,7 @@ def _looked_up(
 @cache
 def _functions() -> frozenset[str]:
     """Return the names of all functions that a common dialect has."""
-    parsers = (Dialect.get_or_raise(one).parser_class for one in (None, *OTHER_DIALECTS))
+    parsers = (Dialect.get_or_raise(dialect).parser_class for dialect in (None, *OTHER_DIALECTS))
     return frozenset(name for parser in parsers for name in parser.FUNCTIONS)
 
 
@@ -331,7 +339,7 @@ def aggregates(node: exp.Expr) -> list[exp.Expr]:
     def stops(part: exp.Expr) -> bool:
         return isinstance(part, exp.Query | exp.Subquery) or _is_aggregate(part)
 
-    return [one for one in node.dfs(prune=stops) if _is_aggregate(one)]
+    return [expr for expr in node.dfs(prune=stops) if _is_aggregate(expr)]
 
 
 def _is_aggregate(node: exp.Expr) -> bool:

@@ -53,7 +53,7 @@ def words(text: str, dialect: str) -> list[Word]:
 def after(found: Words, *phrases: str) -> Words | None:
     """If `found` begins with one of the `phrases`, return the words after it; otherwise None."""
     for phrase in map(str.split, phrases):
-        if [one.key for one in found[: len(phrase)]] == phrase:
+        if [word.key for word in found[: len(phrase)]] == phrase:
             return found[len(phrase) :]
     return None
 
@@ -70,18 +70,18 @@ def named(found: Words) -> tuple[str, Words]:
     size = 1
     while found[size + 1 : size + 2] and found[size].key in (".", "-"):
         size += 2
-    return "".join(one.name or one.key for one in found[:size]), found[size:]
+    return "".join(word.name or word.key for word in found[:size]), found[size:]
 
 
 def items(found: Words) -> Iterator[Words]:
     """Yield the words between commas."""
     start = 0
-    for place, one in enumerate((*found, None)):
-        if one is None or one.key == ",":
+    for place, word in enumerate((*found, None)):
+        if word is None or word.key == ",":
             yield from [found[start:place]] if place > start else []
             start = place + 1
 
 
 def position(found: Words, *keys: str) -> int | None:
     """Return the index of the first word that is one of some keywords, or None."""
-    return next((place for place, one in enumerate(found) if one.key in keys), None)
+    return next((place for place, word in enumerate(found) if word.key in keys), None)

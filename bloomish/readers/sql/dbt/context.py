@@ -150,7 +150,11 @@ class Context:
         if name == "model":
             known = {"name": self.model.name, "alias": self.model.name, "config": self.config}
             known |= {"package_name": package, "resource_type": "model"}
-            return Names(lambda one: known[one] if one in known else self._code(f"model.{one}"))
+            return Names(
+                lambda attribute: (
+                    known[attribute] if attribute in known else self._code(f"model.{attribute}")
+                )
+            )
         return {"this": self._relation(self.model.name), "config": self.config}.get(name, package)
 
     def _member(self, package: str, name: str) -> Any:
@@ -253,11 +257,16 @@ class Context:
     def _version(self, project: Project, name: str, wanted: Any) -> str:
         """Return the name of the file that has a version of a model, by default the latest."""
         entry = project.properties(name)
-        versions = {str(one.get("v")): one for one in map(mapping, listed(entry.get("versions")))}
-        latest = max(versions, key=lambda one: (len(one), one), default=None)
+        versions = {
+            str(version_entry.get("v")): version_entry
+            for version_entry in map(mapping, listed(entry.get("versions")))
+        }
+        latest = max(versions, key=lambda version: (len(version), version), default=None)
         found = versions.get(str(wanted or entry.get("latest_version") or latest))
         file = version_name(name, found) if found else name
-        return file if any(file in one.models for one in project.packages.values()) else name
+        return (
+            file if any(file in package.models for package in project.packages.values()) else name
+        )
 
     def _source(self, schema: Any, table_name: Any) -> DbtRelation:
         name = source_name(schema, table_name)
@@ -286,7 +295,7 @@ class Context:
 
     def _target(self, name: str) -> Any:
         if name == "get":
-            return lambda one, default=None: self._target(one)
+            return lambda attribute, default=None: self._target(attribute)
         if name == "type":
             return self.adapter or self._variable("target.type", "name the database with --dialect")
         return self._variable(f"target.{name}")
@@ -307,9 +316,12 @@ class Context:
         if self.project is not None:
             root = self.project.root.layout
             packages.insert(0, root.name)
-            for one in map(mapping, listed(root.settings.get("dispatch"))):
-                if macro_namespace is not None and one.get("macro_namespace") == macro_namespace:
-                    packages = [*map(str, listed(one.get("search_order")))]
+            for dispatch in map(mapping, listed(root.settings.get("dispatch"))):
+                if (
+                    macro_namespace is not None
+                    and dispatch.get("macro_namespace") == macro_namespace
+                ):
+                    packages = [*map(str, listed(dispatch.get("search_order")))]
         prefixes = (self.adapter, _PARENTS.get(self.adapter), "default")
         for package, prefix in itertools.product(packages, prefixes):
             if (found := self._macro(package, f"{prefix}__{macro_name}")) is not missing:

@@ -62,13 +62,17 @@ class Layout:
 
     def folders(self, *settings: str) -> list[Path]:
         """Return the folders that some settings name."""
-        names = (x for one in settings for x in listed(self.settings.get(one)) or _FOLDERS[one])
+        names = (
+            folder
+            for setting in settings
+            for folder in listed(self.settings.get(setting)) or _FOLDERS[setting]
+        )
         return [absolute(self.root / name) for name in names if isinstance(name, str)]
 
     def files(self, suffixes: tuple[str, ...], *settings: str) -> list[Path]:
         """Return the files with some suffixes in the folders that some settings name."""
-        inside = (one for folder in self.folders(*settings) for one in sorted(folder.rglob("*")))
-        return [one for one in inside if suffix(one) in suffixes and one.is_file()]
+        inside = (path for folder in self.folders(*settings) for path in sorted(folder.rglob("*")))
+        return [path for path in inside if suffix(path) in suffixes and path.is_file()]
 
     def models(self) -> list[Path]:
         """Return the files of models and snapshots."""
@@ -76,7 +80,7 @@ class Layout:
 
     def without_models(self) -> list[Path]:
         """Return the folders whose SQL files are no models of this project."""
-        return self.folders(*(one for one in _FOLDERS if one not in _MODELS))
+        return self.folders(*(setting for setting in _FOLDERS if setting not in _MODELS))
 
     def place(self, file: Path) -> tuple[str, ...]:
         """Return the folders and the name under which a model is configured; () for other files."""

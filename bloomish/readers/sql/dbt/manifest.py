@@ -34,14 +34,16 @@ class Manifest:
         except (BadText, ValueError, RecursionError):
             data = {}
         self.adapter = str(mapping(data.get("metadata")).get("adapter_type") or "")
-        if data and file.stat().st_mtime + 1 < max(one.stat().st_mtime for one in settings):
+        if data and file.stat().st_mtime + 1 < max(path.stat().st_mtime for path in settings):
             data = {}
         self._all = {
             name: mapping(node)
             for section in ("nodes", "sources", "macros")
             for name, node in mapping(data.get(section)).items()
         }
-        disabled = (x for one in mapping(data.get("disabled")).values() for x in listed(one))
+        disabled = (
+            node for versions in mapping(data.get("disabled")).values() for node in listed(versions)
+        )
         self._models: dict[Path, dict[str, Any]] = {}
         self.macros: defaultdict[str, dict[str, str]] = defaultdict(dict)
         """Maps each package to its macros, and each macro to its source."""
@@ -75,7 +77,7 @@ class Manifest:
 
     def read_by(self, node: dict[str, Any]) -> list[dict[str, Any]]:
         """Return the models and sources that a model reads."""
-        return [self._all.get(str(one), {}) for one in _needed(node, "nodes")]
+        return [self._all.get(str(needed), {}) for needed in _needed(node, "nodes")]
 
     def _macros_of(self, node: dict[str, Any]) -> list[str]:
         """Return the sources of the macros that a model calls, except for dbt's own macros."""
@@ -85,7 +87,9 @@ class Manifest:
             macro = self._all.get(name, {})
             if macro.get("package_name") not in ("dbt", f"dbt_{self.adapter}"):
                 found.append(str(macro.get("macro_sql")))
-                names += [one for one in map(str, _needed(macro, "macros")) if one not in names]
+                names += [
+                    needed for needed in map(str, _needed(macro, "macros")) if needed not in names
+                ]
         return found
 
 

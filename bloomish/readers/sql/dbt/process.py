@@ -53,7 +53,8 @@ def _templates(texts: Iterable[tuple[str, str]], dialect: str) -> Texts:
     return {
         name: text
         for name, text in texts
-        if ((one := layouts.of(name)) and one.place(absolute(name))) or is_template(text, dialect)
+        if ((layout := layouts.of(name)) and layout.place(absolute(name)))
+        or is_template(text, dialect)
     }
 
 
@@ -83,13 +84,13 @@ def main() -> None:
     signal.signal(signal.SIGPROF, signal.SIG_DFL)
     projects = Projects(job["dialect"])
     queue = [*job["texts"].items()]
-    known = {str(absolute(one)) for one in (*job["texts"], *job["done"])}
+    known = {str(absolute(file)) for file in (*job["texts"], *job["done"])}
     for file, text in queue:
         signal.setitimer(signal.ITIMER_PROF, 12 * job["seconds"])
         projects.prepare(file)
         signal.setitimer(signal.ITIMER_PROF, job["seconds"])
         model = projects.model(file, text)
-        model.needs = [one for one in dict.fromkeys(model.needs) if one not in known]
+        model.needs = [needed for needed in dict.fromkeys(model.needs) if needed not in known]
         known.update(model.needs)
-        queue += [(one, None) for one in model.needs]
+        queue += [(needed, None) for needed in model.needs]
         print(json.dumps(asdict(model)), flush=True)

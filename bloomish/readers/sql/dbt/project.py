@@ -28,7 +28,7 @@ class Package:
 
     def __init__(self, layout: Layout) -> None:
         self.layout = layout
-        self.models = {one.stem.lower(): one for one in layout.models()}
+        self.models = {path.stem.lower(): path for path in layout.models()}
         macro_files = layout.files((".sql",), "macro-paths")
         self.macros = {
             found[1]: found[0]
@@ -56,7 +56,7 @@ class Package:
             for name, value in level.items():
                 if str(name).startswith("+") or name in _MAPPINGS or not isinstance(value, dict):
                     configure(found, {str(name).lstrip("+ "): value})
-            level = mapping({str(name): one for name, one in level.items()}.get(step))
+            level = mapping({str(name): setting for name, setting in level.items()}.get(step))
         return found
 
     def variables(self, package: str) -> dict[str, Any]:
@@ -95,7 +95,7 @@ def version_name(model: str, version: dict[str, Any]) -> str:
 
 def source_name(source: Any, table: Any) -> str:
     """Return the name of a source's table in our SQL."""
-    return ".".join(re.sub(r"[-. *]|^(?=\d)", "_", str(one).lower()) for one in (source, table))
+    return ".".join(re.sub(r"[-. *]|^(?=\d)", "_", str(part).lower()) for part in (source, table))
 
 
 def _keys(entry: dict[str, Any], column: Any = None) -> Iterator[list[str]]:
@@ -112,9 +112,9 @@ def _keys(entry: dict[str, Any], column: Any = None) -> Iterator[list[str]]:
     for constraint in map(mapping, listed(entry.get("constraints"))):
         if constraint.get("type") in ("primary_key", "unique"):
             if names := listed(constraint.get("columns") or column):
-                yield [str(one).lower() for one in names]
-    for one in map(mapping, listed(entry.get("columns")) if column is None else ()):
-        yield from _keys(one, str(one.get("name")))
+                yield [str(part).lower() for part in names]
+    for column_entry in map(mapping, listed(entry.get("columns")) if column is None else ()):
+        yield from _keys(column_entry, str(column_entry.get("name")))
 
 
 def tested_key(test: str, given: dict[str, Any]) -> list[str]:
@@ -126,8 +126,11 @@ def tested_key(test: str, given: dict[str, Any]) -> list[str]:
     if lenient or str(given.get("severity", "error")).lower() != "error":
         return []
     argument = {"unique": "column_name", "unique_combination_of_columns": "combination_of_columns"}
-    names = [str(one).lower() for one in listed(given.get(argument.get(test.split(".")[-1], "")))]
-    plain = given.get("enabled", True) is True and all(one.isidentifier() for one in names)
+    names = [
+        str(column_name).lower()
+        for column_name in listed(given.get(argument.get(test.split(".")[-1], "")))
+    ]
+    plain = given.get("enabled", True) is True and all(name.isidentifier() for name in names)
     return names if plain else []
 
 
@@ -137,31 +140,39 @@ class Project:
     def __init__(self, layout: Layout) -> None:
         self.root = Package(layout)
         installed = [
-            one.parent
+            path.parent
             for folder in layout.folders("packages-install-path")
-            for one in sorted(folder.glob(f"*/{PROJECT}"))
+            for path in sorted(folder.glob(f"*/{PROJECT}"))
         ]
         for name in ("packages.yml", "dependencies.yml"):
-            for one in map(mapping, listed(read_yaml(layout.root / name).get("packages"))):
-                folder = absolute(layout.root / str(one.get("local")))
+            for package in map(mapping, listed(read_yaml(layout.root / name).get("packages"))):
+                folder = absolute(layout.root / str(package.get("local")))
                 if (folder / PROJECT).is_file() and folder != layout.root:
                     installed.insert(0, folder)
-        others = (Package(Layout(one)) for one in installed)
-        self.packages = {layout.name: self.root} | {one.layout.name: one for one in others}
+        others = (Package(Layout(path)) for path in installed)
+        self.packages = {layout.name: self.root} | {
+            package.layout.name: package for package in others
+        }
         self.packages[layout.name] = self.root
         self.manifest = Manifest(layout.folders("target-path"), layout.root, self.root.files)
         self.macros: defaultdict[str, dict[str, str]] = defaultdict(dict, self.manifest.macros)
         """Maps each package to its macros, and each macro to its source."""
-        self.macros |= {name: one.macros for name, one in self.packages.items()}
+        self.macros |= {name: package.macros for name, package in self.packages.items()}
         self.adapter = self.manifest.adapter or _adapter(layout)
 
     def package_of(self, file: Path) -> Package:
         """Return the package in which a file is a model; or the root project."""
-        return next((one for one in self.packages.values() if one.layout.place(file)), self.root)
+        return next(
+            (package for package in self.packages.values() if package.layout.place(file)), self.root
+        )
 
     def properties(self, name: str) -> dict[str, Any]:
         """Return what YAML files say about a table."""
-        found = (one.properties[name] for one in self.packages.values() if name in one.properties)
+        found = (
+            package.properties[name]
+            for package in self.packages.values()
+            if name in package.properties
+        )
         return next(found, {})
 
     def keys(self, name: str) -> Keys:
@@ -177,5 +188,5 @@ def _adapter(layout: Layout) -> str:
     """Return the type of database that the project's own `profiles.yml` names, or ""."""
     profiles = read_yaml(layout.root / "profiles.yml")
     outputs = mapping(mapping(profiles.get(str(layout.settings.get("profile")))).get("outputs"))
-    types = {str(mapping(one).get("type")) for one in outputs.values()}
-    return one if len(types) == 1 and (one := types.pop()).isidentifier() else ""
+    types = {str(mapping(output).get("type")) for output in outputs.values()}
+    return only_type if len(types) == 1 and (only_type := types.pop()).isidentifier() else ""

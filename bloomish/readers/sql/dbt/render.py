@@ -73,7 +73,7 @@ class Projects:
             _Rendering(context, model, read_text(file) if text is None else text).run()
         except Exception as error:  # a template can raise any exception of Python
             frames = traceback.extract_tb(error.__traceback__)
-            lines = (one.lineno for one in frames if one.filename == "<template>")
+            lines = (frame.lineno for frame in frames if frame.filename == "<template>")
             model.error_line = next(lines, None) or getattr(error, "lineno", None) or 1
             model.error = _said(error)
             model.fix = getattr(error, "fix", "")
@@ -190,7 +190,7 @@ class _Rendering:
         if not MARK.search(sql):
             return sql
         sql = re.sub(not_code(dialect), quoted, sql)
-        return in_code(sql, dialect, lambda code: MARK.sub(lambda one: shown(one, "'"), code))
+        return in_code(sql, dialect, lambda code: MARK.sub(lambda match: shown(match, "'"), code))
 
     def _compiled(self) -> str:
         """Return the SQL of the manifest with our names of tables, or "" if it is of no use."""
@@ -213,8 +213,8 @@ class _Rendering:
         found = self.context.value(self.context.config.get(name))
         if self.context.sandbox.worst(listed(found)) and self.node:
             return mapping(self.node.get("config")).get(name)
-        for one in listed(found):
-            self.context.sandbox.known(one, f"the setting `{name}`")
+        for item in listed(found):
+            self.context.sandbox.known(item, f"the setting `{name}`")
         return found
 
     def _enabled(self) -> bool:
@@ -250,7 +250,7 @@ class _Rendering:
     def _refuse_hooks(self) -> None:
         """Raise `Unreadable` if a hook or a query of the template may change the model's rows."""
         context = self.context
-        hooks = [mapping(one).get("sql", one) for one in listed(context.config.get("hooks"))]
+        hooks = [mapping(hook).get("sql", hook) for hook in listed(context.config.get("hooks"))]
         changes = re.compile(rf"{_CHANGES}\S*?\b{re.escape(self.model.name)}\b", re.I)
         for hook in hooks:
             sql = str(context.value(hook))

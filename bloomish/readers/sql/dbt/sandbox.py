@@ -87,10 +87,10 @@ class Sandbox(SandboxedEnvironment):
         depends on.  None at all other times."""
         same = dict.fromkeys(("as_text", "as_native", "as_bool"), lambda value: value)
         filters = {**self.filters, **same, "as_number": float, "_slice": _slice}
-        self.filters = {name: self._passing_marks(one) for name, one in filters.items()}
+        self.filters = {name: self._passing_marks(filter_) for name, filter_ in filters.items()}
         self.filters |= {"_known": self.known, "_compared": self._compared, "_true": self._true}
         self.filters |= {"_postpone": self._postpone, "_setting": self._setting}
-        self.tests = {name: self._refusing_marks(one) for name, one in self.tests.items()}
+        self.tests = {name: self._refusing_marks(test) for name, test in self.tests.items()}
 
     # ------------------------------------------------------------------- marks
 
@@ -107,7 +107,7 @@ class Sandbox(SandboxedEnvironment):
 
     def worst(self, values: Iterable[Any]) -> str:
         """Return the most harmful mark in some texts, or "" if they have none."""
-        found = {x for one in values if isinstance(one, str) for x in MARK.findall(one)}
+        found = {mark for value in values if isinstance(value, str) for mark in MARK.findall(value)}
         return max(found & self._unknowns.keys(), key=self._unknowns.__getitem__, default="")
 
     def known(self, value: Any, decides: str = "a branch") -> Any:
@@ -117,16 +117,18 @@ class Sandbox(SandboxedEnvironment):
         """
         if mark := self.worst([value]):
             if self.postponed is None:
-                one = self._unknowns[mark]
-                raise Unreadable(f"{one.name} is not known, and it decides {decides}", one.fix)
+                placeholder = self._unknowns[mark]
+                raise Unreadable(
+                    f"{placeholder.name} is not known, and it decides {decides}", placeholder.fix
+                )
             self.postponed.append(mark)
         return value
 
     def _compared(self, value: Any) -> Any:
         """Return `value`, which is about to be compared, after `known` has checked each item."""
         items = value if isinstance(value, list | tuple | set | dict) else [value]
-        for one in items:
-            self.known(one)
+        for item in items:
+            self.known(item)
         return value
 
     def _true(self, value: Any) -> Any:
@@ -159,10 +161,12 @@ class Sandbox(SandboxedEnvironment):
                 return result
         # If the mark was embedded in a longer text, the rest of that text is lost with it. The
         # result then stands for unknown SQL code, and not only for an unknown value.
-        whole = mark in (one for one in given if isinstance(one, str))
-        one = self._unknowns[mark]
+        whole = mark in (argument for argument in given if isinstance(argument, str))
+        placeholder = self._unknowns[mark]
         return (
-            mark if whole or one.kind > Kind.VARIABLE else self.mark(Kind.CODE, one.name, one.fix)
+            mark
+            if whole or placeholder.kind > Kind.VARIABLE
+            else self.mark(Kind.CODE, placeholder.name, placeholder.fix)
         )
 
     def _passing_marks(self, function: Callable[..., Any]) -> Callable[..., Any]:
@@ -187,8 +191,12 @@ class Sandbox(SandboxedEnvironment):
     def getattr(self, obj: Any, attribute: str) -> Any:
         if isinstance(obj, Undefined) and attribute[:1] != "_":  # a package that is not installed
             return self.macro_mark(f"{obj._undefined_name}.{attribute}")
-        if isinstance(obj, str) and (one := self.unknown(obj)):
-            return self.mark(one.kind, f"{one.name}.{attribute}") if one.kind is Kind.NAME else obj
+        if isinstance(obj, str) and (placeholder := self.unknown(obj)):
+            return (
+                self.mark(placeholder.kind, f"{placeholder.name}.{attribute}")
+                if placeholder.kind is Kind.NAME
+                else obj
+            )
         return super().getattr(obj, attribute)
 
     def getitem(self, obj: Any, argument: Any) -> Any:
@@ -247,9 +255,9 @@ class Sandbox(SandboxedEnvironment):
                     asks = "_compared" if compares else "_known" if name == "iter" else "_true"
                     setattr(node, name, _filtered(part, asks))
             if isinstance(node, nodes.Call) and getattr(node.node, "name", "") == "config":
-                for one in node.kwargs:
+                for keyword in node.kwargs:
                     begun = _filtered(nodes.Const(None, lineno=node.lineno), "_postpone")
-                    one.value = _filtered(begun, "_setting", one.value)
+                    keyword.value = _filtered(begun, "_setting", keyword.value)
         return self.from_string(tree)
 
 
@@ -264,7 +272,7 @@ def _without_slices(node: Any) -> Any:
     if not isinstance(node, nodes.Getitem) or not isinstance(node.arg, nodes.Slice):
         return node
     bounds = (node.arg.start, node.arg.stop, node.arg.step)
-    return _filtered(node.node, "_slice", *(one or nodes.Const(None) for one in bounds))
+    return _filtered(node.node, "_slice", *(expr or nodes.Const(None) for expr in bounds))
 
 
 def _slice(value: Any, start: Any, stop: Any, step: Any) -> Any:

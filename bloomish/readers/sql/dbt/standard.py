@@ -32,7 +32,9 @@ def _function(name: str, most: int | None = None, unit: int | None = None) -> Ca
 
     def macro(*args: Any, **named: Any) -> str:
         given = [*enumerate(args), *named.items()][:most]
-        shown = (f"'{one}'" if key in (unit, "datepart") else _argument(one) for key, one in given)
+        shown = (
+            f"'{value}'" if key in (unit, "datepart") else _argument(value) for key, value in given
+        )
         return f"{name}({', '.join(shown)})"
 
     return macro
@@ -72,7 +74,7 @@ def _star(*args: Any, **named: Any) -> str:
 
 def _union(relations: Any, *_: Any, where: Any = None, **__: Any) -> str:
     test = f" where {where}" if where else ""
-    return f"({' union all '.join(f'select * from {one}{test}' for one in relations)})"
+    return f"({' union all '.join(f'select * from {relation}{test}' for relation in relations)})"
 
 
 def _deduplicate(relation: Any, partition_by: Any, order_by: Any) -> str:
@@ -114,7 +116,9 @@ UTILS: Macros = {
     "star": _star,
     "union_relations": _union,
     "deduplicate": _deduplicate,
-    "group_by": lambda n: f"group by {', '.join(str(one + 1) for one in range(n))}",
+    "group_by": lambda count: (
+        f"group by {', '.join(str(position + 1) for position in range(count))}"
+    ),
 }
 """These macros take precedence over an installed dbt_utils, some of whose macros ask the database
 for columns."""
