@@ -193,8 +193,10 @@ def each(*items_and_source: Any, position: Any = None) -> Body:
     terms = [
         term if isinstance(term := lift(item), Wild) else operand(term, "`each`") for item in items
     ]
-    literal = ir.Each(tuple(t._expr for t in terms), values._expr, place(user_frame()))
-    return Body((literal,), values._uses.union(*(t._uses for t in terms)))
+    literal = ir.Each(
+        tuple(argument._expr for argument in terms), values._expr, place(user_frame())
+    )
+    return Body((literal,), values._uses.union(*(argument._uses for argument in terms)))
 
 
 def at(tick: int, literal: Any) -> Any:

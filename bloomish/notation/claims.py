@@ -90,11 +90,11 @@ def across(
         fail("CLA02", "`across` takes one option at a time", "write a line for each of them")
     columns = collection.columns
     if collection.kind not in ("table", "scratch") or lost:
-        columns = tuple(ir.Column(one.name, unmerged(one.type)) for one in columns)
+        columns = tuple(ir.Column(column.name, unmerged(column.type)) for column in columns)
     if collection.kind != "channel":
-        taken = {one.name for one in columns}
+        taken = {column.name for column in columns}
         name = next(name for name in ("node", "at", f"{max(taken)}_at") if name not in taken)
-        keyed = any(one.key or isinstance(one.type, ir.Lattice) for one in columns)
+        keyed = any(column.key or isinstance(column.type, ir.Lattice) for column in columns)
         columns = (ir.Column(name, ir.Plain("Address"), keyed), *columns)
     frame = user_frame()
     data = ir.Collection("", "input", columns, doc=comment_at(frame), span=span_at(frame))
@@ -151,16 +151,20 @@ class CompiledClaims:
     @property
     def inputs(self) -> list[Observed]:
         """The observed collections whose rows come from outside the cluster."""
-        return [one for one in self.observed if one.is_input]
+        return [observed for observed in self.observed if observed.is_input]
 
     def twin(self, observed: Observed, view: View = "") -> Observed | None:
         """Return another view of the same collection, if the claims have it."""
-        same = (one for one in self.observed if one.sources == observed.sources)
-        return next((one for one in same if one.view == view), None)
+        same = (
+            collection for collection in self.observed if collection.sources == observed.sources
+        )
+        return next((collection for collection in same if collection.view == view), None)
 
     def loses_disks(self, role: str) -> bool:
         """Return whether the claims cover the loss of a disk in a role."""
-        return any(one.view == "lost" and role in one.sources for one in self.observed)
+        return any(
+            observed.view == "lost" and role in observed.sources for observed in self.observed
+        )
 
 
 def claims_about(claims: Any, roles: Mapping[str, type[Program]]) -> CompiledClaims:
@@ -174,11 +178,21 @@ def claims_about(claims: Any, roles: Mapping[str, type[Program]]) -> CompiledCla
     if any(compiled(program).program.service for program in roles.values()):
         fail("CLA03", "claims cannot be about a service", "write an `invariant` in the service")
     source = compiled(claims)
-    declared = [one for body in _bodies(claims) for one in body.statements.declared]
-    observed = tuple(_observed(one, roles) for one in declared if isinstance(one, Across))
-    assumptions = tuple(one.name for one in declared if isinstance(one, Assumption))
-    stated = (one.name for one in source.program.collections if one.kind == "invariant")
-    guidance = guidance_of(_bodies(claims), {role: _bodies(one) for role, one in roles.items()})
+    declared = [declaration for body in _bodies(claims) for declaration in body.statements.declared]
+    observed = tuple(
+        _observed(declaration, roles) for declaration in declared if isinstance(declaration, Across)
+    )
+    assumptions = tuple(
+        declaration.name for declaration in declared if isinstance(declaration, Assumption)
+    )
+    stated = (
+        collection.name
+        for collection in source.program.collections
+        if collection.kind == "invariant"
+    )
+    guidance = guidance_of(
+        _bodies(claims), {role: _bodies(program_class) for role, program_class in roles.items()}
+    )
     invariants = tuple(name for name in stated if name not in (*assumptions, *guidance.contracts))
     result = CompiledClaims(source, observed, invariants, assumptions, guidance)
     for error in _mistakes(result, roles):
@@ -220,24 +234,29 @@ def _observed(shown: Across, roles: Mapping[str, type[Program]]) -> Observed:
     is_input = kind == "input"
     if source.kind == "channel":  # roles share a channel if it has the same name in messages
         collections = programs[next(iter(sources))].collections
-        wire = next(one.wire for one in collections if one.name == source.name)
-        sources = {r: c.name for r in roles for c in programs[r].collections if c.wire == wire}
+        wire = next(collection.wire for collection in collections if collection.name == source.name)
+        sources = {
+            role: collection.name
+            for role in roles
+            for collection in programs[role].collections
+            if collection.wire == wire
+        }
         is_input = all(
-            r.head != name for role, name in sources.items() for r in programs[role].rules
+            rule.head != name for role, name in sources.items() for rule in programs[role].rules
         )
     return Observed(shown.name, kind, sources, shown._view, is_input)
 
 
 def _mistakes(claims: CompiledClaims, roles: Mapping[str, Any]) -> Iterator[ProgramError]:
     program = claims.source.program
-    collections = {one.name: one for one in program.collections}
-    observed = {one.name: one for one in claims.observed}
+    collections = {collection.name: collection for collection in program.collections}
+    observed = {collection.name: collection for collection in claims.observed}
 
     def error(code: str, name: str, what: str, fix: str) -> ProgramError:
         return ProgramError(collections[name].span, what, fix, code=code)
 
-    for name, one in observed.items():
-        twins = [other for other in claims.observed if other.sources == one.sources]
+    for name, observed_collection in observed.items():
+        twins = [other for other in claims.observed if other.sources == observed_collection.sources]
         views = [other.view for other in twins]
         if [other.is_twin for other in twins].count(False) != 1 or views.count("synced") > 1:
             option = next(filter(None, views), "repeated")
@@ -270,8 +289,8 @@ def _mistakes(claims: CompiledClaims, roles: Mapping[str, Any]) -> Iterator[Prog
         fix = "declare `name = invariant(...)`"
         yield ProgramError(program.span, what, fix, code="CLA05")
     for name in claims.assumptions:
-        read = [observed[one] for one in _behind(program, name) if one in observed]
-        if read and not any(one.is_input for one in read):
+        read = [observed[source] for source in _behind(program, name) if source in observed]
+        if read and not any(collection.is_input for collection in read):
             what = f"`{name}` assumes what the nodes do, but only inputs and rosters are given"
             yield error("CLA06", name, what, "make it an `invariant`, so that it is proved")
 
@@ -280,6 +299,11 @@ def _behind(program: ir.Program, name: str) -> list[str]:
     """Return the collection `name`, and all collections from which it is derived."""
     found = [name]
     for head in found:
-        read = (atom.collection for r in program.rules if r.head == head for atom in atoms_of(r))
-        found += [one for one in dict.fromkeys(read) if one not in found]
+        read = (
+            atom.collection
+            for rule in program.rules
+            if rule.head == head
+            for atom in atoms_of(rule)
+        )
+        found += [read_name for read_name in dict.fromkeys(read) if read_name not in found]
     return found

@@ -93,7 +93,9 @@ class Cluster(Displayed):
         `bloomish prove` proves them, and `sim` and `explore` test them.  No node runs their rules.
         """
         claimed = copy.copy(self)
-        claimed.claims = claims_about(claims, {name: r.program for name, r in self.roles.items()})
+        claimed.claims = claims_about(
+            claims, {name: nodes.program for name, nodes in self.roles.items()}
+        )
         return claimed
 
     def compile(self, name: str = "cluster") -> CompiledCluster:
@@ -162,4 +164,8 @@ class Cluster(Displayed):
 
 
 def _columns(collection: ir.Collection) -> str:
-    return "(" + ", ".join(f"{c.name}={type_text(c.type)}" for c in collection.columns) + ")"
+    return (
+        "("
+        + ", ".join(f"{column.name}={type_text(column.type)}" for column in collection.columns)
+        + ")"
+    )

@@ -61,8 +61,9 @@ class Collection(Declared, Operand):
 
     def __repr__(self) -> str:
         inside = ", ".join(
-            f"{c.name}={'Key(' if c.key else ''}{type_text(c.type)}{')' if c.key else ''}"
-            for c in self.columns
+            f"{column.name}={'Key(' if column.key else ''}{type_text(column.type)}"
+            f"{')' if column.key else ''}"
+            for column in self.columns
         )
         return f"{self.name} = {self.kind}({inside})"
 

@@ -73,7 +73,7 @@ _PLAIN: dict[Any, ir.PlainName] = {
     Any: "Any",
     object: "Any",
     tuple: "Any",
-    **{one.cls: one.name for one in TABLE},
+    **{scalar.cls: scalar.name for scalar in TABLE},
 }
 _ANY = ir.Plain("Any")
 _open: list[type] = []
@@ -146,8 +146,8 @@ def column_type(written: Any) -> ir.Type:
     fail(
         "COL07",
         f"{shown} is not a column type",
-        f"use int, float, str, bytes, bool, {', '.join(one.name for one in TABLE)}, Address, Any, "
-        "an Enum, a record, a tuple or list of these, or a lattice",
+        f"use int, float, str, bytes, bool, {', '.join(scalar.name for scalar in TABLE)}, Address, "
+        "Any, an Enum, a record, a tuple or list of these, or a lattice",
     )
 
 
@@ -302,10 +302,13 @@ def columns(declared: dict[str, Any]) -> tuple[ir.Column, ...]:
             "a collection without columns",
             "declare them by keyword: `table(key=Key(str))`",
         )
-    lattices = [c for c in all_ if isinstance(c.type, ir.Lattice)]
-    if lattices and not any(c.key for c in all_):
-        all_ = tuple(c if isinstance(c.type, ir.Lattice) else replace(c, key=True) for c in all_)
-    plain = [c for c in all_ if not c.key and not isinstance(c.type, ir.Lattice)]
+    lattices = [other for other in all_ if isinstance(other.type, ir.Lattice)]
+    if lattices and not any(other.key for other in all_):
+        all_ = tuple(
+            other if isinstance(other.type, ir.Lattice) else replace(other, key=True)
+            for other in all_
+        )
+    plain = [other for other in all_ if not other.key and not isinstance(other.type, ir.Lattice)]
     if lattices and plain:
         fail(
             "KEY03",

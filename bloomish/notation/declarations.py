@@ -50,7 +50,7 @@ def _declare(
     if kind == "table" and isinstance(columns.get("renamed"), str):
         options["was"] = columns.pop("renamed")
     declared = columns_.columns(columns)
-    if options.get("sink") and any(isinstance(one.type, ir.Lattice) for one in declared):
+    if options.get("sink") and any(isinstance(column.type, ir.Lattice) for column in declared):
         fail(
             "DEC13",
             "an output for a sink cannot have a lattice column, because such a value may grow",

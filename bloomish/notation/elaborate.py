@@ -60,7 +60,7 @@ def _bases(cls: type[Any]) -> list[type[Any]]:
     return [
         base
         for base in cls.__bases__
-        if any("_bloomish_scope" in vars(b) for b in base.__mro__[1:])
+        if any("_bloomish_scope" in vars(ancestor) for ancestor in base.__mro__[1:])
     ]
 
 
@@ -71,7 +71,7 @@ def _doc(cls: type[Any]) -> str:
 def _of_class(owner: type[Any], statements: Sequence[Statement]) -> Sequence[Statement]:
     """If `owner` declares a protocol, record that class in the span of each statement."""
     scope = scope_of(owner)
-    if not any(isinstance(one.value, ir.Guard) for one in scope.statements.boundaries):
+    if not any(isinstance(boundary.value, ir.Guard) for boundary in scope.statements.boundaries):
         return statements
     name = f"{source_of(owner)}:{scope.span.line}"
 
@@ -201,7 +201,7 @@ class _Builder:
         _only_one(self.lattices.setdefault(decl.name, (decl, cls)), decl, cls, span)
 
     def classes_used(self, classes: frozenset[type[Any]], span: ir.Span) -> None:
-        for cls in sorted(classes, key=lambda c: (c.__module__, c.__qualname__)):
+        for cls in sorted(classes, key=lambda class_: (class_.__module__, class_.__qualname__)):
             self.lattice(cls.__ir_decl__(), cls, span)
 
     # --------------------------------------------------------------- statements
@@ -243,7 +243,10 @@ class _Builder:
             rule = replace(rule, body=(READS_CALLER, *rule.body))
             self.collections.setdefault(CALLER.name, replace(CALLERS, span=rule.span))
         built = (used for used in stated.uses if isinstance(used, Built))
-        records = {one.expr: one.cls for one in sorted(built, key=lambda one: one.cls.__name__)}
+        records = {
+            construction.expr: construction.cls
+            for construction in sorted(built, key=lambda construction: construction.cls.__name__)
+        }
         rule = without_patterns(rule, self.collections, records)
         rule = with_fetch(replace(rule, sets=stated.sets), stated.head.columns)
         if not names_fields(rule):
@@ -312,8 +315,8 @@ def _lifted(expr: ir.Expr, type_: ir.Type) -> ir.Expr:
         case "Antichain", ir.TupleExpr((_, _)):
             return ir.SetExpr((expr,))
         case "Pair" | "Lex", ir.TupleExpr((first, second)):
-            one, two = core.args
-            return ir.TupleExpr((_lifted(first, one), _lifted(second, two)))
+            part_type, two = core.args
+            return ir.TupleExpr((_lifted(first, part_type), _lifted(second, two)))
         case "MapUnion", ir.MapExpr(items):
             return ir.MapExpr(tuple((key, _lifted(value, core.args[1])) for key, value in items))
     return expr

@@ -82,7 +82,10 @@ class Embedding:
             return Collection(data, declared._declared, path, self._root, declared._lattices)
         if isinstance(declared, Embedding):
             return declared._within(self)
-        names = [*self._added, *(name for one in self._programs for name in names_of(one))]
+        names = [
+            *self._added,
+            *(name for program_class in self._programs for name in names_of(program_class)),
+        ]
         known = ", ".join(f"`{known}`" for known in names) or "none"
         fail(
             "USE04",
@@ -100,11 +103,18 @@ class Embedding:
                 return body[name]
         # A printed program knows a collection by the name that `named` has given it.
         values = (value for body in bodies for value in body.values())
-        return next((v for v in values if isinstance(v, Collection) and v.name == name), None)
+        return next(
+            (value for value in values if isinstance(value, Collection) and value.name == name),
+            None,
+        )
 
     def _replaced(self, column: ir.Column) -> tuple[ir.Column, ...]:
         new = self._columns.get(column.name)
-        return (column,) if new is None else tuple(replace(one, key=column.key) for one in new)
+        return (
+            (column,)
+            if new is None
+            else tuple(replace(new_column, key=column.key) for new_column in new)
+        )
 
     def __setattr__(self, name: str, value: Any) -> None:
         """Declare one more collection under the path."""
@@ -167,11 +177,12 @@ def use(*programs: type[Any], **replaced: Any) -> Any:
     name. The declarations that they have in common are then there only once. `use()` is a name for
     collections of your own.
     """
-    for one in programs:
-        if not hasattr(one, "_bloomish_scope"):
+    for program_class in programs:
+        if not hasattr(program_class, "_bloomish_scope"):
             fail(
                 "USE06",
-                f"`use({getattr(one, '__name__', one)!s})`: this is not a Program class",
+                f"`use({getattr(program_class, '__name__', program_class)!s})`: this is not a "
+                "Program class",
                 "embed a class that inherits from Program",
             )
     roles = {name: role for name, role in replaced.items() if isinstance(role, str)}
@@ -194,10 +205,15 @@ def _check_replaced(
 ) -> None:
     """Refuse to replace a role or a column if no program has it, or the new one does not fit."""
     collections = [collection for program in programs for collection in program.ir.collections]
-    roles = {c.role for c in collections if c.kind == "roster"}
-    free = {c.name for one in collections for c in one.columns if c.type == ir.Plain("Any")}
+    roles = {collection.role for collection in collections if collection.kind == "roster"}
+    free = {
+        column.name
+        for collection in collections
+        for column in collection.columns
+        if column.type == ir.Plain("Any")
+    }
     if name not in (free if role is None else roles):
-        listed = ", ".join(f"`{one}`" for one in sorted(roles | free)) or "none"
+        listed = ", ".join(f"`{role_name}`" for role_name in sorted(roles | free)) or "none"
         fail(
             "USE10",
             f"{_listed(programs)} has no role or column `{name}` that can be replaced",
@@ -211,7 +227,9 @@ def _check_replaced(
                 f"`{column.name}` cannot replace the column `{name}` of {_listed(programs)}",
                 "take a name that this program does not use itself",
             )
-        if isinstance(column.type, ir.Lattice) and not all(_merges(c, name) for c in collections):
+        if isinstance(column.type, ir.Lattice) and not all(
+            _merges(collection, name) for collection in collections
+        ):
             fail(
                 "USE10",
                 f"the lattice `{column.name}` cannot replace the column `{name}` of "
@@ -223,4 +241,6 @@ def _check_replaced(
 def _merges(collection: ir.Collection, name: str) -> bool:
     """Return whether rows could merge if this column held a lattice."""
     names = {column.name for column in collection.columns}
-    return name not in names or all(c.key != (c.name == name) for c in collection.columns)
+    return name not in names or all(
+        column.key != (column.name == name) for column in collection.columns
+    )

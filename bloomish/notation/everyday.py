@@ -41,7 +41,7 @@ def one_of(value: Any, values: Any) -> Term:
             f"`one_of` takes a list of values, not {values!r}",
             f"write `one_of({term!r}, [{values!r}])`",
         )
-    tests: list[Term] = [term == one for one in values]
+    tests: list[Term] = [term == alternative for alternative in values]
     if isinstance(values, (set, frozenset)):
         tests.sort(key=repr)  # the order of a set differs from run to run
     return _paired(tests, either) if tests else Condition(ir.Const(False))

@@ -62,8 +62,8 @@ class Function(Reference, Operand):
                 f"it is declared at {self._decl.span.file}:{self._decl.span.line}",
             )
         terms = [operand(arg, f"`{name}()`") for arg in args]
-        uses = frozenset({self}).union(*(t._uses for t in terms))
-        return Expression(ir.Call(name, tuple(t._expr for t in terms)), uses)
+        uses = frozenset({self}).union(*(term._uses for term in terms))
+        return Expression(ir.Call(name, tuple(term._expr for term in terms)), uses)
 
 
 @overload

@@ -207,21 +207,29 @@ def guidance_of(
     bodies: Sequence[scope.Scope], roles: Mapping[str, Sequence[scope.Scope]]
 ) -> Guidance:
     """Return the guidance in the class bodies of claims, given the class bodies of each role."""
-    declared = [one for body in bodies for one in body.statements.declared]
-    hints = [one for body in bodies for one in body.statements.hints]
-    ignored = [one for one in hints if isinstance(one, Collection)]
+    declared = [declaration for body in bodies for declaration in body.statements.declared]
+    hints = [hint for body in bodies for hint in body.statements.hints]
+    ignored = [hint for hint in hints if isinstance(hint, Collection)]
     guidance = Guidance(
-        {one.name: one._premises for one in declared if isinstance(one, Lemma)},
-        tuple(one.name for one in declared if isinstance(one, Contract)),
         {
-            one.name: Called(one._function._decl, one._function.__wrapped__, one._examples)
-            for one in declared
-            if isinstance(one, Calls)
+            declaration.name: declaration._premises
+            for declaration in declared
+            if isinstance(declaration, Lemma)
         },
-        frozenset(one for one in hints if not isinstance(one, Collection)),
+        tuple(declaration.name for declaration in declared if isinstance(declaration, Contract)),
+        {
+            declaration.name: Called(
+                declaration._function._decl,
+                declaration._function.__wrapped__,
+                declaration._examples,
+            )
+            for declaration in declared
+            if isinstance(declaration, Calls)
+        },
+        frozenset(hint for hint in hints if not isinstance(hint, Collection)),
     )
     arbitrary = {
-        role: frozenset(one.name for one in ignored if one._root in own)
+        role: frozenset(collection.name for collection in ignored if collection._root in own)
         for role, own in roles.items()
     }
     return replace(guidance, arbitrary=arbitrary)
@@ -234,7 +242,7 @@ def mistakes_in(
     behind: Callable[[str], Sequence[str]],
 ) -> Iterator[ProgramError]:
     """Yield the errors in guidance.  `behind(name)` lists a collection and its dependencies."""
-    collections = {one.name: one for one in program.collections}
+    collections = {collection.name: collection for collection in program.collections}
 
     def error(name: str, what: str, fix: str) -> ProgramError:
         return ProgramError(collections[name].span, what, fix, code="CLA07")
@@ -245,7 +253,9 @@ def mistakes_in(
                 what = f"`{name}` names the premise `{premise}`, which is no invariant"
                 yield error(name, what, "name lemmas and invariants of the same claims")
     try:
-        TopologicalSorter({name: one.after for name, one in guidance.lemmas.items()}).prepare()
+        TopologicalSorter(
+            {name: premises.after for name, premises in guidance.lemmas.items()}
+        ).prepare()
     except CycleError as cycle:
         names = cycle.args[1]
         what = f"lemmas rest on each other in one state: {', '.join(names)}"

@@ -33,7 +33,7 @@ def key_size(collection: Declared) -> int:
 def may_end_after(collection: Declared, count: int) -> bool:
     """Return whether a head may give only its first `count` columns by position."""
     rest = collection.columns[count:]
-    return count > 0 and (count == key_size(collection) or all(one.default for one in rest))
+    return count > 0 and (count == key_size(collection) or all(column.default for column in rest))
 
 
 def wrong_number(collection: Declared, count: int) -> NoReturn:
@@ -58,12 +58,12 @@ def head_args(
     """
     needed = key_size(head) if op == "<-" else len(args)
     filled = tuple(
-        head._default(one) if one.default and one.name in omitted and op != "<-" else arg
-        for one, arg in zip(head.columns, args, strict=True)
+        head._default(column) if column.default and column.name in omitted and op != "<-" else arg
+        for column, arg in zip(head.columns, args, strict=True)
     )
     lacking = [
-        one.name
-        for one, arg in zip(head.columns[:needed], filled, strict=False)
+        column.name
+        for column, arg in zip(head.columns[:needed], filled, strict=False)
         if arg == ir.Wild()
     ]
     if left_out := ", ".join(f"`{name}`" for name in lacking if name in omitted):
@@ -90,7 +90,7 @@ def head_args(
 def check_set(table: Declared, key: tuple[ir.HeadArg, ...], values: dict[str, ir.HeadArg]) -> None:
     """Refuse a `set` unless it has exactly the key, and values for other columns."""
     size = key_size(table)
-    names = [one.name for one in table.columns]
+    names = [column.name for column in table.columns]
     rest = table.columns[size:]
     if table.kind != "table" or not rest:
         fail(
@@ -98,7 +98,7 @@ def check_set(table: Declared, key: tuple[ir.HeadArg, ...], values: dict[str, ir
             f"`set` changes a row of a table with a `Key` and other columns, unlike `{table.name}`",
             f"derive whole rows: `{with_columns(table)}`",
         )
-    if any(isinstance(one.type, ir.Lattice) for one in rest):
+    if any(isinstance(column.type, ir.Lattice) for column in rest):
         fail(
             "COL13",
             f"`set` cannot change `{table.name}`, whose columns are lattices",

@@ -65,7 +65,9 @@ class Written:
         raise NotImplementedError
 
     def __repr__(self) -> str:
-        shown = ", ".join(getattr(p, "__name__", repr(p)) for p in self.parameters)
+        shown = ", ".join(
+            getattr(parameter, "__name__", repr(parameter)) for parameter in self.parameters
+        )
         return f"{type(self).__name__}({shown})"
 
 

@@ -87,11 +87,17 @@ def find(source: str) -> ir.Program | None:
 def lay_out(program: ir.Program, own: frozenset[str]) -> Layout:
     """Return the layout of a program; classes of the Python modules `own` are always written."""
     known = _contents(program)
-    rosters = {c.name: c.role for c in program.collections if c.kind == "roster"}
+    rosters = {
+        collection.name: collection.role
+        for collection in program.collections
+        if collection.kind == "roster"
+    }
     covered: set[Item] = set()
     paths: dict[str, tuple[ir.Module, ...]] = {}
     for path in dict.fromkeys(module.path for module in program.modules):
-        modules = tuple(_with_roles(m, rosters) for m in program.modules if m.path == path)
+        modules = tuple(
+            _with_roles(module, rosters) for module in program.modules if module.path == path
+        )
         contents = _contents(_embedded(modules))
         if contents and contents <= known:
             paths[path] = modules
@@ -114,7 +120,11 @@ def _name(cls: ir.Class) -> str:
 def _with_roles(module: ir.Module, rosters: Mapping[str, str]) -> ir.Module:
     """Return `module` with its roles updated from `rosters`, which maps rosters to roles."""
     program = find(module.source) or ir.Program("", (), ())
-    names = {f"{module.path}.{c.name}": c.role for c in program.collections if c.kind == "roster"}
+    names = {
+        f"{module.path}.{collection.name}": collection.role
+        for collection in program.collections
+        if collection.kind == "roster"
+    }
     roles = {role: rosters[name] for name, role in names.items() if name in rosters}
     return replace(module, roles=tuple(roles.items()))
 

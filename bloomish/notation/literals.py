@@ -52,7 +52,7 @@ class Body(Operand):
         )
 
     def _literals(self) -> tuple[ir.Literal, ...]:
-        return tuple(p._literal() if isinstance(p, Atom) else p for p in self._parts)
+        return tuple(part._literal() if isinstance(part, Atom) else part for part in self._parts)
 
     def _take(self) -> None:
         """Mark these literals as used; any that are left at the end are a mistake."""
@@ -63,7 +63,7 @@ class Body(Operand):
 
     def __repr__(self) -> str:
         return self._mark + " & ".join(
-            repr(p) if isinstance(p, Atom) else literal_text(p) for p in self._parts
+            repr(part) if isinstance(part, Atom) else literal_text(part) for part in self._parts
         )
 
     __hash__ = object.__hash__
@@ -391,7 +391,9 @@ def state_by_names(head: Declared, op: str, body: Body) -> Rule:
     """Record a rule whose head has no arguments, and copies its columns by name from a literal."""
     source = _source_of(head, body, operator(op, body._mark))
     names = [column.name for column in head.columns]
-    cells = dict(zip((one.name for one in source._collection.columns), source._args, strict=True))
+    cells = dict(
+        zip((column.name for column in source._collection.columns), source._args, strict=True)
+    )
     used = {name for literal in body._literals() for name in variables_of(literal)}
     suffix = ""
     while any(name + suffix in used for name in names):

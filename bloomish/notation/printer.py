@@ -105,7 +105,7 @@ class _File(Names):
         """Return the file."""
         declared = self.declared_variables()
         records = self.declared_records()
-        blocks = ["\n".join(_import(*one) for one in sorted(self.imports.items()))]
+        blocks = ["\n".join(_import(*entry) for entry in sorted(self.imports.items()))]
         if folders := _folders(self.imports):
             lines = (f"sys.path.insert(0, {folder!r})" for folder in folders)
             blocks.insert(0, "\n".join(["import sys", "", *lines]))
@@ -326,7 +326,7 @@ def _about(item: str | Item) -> str:
 def _implied(collection: ir.Collection) -> bool:
     """Return whether a channel's key follows from its lattice columns, without `Key`."""
     return collection.kind == "channel" and all(
-        c.key != isinstance(c.type, ir.Lattice) for c in collection.columns
+        column.key != isinstance(column.type, ir.Lattice) for column in collection.columns
     )
 
 

@@ -145,8 +145,12 @@ class ClassBody(Scope):
 
         if name in bloomish.LANGUAGE:
             fail("DEC04", f"`{name}` is not imported", f"write `from bloomish import {name}`")
-        known = [n for n in (*self, *frame.f_globals) if not n.startswith("__")]
-        near = [n for n in known if n.lower() == name.lower()]
+        known = [
+            known_name
+            for known_name in (*self, *frame.f_globals)
+            if not known_name.startswith("__")
+        ]
+        near = [known_name for known_name in known if known_name.lower() == name.lower()]
         near = near or difflib.get_close_matches(name, known, 1, cutoff=0.75)
         meant = f"write `{near[0]}` if you mean that; otherwise " if near else ""
         node = statement_at(frame)
@@ -253,7 +257,9 @@ class ProgramMeta(type):
             if (moved := moved_collection(cls, name)) is not None:
                 return moved
             if not name.startswith("_") and current() is not None:
-                known = ", ".join(f"`{c}`" for c in names_of(cls)) or "none"
+                known = (
+                    ", ".join(f"`{collection_name}`" for collection_name in names_of(cls)) or "none"
+                )
                 fail("USE04", f"`{cls.__name__}` has no collection `{name}`", f"it has {known}")
             raise AttributeError(f"program {cls.__name__!r} has no attribute {name!r}", name=name)
 

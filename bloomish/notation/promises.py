@@ -64,23 +64,25 @@ def protocol(
         tuple(other.name for other in others),
         names,
         span,
-        tuple(one.name for one in open_),
+        tuple(collection.name for collection in open_),
     )
-    uses = frozenset((*logs, *others, *open_, *(one for pair in pairs for one in pair)))
+    uses = frozenset(
+        (*logs, *others, *open_, *(collection for pair in pairs for collection in pair))
+    )
     inside.statements.boundaries.append(Boundary(guard, uses, span))
 
 
 def _collections(parameter: str, given: Any, wanted: str) -> tuple[Collection, ...]:
     """Return the argument `given`, which is one collection or several, as a tuple."""
     several = (given,) if isinstance(given, (Collection, str)) else tuple(given)
-    for one in several:
-        if not isinstance(one, Collection):
+    for collection in several:
+        if not isinstance(collection, Collection):
             fail(
                 "PRO02",
-                f"`{parameter}={one!r}` is not a collection",
+                f"`{parameter}={collection!r}` is not a collection",
                 f"name {wanted}: `{parameter}=log`",
             )
-        one._needs_name()
+        collection._needs_name()
     return several
 
 
@@ -133,7 +135,11 @@ def assume(
     """
     inside = scope.required("`assume`")
     if kind in (*OF_TABLES, *OF_MESSAGES):
-        named = [collection, *(one for one in (key, value) if not _is_left_out(one)), *more]
+        named = [
+            collection,
+            *(argument for argument in (key, value) if not _is_left_out(argument)),
+            *more,
+        ]
         intent = _intent(kind, named, below)
         inside.statements.boundaries.append(Boundary(intent, frozenset(named), intent.span))
         return
@@ -195,14 +201,16 @@ def _intent(kind: Any, named: list[Any], below: str) -> ir.Intent:
     example = f'write `assume("{kind}", {"owners" if is_of_tables else "debit, credit"})`'
     if below:
         fail("PRO05", f'`assume("{kind}", ...)` takes {what}, and nothing else', example)
-    for one in named:
-        if not isinstance(one, Collection):
-            fail("PRO02", f"`{one!r}` is not a collection", example)
-        one._needs_name()
-        if one._data.kind not in kinds:
-            text = f'`assume("{kind}", ...)` takes {what}, but `{one.name}` is no {kinds[0]}'
+    for column in named:
+        if not isinstance(column, Collection):
+            fail("PRO02", f"`{column!r}` is not a collection", example)
+        column._needs_name()
+        if column._data.kind not in kinds:
+            text = f'`assume("{kind}", ...)` takes {what}, but `{column.name}` is no {kinds[0]}'
             fail("PRO05", text, example)
-    return ir.Intent(kind, tuple(dict.fromkeys(one.name for one in named)), span_at(user_frame()))
+    return ir.Intent(
+        kind, tuple(dict.fromkeys(column.name for column in named)), span_at(user_frame())
+    )
 
 
 def _check_watermark(kind: str, collection: Collection, below: Any, has_more: bool) -> None:
@@ -212,7 +220,7 @@ def _check_watermark(kind: str, collection: Collection, below: Any, has_more: bo
         fail(
             "PRO05", '`below` belongs to `assume("ends", ...)` of an input, without a key', example
         )
-    named = [one for one in columns if one.name == below or len(columns) == 1]
+    named = [column for column in columns if column.name == below or len(columns) == 1]
     if not named or not is_time(named[0].type):
         fail(
             "PRO05",

@@ -78,11 +78,11 @@ def reference(
     With `cascade=True`, a call that drops a row of `to` also drops the rows that refer to it.
     """
     names = (columns,) if isinstance(columns, str) else columns
-    for one in (source, to):
-        if not isinstance(one, Collection) or one.kind not in ("table", "const"):
+    for end in (source, to):
+        if not isinstance(end, Collection) or end.kind not in ("table", "const"):
             fail("KEY07", "a reference leads from a table or a const to another one", _EXAMPLE)
-        one._needs_name()
-    if not isinstance(names, (tuple, list)) or not all(isinstance(one, str) for one in names):
+        end._needs_name()
+    if not isinstance(names, (tuple, list)) or not all(isinstance(name, str) for name in names):
         fail("KEY07", "`reference` takes the name of a column, or a tuple of names", _EXAMPLE)
     if type(cascade) is not bool or (cascade and source.kind != "table"):
         fail("KEY07", "`cascade` is True or False, and drops only rows of a table", _EXAMPLE)

@@ -80,10 +80,13 @@ class WithParts(Collection):
     def _name_parts(self, root: scope.Scope) -> list[Collection]:
         """Name the parts, now that the class body has assigned this collection."""
         named = []
-        for name, one in self._parts.items():
-            one._data = replace(one._data, name=part(self.name, name))
-            one._root = root
-            named += [one, *(one._name_parts(root) if isinstance(one, WithParts) else ())]
+        for name, collection in self._parts.items():
+            collection._data = replace(collection._data, name=part(self.name, name))
+            collection._root = root
+            named += [
+                collection,
+                *(collection._name_parts(root) if isinstance(collection, WithParts) else ()),
+            ]
         return named
 
     if TYPE_CHECKING:
@@ -148,7 +151,7 @@ class Operation(WithParts):
         answer = self._parts[ANSWER].columns if ANSWER in self._parts else ()
         plain = [column.name for column in answer if not isinstance(column.type, ir.Lattice)]
         order = [*by] if isinstance(by, (tuple, list)) and by else [by]
-        names = [one.removeprefix("-") if isinstance(one, str) else "" for one in order]
+        names = [column.removeprefix("-") if isinstance(column, str) else "" for column in order]
         is_known = len({*names}.intersection(plain)) == len(names)
         if self._root is not None or type(count) is not int or count < 1 or not is_known:
             fail(
@@ -211,13 +214,16 @@ class Counter(WithParts):
 
     def __init__(self, written: dict[str, Any], escrow: bool) -> None:
         key = tuple(
-            columns_.column(name, one if isinstance(one, columns_.Key) else columns_.Key(one))
-            for name, one in written.items()
+            columns_.column(
+                name,
+                column_type if isinstance(column_type, columns_.Key) else columns_.Key(column_type),
+            )
+            for name, column_type in written.items()
         )
         value = ir.Column(_unused("value", written), _INT)
         super().__init__("table", (*key, value), ())
         self._escrow = escrow
-        self._add_part(ADD, "scratch", (*(replace(one, key=False) for one in key), value))
+        self._add_part(ADD, "scratch", (*(replace(column, key=False) for column in key), value))
 
 
 class Migration(WithParts):
@@ -230,12 +236,12 @@ class Migration(WithParts):
 
     def __init__(self, tables: dict[str, Collection]) -> None:
         super().__init__("scratch", (ir.Column("yes", ir.Plain("bool")),), ())
-        for name, one in tables.items():
-            self._parts[name] = Collection(replace(one._data, doc=""), lattices=one._lattices)
+        for name, table in tables.items():
+            self._parts[name] = Collection(replace(table._data, doc=""), lattices=table._lattices)
 
     def __getitem__(self, name: str) -> Collection:
         if name not in self._parts:
-            known = ", ".join(f"`{one}`" for one in self._parts)
+            known = ", ".join(f"`{part_name}`" for part_name in self._parts)
             fail("SRV30", f"the migration `{self.name}` has no table `{name}`", f"it has {known}")
         return self._parts[name]
 
@@ -261,7 +267,10 @@ def _unused(name: str, taken: dict[str, Any]) -> str:
 
 def _columns(written: dict[str, Any]) -> tuple[ir.Column, ...]:
     """Return columns without a key: a call is one row, and an answer is a set of rows."""
-    return tuple(replace(columns_.column(name, one), key=False) for name, one in written.items())
+    return tuple(
+        replace(columns_.column(name, column_type), key=False)
+        for name, column_type in written.items()
+    )
 
 
 def _parameters(written: dict[str, Any]) -> tuple[ir.Column, ...]:
@@ -346,8 +355,8 @@ def migration(*args: Any, **tables: Any) -> Migration:
     example = "write `split = migration(guests=table(guest=Key(str), name=str, email=str))`"
     if args or not tables:
         fail("SRV30", "`migration` takes each old table under its name", example)
-    for name, one in tables.items():
-        if not isinstance(one, Collection) or one.kind != "table":
+    for name, table in tables.items():
+        if not isinstance(table, Collection) or table.kind != "table":
             fail("SRV30", f"`{name}` of a migration is neither a table nor a counter", example)
     return Migration(tables)
 
@@ -355,7 +364,7 @@ def migration(*args: Any, **tables: Any) -> Migration:
 def retire_migrations(*names: str) -> None:
     """Say that these migrations have converted all rows, and are no longer declared."""
     inside = scope.required("`retire_migrations`")
-    if not names or not all(isinstance(one, str) and one.isidentifier() for one in names):
+    if not names or not all(isinstance(name, str) and name.isidentifier() for name in names):
         fail(
             "SRV30",
             "`retire_migrations` takes the names of migrations",
@@ -408,7 +417,7 @@ def time_limit(*, seconds: float) -> None:
 def change_feed(*tables: Collection, hours: float = 24) -> None:
     """Let clients follow the changes of these tables, which the service keeps for some hours."""
     inside = scope.required("`change_feed`")
-    are_tables = all(isinstance(one, Collection) and one.kind == "table" for one in tables)
+    are_tables = all(isinstance(table, Collection) and table.kind == "table" for table in tables)
     if not (tables and are_tables and type(hours) in (int, float) and 0 < hours < 1e6):
         fail(
             "SRV06",
@@ -417,9 +426,9 @@ def change_feed(*tables: Collection, hours: float = 24) -> None:
         )
     if _FEED in inside:
         fail("SRV06", "a service has only one feed", "name all tables in one `change_feed`")
-    for one in tables:
-        one._needs_name()
-    names = tuple(sorted({one.name for one in tables}))
+    for table in tables:
+        table._needs_name()
+    names = tuple(sorted({table.name for table in tables}))
     inside[_FEED] = (names, float(hours), span_at(user_frame()))
 
 
@@ -443,10 +452,10 @@ def partition(*, by: str, groups: int) -> None:
 
 def _declared(cls: type[Any]) -> list[Any]:
     return [
-        one
+        declaration
         for base in reversed(cls.__mro__)
         if "_bloomish_scope" in vars(base)
-        for one in scope_of(base).statements.declared
+        for declaration in scope_of(base).statements.declared
     ]
 
 
@@ -455,16 +464,24 @@ def service_of(cls: type[Any]) -> ir.Service:
     declared = _declared(cls)
     service = ir.Service(
         tuple(
-            replace(one._operation, name=one.name) for one in declared if isinstance(one, Operation)
+            replace(declaration._operation, name=declaration.name)
+            for declaration in declared
+            if isinstance(declaration, Operation)
         ),
-        tuple(ir.Counter(one.name, one._escrow) for one in declared if isinstance(one, Counter)),
+        tuple(
+            ir.Counter(declaration.name, declaration._escrow)
+            for declaration in declared
+            if isinstance(declaration, Counter)
+        ),
         *getattr(cls, _REMEMBER, ()),
     )
     split = getattr(cls, _PARTITION, (None,))[0]
     seconds = getattr(cls, _TIME_LIMIT, 0.0)
-    stale = tuple((one.name, one._stale) for one in declared if _is_stale(one))
+    stale = tuple(
+        (declaration.name, declaration._stale) for declaration in declared if _is_stale(declaration)
+    )
     feed, hours, _ = getattr(cls, _FEED, ((), 0.0, None))
-    public = tuple(one.name for one in declared if _is_public(one))
+    public = tuple(declaration.name for declaration in declared if _is_public(declaration))
     service = replace(service, feed=feed, feed_hours=hours, public=public)
     service = replace(service, retired=tuple(sorted(_retired(cls))))
     service = replace(service, erase_hours=getattr(cls, _ERASE, 0.0))
@@ -493,27 +510,33 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
     """Return the program of a class, with what it declares as a service if it is one."""
     declared = _declared(cls)
     is_service = hasattr(cls, "_bloomish_service")
-    for one in declared:
-        if isinstance(one, WithParts) and not is_service:
+    for declaration in declared:
+        if isinstance(declaration, WithParts) and not is_service:
             raise ProgramError(
-                one._data.span,
-                f"`{one.name}` belongs in a service, but {cls.__name__} is a Program",
+                declaration._data.span,
+                f"`{declaration.name}` belongs in a service, but {cls.__name__} is a Program",
                 f"write `class {cls.__name__}(Service):`",
                 code="SRV08",
             )
-        if (_is_stale(one) or _is_public(one)) and not is_service:
-            word = "stale" if _is_stale(one) else "public"
+        if (_is_stale(declaration) or _is_public(declaration)) and not is_service:
+            word = "stale" if _is_stale(declaration) else "public"
             what = f"`{word}` belongs in a service, but {cls.__name__} is a Program"
             fix = f"write `class {cls.__name__}(Service):`"
-            raise ProgramError(one._data.span, what, fix, code="SRV08")
-        if isinstance(one, Embedding) and any(compiled(p).program.service for p in one._programs):
+            raise ProgramError(declaration._data.span, what, fix, code="SRV08")
+        if isinstance(declaration, Embedding) and any(
+            compiled(program_class).program.service for program_class in declaration._programs
+        ):
             raise ProgramError(
-                one._span,
+                declaration._span,
                 "`use` cannot embed a service",
                 "inherit from the service, or give it a role of its own in the cluster",
                 code="SRV08",
             )
-    cascades = [one._cascade() for one in declared if isinstance(one, ForeignKey) and one._cascades]
+    cascades = [
+        declaration._cascade()
+        for declaration in declared
+        if isinstance(declaration, ForeignKey) and declaration._cascades
+    ]
     if cascades and not is_service:
         what = f"`cascade` belongs in a service, but {cls.__name__} is a Program"
         fix = f"write `class {cls.__name__}(Service):`, or delete the rows with a rule"
@@ -529,7 +552,7 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
         fix = f"write `class {cls.__name__}(Service):`, or let clients watch an output"
         raise ProgramError(feed_span, what, fix, code="SRV08")
     for name in set(fed).difference(
-        c.name for c in result.program.collections if c.kind == "table"
+        collection.name for collection in result.program.collections if collection.kind == "table"
     ):
         what = f"`change_feed` names `{name}`, which is no table of {cls.__name__}"
         raise ProgramError(feed_span, what, "name only its own tables", code="SRV06")
@@ -538,7 +561,10 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
             what = f"`retire_migrations` belongs in a service, but {cls.__name__} is a Program"
             fix = f"write `class {cls.__name__}(Service):`"
             raise ProgramError(retired_at, what, fix, code="SRV08")
-        if any(isinstance(one, Migration) and one.name == name for one in declared):
+        if any(
+            isinstance(declaration, Migration) and declaration.name == name
+            for declaration in declared
+        ):
             what = f"the migration `{name}` is retired, but still declared"
             fix = "delete the migration and its rules; a new migration needs a new name"
             raise ProgramError(retired_at, what, fix, code="SRV30")
@@ -550,10 +576,16 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
             fix = f"write `class {cls.__name__}(Service):`, or send the user in a column"
             raise ProgramError(rule.span, what, fix, code="SRV08")
         return replace(result, program=_with_whole_rows(result.program))
-    operations = [one for one in declared if isinstance(one, Operation)]
-    runs = {part(one.name, RUN): one._run for one in operations if one._run is not None}
+    operations = [declaration for declaration in declared if isinstance(declaration, Operation)]
+    runs = {
+        part(declared_operation.name, RUN): declared_operation._run
+        for declared_operation in operations
+        if declared_operation._run is not None
+    }
     externals = replace(result.externals, functions={**result.externals.functions, **runs})
-    migrations = [one.name for one in declared if isinstance(one, Migration)]
+    migrations = [
+        declaration.name for declaration in declared if isinstance(declaration, Migration)
+    ]
     program, service = without_migrations(result.program, service_of(cls), migrations)
     program = checked_service(tied_to_calls(with_secrets(program, service), service), service)
     program = with_cascades(with_caller_parameters(program), cascades)

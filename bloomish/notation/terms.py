@@ -331,8 +331,8 @@ class MethodRef(Term):
         receiver = operand(self._receiver, f"`.{self._name}()`")
         terms = [operand(arg, f"`{self!r}()`") for arg in args]
         return Expression(
-            ir.Method(self._name, receiver._expr, tuple(t._expr for t in terms)),
-            receiver._uses.union(*(t._uses for t in terms)),
+            ir.Method(self._name, receiver._expr, tuple(term._expr for term in terms)),
+            receiver._uses.union(*(term._uses for term in terms)),
         )
 
 
@@ -396,11 +396,11 @@ def lift(value: Any) -> Term:
     if isinstance(value, (set, frozenset)):
         return _set(value)
     if isinstance(value, dict):
-        pairs = [(operand(k, "a map"), operand(v, "a map")) for k, v in value.items()]
+        pairs = [(operand(key, "a map"), operand(item, "a map")) for key, item in value.items()]
         pairs.sort(key=lambda pair: expr_text(pair[0]._expr))
         return Expression(
-            ir.MapExpr(tuple((k._expr, v._expr) for k, v in pairs)),
-            NOTHING.union(*(t._uses for pair in pairs for t in pair)),
+            ir.MapExpr(tuple((key._expr, item._expr) for key, item in pairs)),
+            NOTHING.union(*(side._uses for pair in pairs for side in pair)),
         )
     mistakes.not_a_value(value)
 
@@ -437,17 +437,21 @@ def _gather(
 ) -> Term:
     """Return several values as one term, which is a constant if all of them are."""
     # `_` stands for any item of a tuple pattern; `patterns` refuses it elsewhere.
-    terms = [v if isinstance(v, Wild) else operand(v, "a tuple or set") for v in values]
-    exprs = tuple(t._expr for t in terms)
-    if all(isinstance(e, ir.Const) for e in exprs):
-        return Expression(ir.Const(constant([e.value for e in exprs if isinstance(e, ir.Const)])))
-    return Expression(make(exprs), NOTHING.union(*(t._uses for t in terms)))
+    terms = [
+        value if isinstance(value, Wild) else operand(value, "a tuple or set") for value in values
+    ]
+    exprs = tuple(term._expr for term in terms)
+    if all(isinstance(expr, ir.Const) for expr in exprs):
+        return Expression(
+            ir.Const(constant([expr.value for expr in exprs if isinstance(expr, ir.Const)]))
+        )
+    return Expression(make(exprs), NOTHING.union(*(term._uses for term in terms)))
 
 
 def _set(values: set[Any] | frozenset[Any]) -> Term:
     # Sorted by text, because a Python set's order differs from run to run.
     terms = [operand(value, "a set") for value in values]
-    terms.sort(key=lambda t: expr_text(t._expr))
+    terms.sort(key=lambda term: expr_text(term._expr))
     return _gather(tuple(terms), ir.SetExpr, set_of)
 
 

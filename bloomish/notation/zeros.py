@@ -60,7 +60,7 @@ def with_zeros(
     if len(marks) > 1:
         raise _wrong(stated, "a rule has `or_zero` twice", "count each in a scratch of its own")
     aggregates = [arg for arg in stated.args if isinstance(arg, ir.Aggregate)]
-    if not aggregates or any(one.name not in _OF_NO_ROWS for one in aggregates):
+    if not aggregates or any(aggregate.name not in _OF_NO_ROWS for aggregate in aggregates):
         what = "`or_zero` needs a head whose aggregates are `count`, `sum_` or `collect`"
         raise _wrong(stated, what, "for another default write a second rule, with `notin`")
     rest = list(stated.body)
@@ -79,7 +79,7 @@ def with_zeros(
     name = f"{stated.head.name.replace('.', '_')}_matched"
     while name in taken:
         name += "_"
-    scratch = ir.Collection(name, "scratch", tuple(one for one, _ in group), span=stated.span)
+    scratch = ir.Collection(name, "scratch", tuple(column for column, _ in group), span=stated.span)
     args = tuple(arg for _, arg in group)
     zeros = tuple(
         _zero(arg, column) if isinstance(arg, ir.Aggregate) else arg
