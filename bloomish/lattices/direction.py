@@ -17,9 +17,9 @@ class Direction(IntEnum):
 FIXED, UP, DOWN, UNKNOWN = Direction
 
 
-def either(one: Direction, two: Direction) -> Direction:
+def either(first: Direction, second: Direction) -> Direction:
     """Return the direction of a value that is monotone in two parts, given their directions."""
-    return Direction(one | two)
+    return Direction(first | second)
 
 
 def opposite(direction: Direction) -> Direction:

@@ -359,7 +359,7 @@ def _positive_sum(domain: Domain, type_: ir.Lattice) -> Function:
 # MapUnion
 def _lookup(pairs: Any, key: Any, absent: Any) -> Any:
     sought = order_key(key)
-    return next((v for k, v in pairs if order_key(k) == sought), absent)
+    return next((value for entry_key, value in pairs if order_key(entry_key) == sought), absent)
 
 
 @_method("MapUnion", "at", "morphism", "+0", (_first,), _second)
@@ -373,7 +373,7 @@ _method("MapUnion", "contains_key", "morphism", "+0", (_first,), TRUTH)(
     _simple(lambda a, key: _lookup(a, key, _ABSENT) is not _ABSENT)
 )
 _method("MapUnion", "key_set", "morphism", "+", (), _set_of_first)(
-    _simple(lambda a: set_of(k for k, _ in a))
+    _simple(lambda a: set_of(key for key, _ in a))
 )
 _method("MapUnion", "size", "monotone", "+", (), NUMBER_OF)(_simple(len))
 _method("MapUnion", "items", "plain", "0", (), ANY)(_simple(lambda a: a))
@@ -382,7 +382,7 @@ _method("MapUnion", "items", "plain", "0", (), ANY)(_simple(lambda a: a))
 @_method("MapUnion", "filter", "morphism", "+", (), _set_of_first, lambda k, v: v == TRUTH)
 def _filter(domain: Domain, type_: ir.Lattice) -> Function:
     """Return the keys whose value, a Bool, is true."""
-    return lambda a: set_of(k for k, v in a if v is True)
+    return lambda a: set_of(key for key, value in a if value is True)
 
 
 @_method("MapUnion", "merged", "morphism", "+", (), _second)
@@ -406,7 +406,7 @@ def _intersect(domain: Domain, type_: ir.Lattice) -> Function:
 
     def intersect(a: Any, b: Any) -> Any:
         theirs = dict(b)
-        return tuple((k, inner.merge(v, theirs[k])) for k, v in a if k in theirs)
+        return tuple((key, inner.merge(value, theirs[key])) for key, value in a if key in theirs)
 
     return intersect
 
@@ -414,7 +414,7 @@ def _intersect(domain: Domain, type_: ir.Lattice) -> Function:
 @_method("MapUnion", "restrict", "morphism", "++", (_set_of_first,), _map_of_both)
 def _restrict(domain: Domain, type_: ir.Lattice) -> Function:
     """Return the entries whose keys are in a set."""
-    return lambda a, keys: tuple((k, v) for k, v in a if k in keys)
+    return lambda a, keys: tuple((key, value) for key, value in a if key in keys)
 
 
 # Pair, Lex, Antichain

@@ -129,7 +129,9 @@ def _map_union(type_: ir.Lattice, parts: Parts) -> _Built:
         merged: dict[Any, Any] = {}
         for key, value in pairs:
             merged[key] = inner.merge(merged[key], value) if key in merged else value
-        return sorted_pairs({k: v for k, v in merged.items() if not inner.is_bottom(v)})
+        return sorted_pairs(
+            {key: value for key, value in merged.items() if not inner.is_bottom(value)}
+        )
 
     def merge(a: Any, b: Any) -> Any:
         if not a or not b:

@@ -37,7 +37,7 @@ def _contains(whole: Any, part: Any) -> bool:
         return isinstance(part, str) and part in whole
     items = whole if isinstance(whole, (tuple, frozenset)) else ()
     for numbers in ((int, float), (int, Decimal)):
-        if type(part) in numbers and any(type(one) in numbers and one == part for one in items):
+        if type(part) in numbers and any(type(item) in numbers and item == part for item in items):
             return True
     return order_key(part) in map(order_key, items)
 
@@ -97,8 +97,12 @@ _OF_NUMBERS = {
     },
     FLOAT: {
         "round": PlainMethod(round, (INT,), FLOAT, optional=1, total=False),
-        "to_date": PlainMethod(lambda x: (EPOCH + SECOND * x).date(), (), ir.Plain("date")),
-        "to_datetime": PlainMethod(lambda x: EPOCH + SECOND * x, (), ir.Plain("datetime")),
+        "to_date": PlainMethod(
+            lambda seconds: (EPOCH + SECOND * seconds).date(), (), ir.Plain("date")
+        ),
+        "to_datetime": PlainMethod(
+            lambda seconds: EPOCH + SECOND * seconds, (), ir.Plain("datetime")
+        ),
     },
 }
 

@@ -33,7 +33,7 @@ class _List(list[Any]):
 def fields_of(cls: type[Any]) -> tuple[str, ...] | None:
     """Return the fields of a NamedTuple or a dataclass; None for any other class."""
     if is_dataclass(cls):
-        return tuple(one.name for one in fields(cls))
+        return tuple(field.name for field in fields(cls))
     return getattr(cls, "_fields", None) if issubclass(cls, tuple) else None
 
 
@@ -83,7 +83,9 @@ def named_tuple_of(type_: ir.Type) -> type[Any] | None:
     if not (isinstance(type_, ir.TupleOf) and type_.record):
         return None
     cls = _record_class(type_, {})
-    is_plain = issubclass(cls, tuple) and not any(naming(one, {}, {}) for one in type_.items)
+    is_plain = issubclass(cls, tuple) and not any(
+        naming(item_type, {}, {}) for item_type in type_.items
+    )
     return cls if is_plain else None
 
 

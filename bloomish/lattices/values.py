@@ -292,7 +292,10 @@ def _any(value: object, depth: int = 0) -> Any:
         raise Misfit(f"a value is nested deeper than {DEPTH}")
     if isinstance(value, (tuple, list)):
         if len(value) >= MANY and depth == 0 and (columns := _columns(value)):
-            cells = (c if are_simple(c) else [_any(x, depth + 2) for x in c] for c in columns)
+            cells = (
+                column if are_simple(column) else [_any(cell, depth + 2) for cell in column]
+                for column in columns
+            )
             return tuple(zip(*cells, strict=True))
         return tuple(_any(part, depth + 1) for part in value)
     if isinstance(value, (frozenset, set)):
@@ -314,7 +317,7 @@ def _any(value: object, depth: int = 0) -> Any:
 
 _str = _text("str")
 _ANY: dict[type, Conform] = {int: _int, float: _float, str: _str, bytes: _bytes}
-_ANY |= {one.cls: partial(_scalar, one) for one in TABLE}
+_ANY |= {scalar.cls: partial(_scalar, scalar) for scalar in TABLE}
 _PLAIN: dict[str, Conform] = {
     "int": _int,
     "float": _float,
@@ -323,5 +326,5 @@ _PLAIN: dict[str, Conform] = {
     "bool": _bool,
     "Address": _text("Address"),
     "Any": _any,
-    **{one.name: _ANY[one.cls] for one in TABLE},
+    **{scalar.name: _ANY[scalar.cls] for scalar in TABLE},
 }
