@@ -145,7 +145,7 @@ def order(
             raise UnboundVariables([body[place] for place in waiting], known)
         if chosen is None:
             chosen = (
-                max(ready, key=lambda one: prefer(one, known)) if len(ready) > 1 else min(ready)
+                max(ready, key=lambda index: prefer(index, known)) if len(ready) > 1 else min(ready)
             )
         known |= ready[chosen]
         del waiting[chosen]
@@ -168,7 +168,7 @@ def _needs_all_rows(literal: ir.Literal) -> bool:
 
 
 def _names(exprs: tuple[ir.Expr, ...]) -> frozenset[str]:
-    return frozenset([one.name for one in exprs if isinstance(one, ir.Var)])
+    return frozenset([expr.name for expr in exprs if isinstance(expr, ir.Var)])
 
 
 def _union(exprs: tuple[ir.Expr, ...]) -> frozenset[str]:

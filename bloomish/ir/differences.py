@@ -21,7 +21,7 @@ def columns_text(columns: Sequence[ir.Column], defaults: bool = True) -> str:
             text = f"Default({text}, {value_text(column.default[0])})"
         return f"Key({text})" if column.key else text
 
-    return ", ".join(f"{one.name}={declared(one)}" for one in columns)
+    return ", ".join(f"{column.name}={declared(column)}" for column in columns)
 
 
 def _changes(old: Mapping[str, str], new: Mapping[str, str]) -> Iterator[str]:
@@ -37,10 +37,21 @@ def changed_tables(old: ir.Program, new: ir.Program) -> Iterator[str]:
 
     def declared(program: ir.Program) -> dict[str, str]:
         source = program.service.source if program.service else None
-        stored = (one for one in program.collections if one.kind == "table" and one.durable)
-        invariants = (one for one in (source or program).collections if one.kind == "invariant")
-        own = (one for one in (*stored, *invariants) if "." not in one.name)
-        return {one.name: f"{one.kind}({columns_text(one.columns)})" for one in own}
+        stored = (
+            collection
+            for collection in program.collections
+            if collection.kind == "table" and collection.durable
+        )
+        invariants = (
+            collection
+            for collection in (source or program).collections
+            if collection.kind == "invariant"
+        )
+        own = (collection for collection in (*stored, *invariants) if "." not in collection.name)
+        return {
+            collection.name: f"{collection.kind}({columns_text(collection.columns)})"
+            for collection in own
+        }
 
     return _changes(declared(old), declared(new))
 
@@ -56,10 +67,12 @@ def changed_calls(old: ir.Program, new: ir.Program) -> Iterator[str]:
         return text + ", with caller()" * parameters.has_caller
 
     def rules(service: Written, name: str) -> set[object]:
-        return {_as_written(service, one) for one in service.rules_of(name)}
+        return {_as_written(service, rule) for rule in service.rules_of(name)}
 
     if services := services_of(old, new):
-        before, after = ({name: declared(one, name) for name in one.operations} for one in services)
+        before, after = (
+            {name: declared(service, name) for name in service.operations} for service in services
+        )
         yield from _changes(before, after)
         for name in after:
             if before.get(name) != after[name]:
@@ -80,8 +93,10 @@ def _as_written(service: Written, rule: ir.Rule) -> object:
         )
 
     body = (
-        (one.negated, given(one.collection, one.args, False)) if isinstance(one, ir.Atom) else one
-        for one in rule.body
+        (literal.negated, given(literal.collection, literal.args, False))
+        if isinstance(literal, ir.Atom)
+        else literal
+        for literal in rule.body
     )
     return given(rule.head, rule.args, True), rule.op, *body
 
@@ -92,7 +107,11 @@ def changed_classes(old: ir.Program, new: ir.Program) -> Iterator[str]:
     def classes(service: ir.Service | None) -> dict[str, str]:
         if service is None:
             return {}
-        found = {one.name: "ordered" for one in service.operations if one.kind == "operation"}
+        found = {
+            operation.name: "ordered"
+            for operation in service.operations
+            if operation.kind == "operation"
+        }
         return found | dict.fromkeys(service.free, "free") | dict.fromkeys(service.escrow, "escrow")
 
     before, after = classes(old.service), classes(new.service)
@@ -120,15 +139,19 @@ def broken_clients(old: ir.Program, new: ir.Program) -> Iterator[str]:
             yield f"{name} needs a caller"
         names = former_names(earlier.columns, present.columns)
         known = dict(zip(names, present.columns, strict=True))
-        for one in earlier.columns:
-            if (other := known.pop(one.name, None)) is None:
-                yield f"{name} takes no `{one.name}` any more"
-            elif not fits(one.type, other.type):
+        for column in earlier.columns:
+            if (other := known.pop(column.name, None)) is None:
+                yield f"{name} takes no `{column.name}` any more"
+            elif not fits(column.type, other.type):
                 yield f"{name} takes {type_text(other.type)} as `{other.name}`"
-            elif one.default and not other.default:
+            elif column.default and not other.default:
                 yield f"{name} needs `{other.name}`"
-            if other and one.was and one.was not in (other.name, other.was):
-                yield f"{name} takes no `{one.was}` any more, the earlier name of `{one.name}`"
-        yield from (f"{name} needs `{one.name}`" for one in known.values() if not one.default)
-        for one in answer_columns(before, name)[len(answer_columns(after, name)) :]:
-            yield f"the answer of {name} lacks `{one.name}`"
+            if other and column.was and column.was not in (other.name, other.was):
+                yield (
+                    f"{name} takes no `{column.was}` any more, the earlier name of `{column.name}`"
+                )
+        yield from (
+            f"{name} needs `{column.name}`" for column in known.values() if not column.default
+        )
+        for column in answer_columns(before, name)[len(answer_columns(after, name)) :]:
+            yield f"the answer of {name} lacks `{column.name}`"

@@ -38,8 +38,10 @@ def embedded(program: ir.Program, module: ir.Module) -> ir.Program:
     return replace(
         inner,
         collections=tuple(
-            replace(c, role=roles.get(c.role, c.role)) if c.kind == "roster" else c
-            for c in inner.collections
+            replace(collection, role=roles.get(collection.role, collection.role))
+            if collection.kind == "roster"
+            else collection
+            for collection in inner.collections
         ),
         classes=(),
         modules=(module,),
@@ -50,11 +52,15 @@ def specialised(program: ir.Program, columns: Columns) -> ir.Program:
     """Return the program with the given columns in place of its columns of the same names."""
     if not columns:
         return program
-    shapes = {c.name: tuple(column.name for column in c.columns) for c in program.collections}
+    shapes = {
+        collection.name: tuple(column.name for column in collection.columns)
+        for collection in program.collections
+    }
     return replace(
         program,
         collections=tuple(
-            replace(c, columns=tuple(_columns(c.columns, columns))) for c in program.collections
+            replace(collection, columns=tuple(_columns(collection.columns, columns)))
+            for collection in program.collections
         ),
         rules=tuple(_Specialised(rule, shapes, columns).rule for rule in program.rules),
     )
@@ -97,7 +103,7 @@ class _Specialised:
         if not isinstance(part, ir.Atom):
             return transform.literal(part, self._expr)
         args = self._args(part.collection, part.args)
-        return replace(part, args=tuple(a for a in args if not isinstance(a, ir.Aggregate)))
+        return replace(part, args=tuple(arg for arg in args if not isinstance(arg, ir.Aggregate)))
 
     def _args(self, collection: str, args: Sequence[ir.HeadArg]) -> Iterator[ir.HeadArg]:
         for arg, column in zip(args, self.shapes[collection], strict=True):
@@ -105,9 +111,12 @@ class _Specialised:
             if new is None:
                 yield transform.head_arg(arg, self._expr)
             elif isinstance(arg, ir.Var):
-                yield from (ir.Var(one.name) for one in new)
+                yield from (ir.Var(new_column.name) for new_column in new)
             elif isinstance(arg, ir.Field):
-                yield from (ir.Field(arg.of, arg.place + i, c.type) for i, c in enumerate(new))
+                yield from (
+                    ir.Field(arg.of, arg.place + i, new_column.type)
+                    for i, new_column in enumerate(new)
+                )
             else:
                 yield from (arg for _ in new)
 
@@ -123,14 +132,14 @@ class _Specialised:
 
     def _items(self, item: ir.Expr) -> Iterator[ir.Expr]:
         if isinstance(item, ir.Var) and item.name in self.variables:
-            yield from (ir.Var(one.name) for one in self.variables[item.name])
+            yield from (ir.Var(column.name) for column in self.variables[item.name])
         else:
             yield transform.expr(item, self._expr)
 
 
 def free_names(columns: Iterable[ir.Column], program: ir.Program) -> tuple[ir.Column, ...]:
     """Return the columns, renamed where the module has a column or variable of that name."""
-    taken = {column.name for c in program.collections for column in c.columns}
+    taken = {column.name for collection in program.collections for column in collection.columns}
     for rule in program.rules:
         atoms = [part for part in rule.body if isinstance(part, ir.Atom)]
         for args in (rule.args, *(atom.args for atom in atoms)):
@@ -160,10 +169,10 @@ def merged(outer: ir.Program, inner: ir.Program) -> ir.Program:
         outer,
         collections=union(inner.collections, outer.collections, "collection"),
         rules=union(inner.rules, outer.rules, "rule"),
-        facts=(*(f for f in inner.facts if f not in outer.facts), *outer.facts),
+        facts=(*(facts for facts in inner.facts if facts not in outer.facts), *outer.facts),
         lattices=union(outer.lattices, inner.lattices, "lattice"),
         functions=union(outer.functions, inner.functions, "function"),
-        guards=(*(g for g in inner.guards if g not in outer.guards), *outer.guards),
+        guards=(*(guard for guard in inner.guards if guard not in outer.guards), *outer.guards),
         assumptions=(*inner.assumptions, *outer.assumptions),
         intents=(*inner.intents, *outer.intents),
         modules=(*outer.modules, *inner.modules),
@@ -172,11 +181,11 @@ def merged(outer: ir.Program, inner: ir.Program) -> ir.Program:
 
 def _apart(outer: ir.Program, inner: ir.Program) -> ir.Program:
     """Return `inner` with new names for the collections and rules that clash with `outer`."""
-    known = {c.name: c for c in outer.collections}
+    known = {collection.name: collection for collection in outer.collections}
     other = {
-        c.name: f"{c.name}_{inner.name.lower()}"
-        for c in inner.collections
-        if known.get(c.name, c) != c
+        collection.name: f"{collection.name}_{inner.name.lower()}"
+        for collection in inner.collections
+        if known.get(collection.name, collection) != collection
     }
 
     def renamed(name: str) -> str:
@@ -186,14 +195,16 @@ def _apart(outer: ir.Program, inner: ir.Program) -> ir.Program:
     rules = [renamed_rule(rule, renamed) for rule in inner.rules]
     return replace(
         inner,
-        collections=tuple(replace(c, name=renamed(c.name)) for c in inner.collections),
+        collections=tuple(
+            replace(collection, name=renamed(collection.name)) for collection in inner.collections
+        ),
         rules=tuple(
             replace(rule, name=f"{rule.name}_{inner.name.lower()}")
             if stated.get(rule.name, rule) != rule
             else rule
             for rule in rules
         ),
-        facts=tuple(replace(f, collection=renamed(f.collection)) for f in inner.facts),
+        facts=tuple(replace(facts, collection=renamed(facts.collection)) for facts in inner.facts),
         guards=tuple(
             replace(
                 guard,
@@ -208,7 +219,7 @@ def _apart(outer: ir.Program, inner: ir.Program) -> ir.Program:
 
 def union(mine: tuple[Named, ...], others: tuple[Named, ...], what: str) -> tuple[Named, ...]:
     """Join two lists, with equal items once; raise if different items have one name."""
-    known = {one.name: one for one in mine}
+    known = {declaration.name: declaration for declaration in mine}
     for other in others:
         if known.setdefault(other.name, other) != other:
             raise BloomishError(f"two {what}s are called {other.name}: rename that of the program")

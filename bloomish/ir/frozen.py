@@ -25,16 +25,17 @@ def frozen(cls: type[T]) -> type[T]:
     """Do what `dataclass(frozen=True, slots=True)` does.  No field may have a `default_factory`."""
     made: Any = dataclass(init=False, repr=False, eq=False, slots=True)(cls)
     own = fields(made)
-    by_name = [_parameter(one) for one in own if one.kw_only]
-    by_place = [_parameter(one) for one in own if not one.kw_only]
+    by_name = [_parameter(field_) for field_ in own if field_.kw_only]
+    by_place = [_parameter(field_) for field_ in own if not field_.kw_only]
     source = METHODS.format(
         parameters=", ".join([*by_place, "*", *by_name] if by_name else by_place),
-        assignments="; ".join(f"_set_{one.name}(self, {one.name})" for one in own) or "pass",
-        compared="".join(f"self.{one.name}, " for one in own if one.compare),
-        others="".join(f"other.{one.name}, " for one in own if one.compare),
+        assignments="; ".join(f"_set_{field_.name}(self, {field_.name})" for field_ in own)
+        or "pass",
+        compared="".join(f"self.{field_.name}, " for field_ in own if field_.compare),
+        others="".join(f"other.{field_.name}, " for field_ in own if field_.compare),
     )
-    scope = {f"_set_{one.name}": getattr(made, one.name).__set__ for one in own}
-    scope |= {f"_default_{one.name}": one.default for one in own}
+    scope = {f"_set_{field_.name}": getattr(made, field_.name).__set__ for field_ in own}
+    scope |= {f"_default_{field_.name}": field_.default for field_ in own}
     methods = {"__repr__": _text, "__setattr__": _refuse, "__delattr__": _refuse}
     exec(source, scope, methods)
     for name, method in methods.items():
@@ -43,12 +44,14 @@ def frozen(cls: type[T]) -> type[T]:
     return cast(type[T], made)
 
 
-def _parameter(one: Field[Any]) -> str:
-    return one.name if one.default is MISSING else f"{one.name}=_default_{one.name}"
+def _parameter(field_: Field[Any]) -> str:
+    return field_.name if field_.default is MISSING else f"{field_.name}=_default_{field_.name}"
 
 
 def _text(self: Any) -> str:
-    shown = [f"{one.name}={getattr(self, one.name)!r}" for one in fields(self) if one.repr]
+    shown = [
+        f"{field_.name}={getattr(self, field_.name)!r}" for field_ in fields(self) if field_.repr
+    ]
     return f"{type(self).__qualname__}({', '.join(shown)})"
 
 

@@ -43,7 +43,7 @@ class HiddenPart(NamedTuple):
     def __str__(self) -> str:
         if self.is_table:
             return f"the table {self.shape.name}"
-        names = ", ".join(f"`{one.name}`" for one in self.shape.columns)
+        names = ", ".join(f"`{column.name}`" for column in self.shape.columns)
         return f"the column{'s' * (len(self.shape.columns) > 1)} {names} of {self.shape.name}"
 
 

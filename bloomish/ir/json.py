@@ -32,11 +32,14 @@ CLASSES: dict[str, type[Any]] = {
     for name, cls in vars(ir).items()
     if isinstance(cls, type) and dataclasses.is_dataclass(cls)
 }
-_FIELDS = {name: {f.name: f for f in dataclasses.fields(cls)} for name, cls in CLASSES.items()}
+_FIELDS = {
+    name: {field.name: field for field in dataclasses.fields(cls)} for name, cls in CLASSES.items()
+}
 _UNSTORED = ("span", "extensible", "intents", "inserted_by")
 """Fields that never change how a program runs, and so are no part of its version."""
 _DEFAULTS = {
-    cls: [(f.name, f.default) for f in dataclasses.fields(cls)] for cls in CLASSES.values()
+    cls: [(field.name, field.default) for field in dataclasses.fields(cls)]
+    for cls in CLASSES.values()
 }
 
 

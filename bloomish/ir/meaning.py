@@ -74,12 +74,17 @@ def former_names(old: Columns, new: Columns) -> list[str]:
     If a new column's name used to belong to another column, it gets a name that no old column has.
     """
     # A later version may still carry the same `Renamed`, which must not be applied a second time.
-    known = {one.name for one in old}
-    done = {(one.name, one.was) for one in old}
-    renamed = {c.name: c.was for c in new if c.was in known and (c.name, c.was) not in done}
+    known = {column.name for column in old}
+    done = {(column.name, column.was) for column in old}
+    renamed = {
+        column.name: column.was
+        for column in new
+        if column.was in known and (column.name, column.was) not in done
+    }
     return [
-        renamed.get(one.name) or (f"new {one.name}" if one.name in renamed.values() else one.name)
-        for one in new
+        renamed.get(column.name)
+        or (f"new {column.name}" if column.name in renamed.values() else column.name)
+        for column in new
     ]
 
 

@@ -38,24 +38,30 @@ def retired_names(program: ir.Program) -> set[str]:
 
 def declared_names(program: ir.Program) -> set[str]:
     """Return the migrations that a program has, or has retired."""
-    return {one.name for one in migrations_of(program)} | retired_names(program)
+    return {migration.name for migration in migrations_of(program)} | retired_names(program)
 
 
 def new_migrations(old: ir.Program, new: ir.Program) -> list[ir.Migration]:
     """Return the migrations that only the new version declares."""
     known = declared_names(old)
-    return [one for one in migrations_of(new) if one.name not in known]
+    return [migration for migration in migrations_of(new) if migration.name not in known]
 
 
 def old_tables(migration: ir.Migration) -> list[ir.Collection]:
     """Return the tables whose old shape a migration declares."""
-    return [one for one in migration.collections if one.name.startswith(f"{migration.name}.")]
+    return [
+        collection
+        for collection in migration.collections
+        if collection.name.startswith(f"{migration.name}.")
+    ]
 
 
 def mark_of(migration: ir.Migration) -> str:
     """Return a hash of the old tables' names and of the rules that depend on them."""
-    names = [one.name for one in old_tables(migration)]
-    scratches = {one.name for one in migration.collections if one.kind == "scratch"}
+    names = [table.name for table in old_tables(migration)]
+    scratches = {
+        collection.name for collection in migration.collections if collection.kind == "scratch"
+    }
     sources = [*names]
     texts = set()
     for source in sources:  # the list grows while it is read
@@ -75,24 +81,28 @@ def rules_mark(program: ir.Program) -> str:
     if program.service is None:
         return ""
     source = program.service.source or program
-    rules = (replace(one, name="") for one in source.rules if not one.origin)
-    tables = (one for one in source.collections if one.kind in ("table", "const", "input"))
-    parts = [to_json(one, spans=False) for one in (*rules, *source.facts)]
-    parts += [f"{one.name} {to_json(one.columns)}" for one in tables]
+    rules = (replace(rule, name="") for rule in source.rules if not rule.origin)
+    tables = (
+        collection
+        for collection in source.collections
+        if collection.kind in ("table", "const", "input")
+    )
+    parts = [to_json(statement, spans=False) for statement in (*rules, *source.facts)]
+    parts += [f"{table.name} {to_json(table.columns)}" for table in tables]
     parts += [
         repr(
             (
-                one.name,
-                one.kind,
-                one.late,
-                one.ordered,
-                one.first,
-                one.by,
-                one.descending,
-                *one.then,
+                operation.name,
+                operation.kind,
+                operation.late,
+                operation.ordered,
+                operation.first,
+                operation.by,
+                operation.descending,
+                *operation.then,
             )
         )
-        for one in (source.service or program.service).operations
+        for operation in (source.service or program.service).operations
     ]
     return blake2b("\n".join(sorted(parts)).encode(), digest_size=8).hexdigest()
 
@@ -104,4 +114,6 @@ def stored_name(table: str) -> str:
 
 def written_table(service: ir.Service, head: str) -> str:
     """Return the collection that a head fills: `paid` for `paid.add`."""
-    return next((one.name for one in service.counters if head == part(one.name, ADD)), head)
+    return next(
+        (counter.name for counter in service.counters if head == part(counter.name, ADD)), head
+    )

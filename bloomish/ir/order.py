@@ -57,5 +57,5 @@ def bare(value: Any) -> Any:
     if isinstance(value, list):
         return tuple(value)
     if is_dataclass(type(value)):
-        return tuple(getattr(value, one.name) for one in fields(value))
+        return tuple(getattr(value, field.name) for field in fields(value))
     return value

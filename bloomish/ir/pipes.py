@@ -46,11 +46,18 @@ def with_durable_ways(programs: Mapping[str, ir.Program]) -> Mapping[str, ir.Pro
     `programs` has the program of each role.  A protocol's own collections stay as they are.
     """
     places = {
-        (role, one.name): ("", one.wire or one.name) if one.kind == "channel" else (role, one.name)
+        (role, collection.name): ("", collection.wire or collection.name)
+        if collection.kind == "channel"
+        else (role, collection.name)
         for role, program in programs.items()
-        for one in program.collections
+        for collection in program.collections
     }
-    needed = {(role, c.name) for role, one in programs.items() for c in one.collections if c.sink}
+    needed = {
+        (role, collection.name)
+        for role, program in programs.items()
+        for collection in program.collections
+        if collection.sink
+    }
     if not needed:
         return programs
     edges = {
@@ -62,14 +69,20 @@ def with_durable_ways(programs: Mapping[str, ir.Program]) -> Mapping[str, ir.Pro
     while more := {read for head, read in edges if head in needed} - needed:
         needed |= more
     for (role, name), place in places.items():
-        if any(not x.scope or name.startswith(f"{x.scope}.") for x in programs[role].guards):
+        if any(
+            not guard.scope or name.startswith(f"{guard.scope}.") for guard in programs[role].guards
+        ):
             needed.discard(place)
 
-    def kept(role: str, one: ir.Collection) -> ir.Collection:
-        is_needed = one.kind in ("table", "channel") and places[role, one.name] in needed
-        return replace(one, durable=True) if is_needed else one
+    def kept(role: str, collection: ir.Collection) -> ir.Collection:
+        is_needed = (
+            collection.kind in ("table", "channel") and places[role, collection.name] in needed
+        )
+        return replace(collection, durable=True) if is_needed else collection
 
     return {
-        role: replace(program, collections=tuple(kept(role, one) for one in program.collections))
+        role: replace(
+            program, collections=tuple(kept(role, collection) for collection in program.collections)
+        )
         for role, program in programs.items()
     }

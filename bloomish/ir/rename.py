@@ -21,25 +21,33 @@ def embedded(program: ir.Program, path: str) -> ir.Program:
     return replace(
         program,
         collections=tuple(
-            replace(c, name=name(c.name), wire=name(c.wire) if c.wire else "")
-            for c in program.collections
+            replace(
+                collection,
+                name=name(collection.name),
+                wire=name(collection.wire) if collection.wire else "",
+            )
+            for collection in program.collections
         ),
-        rules=tuple(rule(r, name) for r in program.rules),
-        facts=tuple(replace(f, collection=name(f.collection)) for f in program.facts),
+        rules=tuple(rule(old_rule, name) for old_rule in program.rules),
+        facts=tuple(replace(facts, collection=name(facts.collection)) for facts in program.facts),
         guards=tuple(
             replace(
-                g,
-                scope=name(g.scope) if g.scope else path,
-                ordered=tuple(map(name, g.ordered)),
-                regained=tuple(map(name, g.regained)),
-                extensible=tuple(map(name, g.extensible)),
-                sealed=tuple((name(rows), name(complete)) for rows, complete in g.sealed),
+                guard,
+                scope=name(guard.scope) if guard.scope else path,
+                ordered=tuple(map(name, guard.ordered)),
+                regained=tuple(map(name, guard.regained)),
+                extensible=tuple(map(name, guard.extensible)),
+                sealed=tuple((name(rows), name(complete)) for rows, complete in guard.sealed),
             )
-            for g in program.guards
+            for guard in program.guards
         ),
-        assumptions=tuple(replace(a, collection=name(a.collection)) for a in program.assumptions),
+        assumptions=tuple(
+            replace(assumption, collection=name(assumption.collection))
+            for assumption in program.assumptions
+        ),
         intents=tuple(
-            replace(one, collections=tuple(map(name, one.collections))) for one in program.intents
+            replace(intent, collections=tuple(map(name, intent.collections)))
+            for intent in program.intents
         ),
     )
 
@@ -57,8 +65,10 @@ def rule(old: ir.Rule, name: Rename) -> ir.Rule:
         name=name(old.name) if old.name else "",
         head=name(old.head),
         body=tuple(
-            replace(one, collection=name(one.collection)) if isinstance(one, ir.Atom) else one
-            for one in old.body
+            replace(literal, collection=name(literal.collection))
+            if isinstance(literal, ir.Atom)
+            else literal
+            for literal in old.body
         ),
     )
 

@@ -180,7 +180,7 @@ TABLE = (
         parse=_parse_decimal,
         schema={"type": ["string", "number"], "pattern": _DECIMAL_TEXT},
         source='Decimal("{:f}")'.format,
-        example=lambda n: _decimal(EXACT.multiply(n, Decimal("2.50"))),
+        example=lambda number: _decimal(EXACT.multiply(number, Decimal("2.50"))),
     ),
     Scalar(
         date,
@@ -191,7 +191,7 @@ TABLE = (
         parse=date.fromisoformat,
         schema={"type": "string", "format": "date"},
         source=lambda value: f"date({value.year}, {value.month}, {value.day})",
-        example=lambda n: date(2030, 1, 30) + timedelta(n),
+        example=lambda number: date(2030, 1, 30) + timedelta(number),
         methods=_OF_DATES,
     ),
     Scalar(
@@ -203,7 +203,7 @@ TABLE = (
         parse=lambda text: datetime.fromisoformat(text.upper()),
         schema={"type": "string", "format": "date-time"},
         source=_datetime_source,
-        example=lambda n: datetime(2030, 1, 31, 8, tzinfo=UTC) + timedelta(hours=n),
+        example=lambda number: datetime(2030, 1, 31, 8, tzinfo=UTC) + timedelta(hours=number),
         methods=_OF_DATES
         | dict.fromkeys(("hour", "minute", "second", "microsecond"), "int")
         | {"date": "date", "timestamp": "float"},
@@ -217,7 +217,7 @@ TABLE = (
         parse=_parse_duration,
         schema={"type": ["string", "number"], "pattern": _DURATION},
         source=lambda value: repr(value).removeprefix("datetime."),
-        example=lambda n: timedelta(days=n, hours=12 * n),
+        example=lambda number: timedelta(days=number, hours=12 * number),
         methods={"days": "int", "seconds": "int", "total_seconds": "float"},
     ),
     Scalar(
@@ -229,7 +229,7 @@ TABLE = (
         parse=UUID,
         schema={"type": "string", "format": "uuid"},
         source='UUID("{}")'.format,
-        example=lambda n: UUID(int=n % (1 << 62), version=4),
+        example=lambda number: UUID(int=number % (1 << 62), version=4),
         methods={"hex": "str"},
     ),
 )
@@ -258,10 +258,10 @@ ARITHMETIC = {
 }
 """The operators that these types have, and the types of their results."""
 
-BY_NAME = {one.name: one for one in TABLE}
-BY_CLASS = {one.cls: one for one in TABLE}
-BY_CODE = {one.code: one for one in TABLE}
-NAMES: dict[str, Any] = {one.name: one.cls for one in TABLE} | {"UTC": UTC}
+BY_NAME = {scalar.name: scalar for scalar in TABLE}
+BY_CLASS = {scalar.cls: scalar for scalar in TABLE}
+BY_CODE = {scalar.code: scalar for scalar in TABLE}
+NAMES: dict[str, Any] = {scalar.name: scalar.cls for scalar in TABLE} | {"UTC": UTC}
 """The names in the `source` of values."""
 AMOUNTS = frozenset(name for name in BY_NAME if ARITHMETIC.get((name, "+", name)) == name)
 """The types that have sums and negative values."""

@@ -12,8 +12,8 @@ class Schema:
 
     def __init__(self, program: ir.Program) -> None:
         self.program = program
-        self.collections = {c.name: c for c in program.collections}
-        self.functions = {f.name: f for f in program.functions}
+        self.collections = {collection.name: collection for collection in program.collections}
+        self.functions = {function.name: function for function in program.functions}
         self.lattices = {decl.name: decl for decl in program.lattices}
 
 

@@ -141,7 +141,9 @@ def sort_columns(operation: ir.Operation) -> tuple[str, ...]:
 
 def sort_places(order: Iterable[str], names: Sequence[str]) -> tuple[tuple[int, bool], ...]:
     """Return for each of some `sort_columns` its index in `names`, and whether it descends."""
-    return tuple((names.index(one.removeprefix("-")), one.startswith("-")) for one in order)
+    return tuple(
+        (names.index(column.removeprefix("-")), column.startswith("-")) for column in order
+    )
 
 
 def is_scheduled(operation: ir.Operation) -> bool:
@@ -165,14 +167,18 @@ class Written:
         assert program.service is not None
         self.program = program
         self.service = program.service
-        self.collections = {c.name: c for c in program.collections}
-        self.operations = {one.name: one for one in self.service.operations}
-        self.counters = {one.name: one for one in self.service.counters}
-        self.tables = [c.name for c in program.collections if c.kind == "table"]
-        self.invariants = [c.name for c in program.collections if c.kind == "invariant"]
+        self.collections = {collection.name: collection for collection in program.collections}
+        self.operations = {operation.name: operation for operation in self.service.operations}
+        self.counters = {counter.name: counter for counter in self.service.counters}
+        self.tables = [
+            collection.name for collection in program.collections if collection.kind == "table"
+        ]
+        self.invariants = [
+            collection.name for collection in program.collections if collection.kind == "invariant"
+        ]
         self._rules = {rule.name: rule for rule in program.rules}
         self._adds = {part(name, ADD): name for name in self.counters}
-        owned = {name for one in self.service.operations for name in one.rules}
+        owned = {name for operation in self.service.operations for name in operation.rules}
         self.views: dict[str, list[ir.Rule]] = {}
         """The rules that read only state, by their head: scratches, invariants and `due` rules."""
         for rule in program.rules:
@@ -201,7 +207,9 @@ class Written:
 
     def merges(self, table: str) -> bool:
         """Return whether a table has lattice columns."""
-        return any(isinstance(c.type, ir.Lattice) for c in self.collections[table].columns)
+        return any(
+            isinstance(column.type, ir.Lattice) for column in self.collections[table].columns
+        )
 
     def write_of(self, rule: ir.Rule) -> tuple[str, Write] | None:
         """Return the table that a rule writes, and what it does to a key."""
@@ -222,7 +230,9 @@ class Written:
 
     def tables_below(self, collection: str) -> set[str]:
         """Return the tables that a table or a view depends on."""
-        read = (one.collection for rule in self.rules_below([collection]) for one in atoms_of(rule))
+        read = (
+            atom.collection for rule in self.rules_below([collection]) for atom in atoms_of(rule)
+        )
         return {collection, *read}.intersection(self.tables)
 
     def rules_below(self, views: Iterable[str]) -> Iterator[ir.Rule]:
@@ -231,8 +241,8 @@ class Written:
         for name in names:
             for rule in self.views.get(name, ()):
                 yield rule
-                read = dict.fromkeys(one.collection for one in atoms_of(rule))
-                names += [one for one in read if one not in names]
+                read = dict.fromkeys(atom.collection for atom in atoms_of(rule))
+                names += [read_name for read_name in read if read_name not in names]
 
     def minted(self) -> dict[tuple[str, int], Minted]:
         """Return the *minted* key columns, which get new keys from call ids, by (table, place).
@@ -259,9 +269,9 @@ class Written:
                     elif not self._is_there(name, rule, arg, (table, place)):
                         spoiled.add((table, place))
         for column, prefixes in found.items():
-            if any(one.startswith(other) for one, other in permutations(prefixes, 2)):
+            if any(first.startswith(second) for first, second in permutations(prefixes, 2)):
                 spoiled.add(column)
-        return {column: one for column, one in found.items() if column not in spoiled}
+        return {column: uses for column, uses in found.items() if column not in spoiled}
 
     def prefix_of_id(
         self, operation: str, rule: ir.Rule, arg: ir.HeadArg, path: tuple[str, ...] = ()
@@ -275,13 +285,13 @@ class Written:
         sources = _sources(rule, id_)
         if (part(operation, ID), 0) in sources:
             return prefix
-        closed = {*path, *self.views, *(one.collection for one in self.program.facts)}
+        closed = {*path, *self.views, *(facts.collection for facts in self.program.facts)}
         for name, place in sorted(sources):
             if self.collections[name].kind == "scratch" and name not in closed:
-                rules = (one for one in self.rules_of(operation) if one.head == name)
+                rules = (maker for maker in self.rules_of(operation) if maker.head == name)
                 inner = {
-                    self.prefix_of_id(operation, one, one.args[place], (*path, name))
-                    for one in rules
+                    self.prefix_of_id(operation, maker, maker.args[place], (*path, name))
+                    for maker in rules
                 }
                 if len(inner) == 1 and (text := inner.pop()) is not None:
                     return prefix + text
@@ -297,11 +307,11 @@ class Written:
             if guard.head == part(name, REFUSE):
                 match sorted(guard.body, key=is_positive):
                     case [ir.Atom(table, row, True), ir.Atom(_, args, False)] if table == column[0]:
-                        named = [one for one in args if one != ir.Wild()]
-                        is_open = all(isinstance(one, ir.Var) for one in named) and len(
+                        named = [expr for expr in args if expr != ir.Wild()]
+                        is_open = all(isinstance(expr, ir.Var) for expr in named) and len(
                             {*named}
                         ) == len(named)
-                        is_fixed = all(isinstance(one, ir.Const) for one in guard.args)
+                        is_fixed = all(isinstance(guard_arg, ir.Const) for guard_arg in guard.args)
                         if is_open and is_fixed and sources & _sources(guard, row[column[1]]):
                             return True
         return column in sources
@@ -311,7 +321,10 @@ def _sources(rule: ir.Rule, arg: ir.HeadArg) -> set[tuple[str, int]]:
     """Return the columns in which a rule reads a value, as (collection, place)."""
     atoms = filter(is_positive, rule.body) if arg != ir.Wild() else ()
     return {
-        (one.collection, n) for one in atoms for n, other in enumerate(one.args) if other == arg
+        (atom.collection, position)
+        for atom in atoms
+        for position, other in enumerate(atom.args)
+        if other == arg
     }
 
 
@@ -328,7 +341,7 @@ def after_prefix(arg: ir.HeadArg) -> tuple[str, ir.Expr] | None:
 
 def services_of(old: ir.Program, new: ir.Program) -> tuple[Written, Written] | None:
     """Return two compiled services as they were written; None unless both are services."""
-    before, after = (one.service.source if one.service else None for one in (old, new))
+    before, after = (program.service.source if program.service else None for program in (old, new))
     return (Written(before), Written(after)) if before and after else None
 
 
@@ -345,7 +358,8 @@ def moved_rows(old: ir.Program, new: ir.Program) -> Iterator[str]:
         return
     before, after = services
     counts = [
-        one.service.partition.groups if one.service.partition else 0 for one in (before, after)
+        service.service.partition.groups if service.service.partition else 0
+        for service in (before, after)
     ]
     if counts[0] != counts[1]:
         yield Message(

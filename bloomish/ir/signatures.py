@@ -41,7 +41,7 @@ class Parameters(NamedTuple):
     def caller_among(self, old: Parameters) -> str:
         """Return the old parameter that `caller()` has replaced, or ""."""
         kept = former_names(old.columns, self.columns)
-        gone = [one for one in old.columns if one.name not in kept]
+        gone = [column for column in old.columns if column.name not in kept]
         is_replaced = self.has_caller and not old.has_caller and len(gone) == 1
         return gone[0].name if is_replaced and gone[0].type == ir.Plain("str") else ""
 
@@ -59,10 +59,10 @@ class Parameters(NamedTuple):
         """Return whether a call's old arguments can be recovered from its present arguments."""
         types = dict(zip(former_names(old.columns, self.columns), self.columns, strict=True))
         return all(
-            _is_reversible(one.type, types[one.name].type)
-            if one.name in types
-            else one.name == self.caller_among(old)
-            for one in old.columns
+            _is_reversible(column.type, types[column.name].type)
+            if column.name in types
+            else column.name == self.caller_among(old)
+            for column in old.columns
         )
 
 
@@ -80,25 +80,28 @@ class Change(NamedTuple):
     def read(text: str) -> Change:
         """Parse a change from the string that the method `text` returns."""
         program = from_json(text)
-        sides = (Parameters(one.columns, bool(one.name)) for one in program.collections)
+        sides = (
+            Parameters(collection.columns, bool(collection.name))
+            for collection in program.collections
+        )
         return Change(next(sides), next(sides, None), bool(program.name))
 
     @staticmethod
     def of_rollback(later: Parameters, earlier: Parameters) -> Change:
         """Return the change back to an earlier version.  Parameters keep their places."""
         renamed = (
-            replace(one, was=other.name * (other.name != one.name))
-            for one, other in zip(earlier.columns, later.columns, strict=False)
+            replace(column, was=other.name * (other.name != column.name))
+            for column, other in zip(earlier.columns, later.columns, strict=False)
         )
-        before = later._replace(columns=tuple(replace(one, was="") for one in later.columns))
+        before = later._replace(columns=tuple(replace(column, was="") for column in later.columns))
         return Change(before, earlier._replace(columns=tuple(renamed)), is_rollback=True)
 
     @property
     def text(self) -> str:
         """Return the string in which a service stores this change."""
         sides = (
-            ir.Collection("caller" * one.has_caller, "input", one.columns)
-            for one in filter(None, (self.before, self.after))
+            ir.Collection("caller" * parameters.has_caller, "input", parameters.columns)
+            for parameters in filter(None, (self.before, self.after))
         )
         return to_json(ir.Program("rollback" * self.is_rollback, tuple(sides), ()), spans=False)
 
@@ -127,7 +130,7 @@ class Spelling(NamedTuple):
     @property
     def is_possible(self) -> bool:
         """Whether this version can express the call: each unsaid argument has its default."""
-        return all(_is_default(value, one) for one, value in self.unsaid if one.default)
+        return all(_is_default(value, column) for column, value in self.unsaid if column.default)
 
     def before(
         self, change: Change, newer: Parameters, default_of: Callable[[ir.Column], Any]
@@ -139,9 +142,11 @@ class Spelling(NamedTuple):
         old = change.kept
         names = former_names(old.columns, newer.columns)
         given = dict(zip(names, self.arguments, strict=True))
-        earlier = [_as_before(given.pop(one.name, self.caller), one.type) for one in old.columns]
+        earlier = [
+            _as_before(given.pop(column.name, self.caller), column.type) for column in old.columns
+        ]
         pairs = zip(newer.columns, names, strict=True)
-        unsaid = [*self.unsaid, *((one, given[name]) for one, name in pairs if name in given)]
+        unsaid = [*self.unsaid, *((column, given[name]) for column, name in pairs if name in given)]
         for lost in change.before.columns[len(earlier) :]:
             said = [pair for pair in unsaid if lost.name in (pair[0].name, pair[0].was)]
             earlier.append(_as_before(said[0][1], lost.type) if said else default_of(lost))
@@ -179,7 +184,7 @@ def _as_before(value: Any, type_: ir.Type) -> Any:
         case ir.TupleOf(items) if isinstance(value, tuple) and len(value) == len(items):
             return tuple(map(_as_before, value, items))
         case ir.Plain(of=item) if item and isinstance(value, tuple):
-            return tuple(_as_before(one, item) for one in value)
+            return tuple(_as_before(element, item) for element in value)
         case ir.Plain(name) if name in _NUMBERS and type(value) in _NUMBERS.values():
             with suppress(ArithmeticError, ValueError):
                 return number if (number := _NUMBERS[name](value)) == value else value
@@ -193,8 +198,8 @@ def changed_signatures(
     if (services := services_of(old, new)) is None:
         return
     before, after = services
-    for name, one_1_ in before.operations.items():
-        if one_1_.kind != "operation":
+    for name, operation in before.operations.items():
+        if operation.kind != "operation":
             continue
         earlier = Parameters.of(before, name)
         if name not in after.operations:

@@ -11,8 +11,10 @@ from bloomish.ir.errors import BloomishError
 
 def ordered_places(body: Sequence[ir.Literal]) -> list[int]:
     """Return the indices of the atoms that are read in order, and not only to break ties."""
-    orders = (one.order if isinstance(one, ir.Atom) else None for one in body)
-    return [n for n, order in enumerate(orders) if order is not None and not order.breaks_ties]
+    orders = (literal.order if isinstance(literal, ir.Atom) else None for literal in body)
+    return [
+        index for index, order in enumerate(orders) if order is not None and not order.breaks_ties
+    ]
 
 
 def stopping_place(rule: ir.Rule) -> int | None:

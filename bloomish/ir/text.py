@@ -109,7 +109,7 @@ class Writer:
             case ir.SetExpr(items):
                 return "{" + ", ".join(map(self._hashed, items)) + "}", _PRIMARY
             case ir.MapExpr(items):
-                inside = ", ".join(f"{self._hashed(k)}: {self.expr(v)}" for k, v in items)
+                inside = ", ".join(f"{self._hashed(key)}: {self.expr(item)}" for key, item in items)
                 return "{" + inside + "}", _PRIMARY
             case ir.Field(ir.TupleExpr((value,)), 0, ir.TupleOf() as type_) if type_.record:
                 return self._call("as_record", self.expr(value), self.type(type_))
@@ -299,8 +299,9 @@ def plain_type_text(type_: ir.Plain, annotation: Callable[[ir.Type], str]) -> st
 def collection_text(collection: ir.Collection) -> str:
     """Return a declaration as text."""
     columns = ", ".join(
-        f"{c.name}={f'Key({type_text(c.type)})' if c.key else type_text(c.type)}"
-        for c in collection.columns
+        f"{column.name}="
+        f"{f'Key({type_text(column.type)})' if column.key else type_text(column.type)}"
+        for column in collection.columns
     )
     option = ", fifo=True" if collection.fifo else ", durable=True" if collection.durable else ""
     return f"{collection.name} = {collection.kind}({columns}{option})"

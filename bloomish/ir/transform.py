@@ -61,7 +61,7 @@ def expr(old: ir.Expr, change: Change) -> ir.Expr:
         case ir.SetExpr(items):
             return ir.SetExpr(_all(items, change))
         case ir.MapExpr(pairs):
-            return ir.MapExpr(tuple((expr(k, change), expr(v, change)) for k, v in pairs))
+            return ir.MapExpr(tuple((expr(key, change), expr(item, change)) for key, item in pairs))
         case ir.Field(of, place, type_):
             return ir.Field(expr(of, change), place, type_)
         case _:
@@ -69,4 +69,4 @@ def expr(old: ir.Expr, change: Change) -> ir.Expr:
 
 
 def _all(exprs: tuple[ir.Expr, ...], change: Change) -> tuple[ir.Expr, ...]:
-    return tuple(expr(one, change) for one in exprs)
+    return tuple(expr(item, change) for item in exprs)

@@ -33,15 +33,17 @@ def misread_calls(old: ir.Program, new: ir.Program) -> Iterator[str]:
         if operation.kind == "task":
             yield from _of_task(name, earlier.columns[:-1], present.columns[:-1])
             continue
-        passed = [one for one in earlier.columns if one.name != present.caller_among(earlier)]
+        passed = [
+            column for column in earlier.columns if column.name != present.caller_among(earlier)
+        ]
         yield from _by_place(passed, present.columns, "parameter", name)
         if len(passed) < len(earlier.columns):
             yield from _shifted(name, earlier.columns, present.columns)
-        for one, other in zip(passed, present.columns, strict=False):
-            if one.default and other.default and one.default != other.default:
+        for column, other in zip(passed, present.columns, strict=False):
+            if column.default and other.default and column.default != other.default:
                 yield Message(
                     f"the parameter `{other.name}` of {name} has another default",
-                    f"keep {value_text(one.default[0])}, or take the default away",
+                    f"keep {value_text(column.default[0])}, or take the default away",
                 )
         answers = answer_columns(before, name), answer_columns(after, name)
         yield from _by_place(*answers, "answer column", name)
@@ -58,13 +60,15 @@ def misread_state(old: ir.Program, new: ir.Program, has_keys: bool) -> Iterator[
             continue
         operation = services[1].operations[name]
         if operation.kind == "task":
-            yield from _of_task(name, *(Parameters.of(one, name).columns[:-1] for one in services))
+            yield from _of_task(
+                name, *(Parameters.of(service, name).columns[:-1] for service in services)
+            )
         elif operation.kind == "operation" and has_keys:
-            before, after = (answer_columns(one, name) for one in services)
-            names = [one.name for one in before], former_names(before, after)
+            before, after = (answer_columns(service, name) for service in services)
+            names = [column.name for column in before], former_names(before, after)
             yield from moved(*names, "answer column", name)
-            for one, other in zip(before, after, strict=False):
-                yield from misread(one.type, other.type)
+            for column, other in zip(before, after, strict=False):
+                yield from misread(column.type, other.type)
             yield from _of_answer(operation, before, after)
 
 
@@ -74,10 +78,10 @@ def _shifted(name: str, old: Columns, new: Columns) -> Iterator[str]:
     That can happen when a new version replaces the user parameter by `caller()`.
     """
     kept = former_names(old, new)
-    user = next(place for place, one in enumerate(old) if one.name not in kept)
+    user = next(place for place, column in enumerate(old) if column.name not in kept)
     for count in range(user + 1, min(len(old), len(new)) + 1):
         pairs = zip(old[:count], new, strict=False)
-        may_end = all(one.default for one in (*old[count:], *new[count:]))
+        may_end = all(column.default for column in (*old[count:], *new[count:]))
         if may_end and all(fits(a.type, b.type) or fits(b.type, a.type) for a, b in pairs):
             yield Message(
                 f"an old client would pass `{old[user].name}` as the `{new[user].name}` of {name}",
@@ -89,17 +93,18 @@ def _shifted(name: str, old: Columns, new: Columns) -> Iterator[str]:
 def _by_place(old: Columns, new: Columns, kind: str, owner: str) -> Iterator[str]:
     """Compare old and new columns by position, and yield each change of a name or a meaning."""
     names = former_names(old, new)
-    if problems := [*moved([one.name for one in old], names, kind, owner)]:
+    if problems := [*moved([column.name for column in old], names, kind, owner)]:
         yield from problems
         return
-    for one, other, name in zip(old, new, names, strict=False):
-        if name == one.name:
-            yield from misread(one.type, other.type)
+    for column, other, name in zip(old, new, names, strict=False):
+        if name == column.name:
+            yield from misread(column.type, other.type)
         else:
             yield Message(
-                f"the {kind} `{other.name}` of {owner} is in the place of `{one.name}`",
+                f"the {kind} `{other.name}` of {owner} is in the place of `{column.name}`",
                 f"if it means the same, write `{other.name}=Renamed("
-                f'{type_text(other.type)}, "{one.name}")`. If not, keep `{one.name}`; a new {kind} '
+                f"{type_text(other.type)}, "
+                f'"{column.name}")`. If not, keep `{column.name}`; a new {kind} '
                 "comes last",
             )
 
@@ -109,16 +114,18 @@ def _of_answer(operation: ir.Operation, old: Columns, new: Columns) -> Iterator[
     name = operation.name
     is_remembered = operation.kind == "operation"
     fix = f"  help: keep it, and add a new column last; or declare {name} under another name"
-    for one, other in zip(old, new, strict=False):
-        if not (fits(one.type, other.type) or (fits(other.type, one.type) and not is_remembered)):
+    for column, other in zip(old, new, strict=False):
+        if not (
+            fits(column.type, other.type) or (fits(other.type, column.type) and not is_remembered)
+        ):
             yield (
-                f"the answer column `{other.name}` of {name} was {type_text(one.type)}, and is "
+                f"the answer column `{other.name}` of {name} was {type_text(column.type)}, and is "
                 f"{type_text(other.type)}\n{fix}"
             )
     if is_remembered:
-        for one in old[len(new) :]:
+        for column in old[len(new) :]:
             yield (
-                f"the answer column `{one.name}` of {name} is gone, and repeated calls get "
+                f"the answer column `{column.name}` of {name} is gone, and repeated calls get "
                 f"it\n{fix}"
             )
 
@@ -129,8 +136,8 @@ def _renamed_tasks(before: Written, after: Written) -> Iterator[str]:
     def own_tasks(service: Written, other: Written) -> list[tuple[str, object]]:
         return [
             (name, rule.body)
-            for name, one in service.operations.items()
-            if one.kind == "task" and name not in other.operations
+            for name, operation in service.operations.items()
+            if operation.kind == "task" and name not in other.operations
             for rule in service.program.rules
             if rule.head == part(name, DUE)
         ]
@@ -145,10 +152,10 @@ def _renamed_tasks(before: Written, after: Written) -> Iterator[str]:
 
 
 def _of_task(name: str, old: Columns, new: Columns) -> Iterator[str]:
-    yield from moved([one.name for one in old], former_names(old, new), "parameter", name)
+    yield from moved([column.name for column in old], former_names(old, new), "parameter", name)
     pairs = list(zip(old, new, strict=False))
-    for one, other in pairs:
-        yield from misread(one.type, other.type)
+    for column, other in pairs:
+        yield from misread(column.type, other.type)
     if len(old) != len(new) or any(
         converts(a.type, b.type) or not (fits(a.type, b.type) or fits(b.type, a.type))
         for a, b in pairs

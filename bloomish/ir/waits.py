@@ -37,7 +37,7 @@ def path_in(name: str) -> str:
 @once_per_program
 def inserted_paths(program: ir.Program) -> frozenset[str]:
     """Return the paths under which collections were inserted for windows, rounds or time order."""
-    ours = {one.path for one in program.modules if one.source.startswith(f"{MODULES}:")}
+    ours = {module.path for module in program.modules if module.source.startswith(f"{MODULES}:")}
     ours |= {path_in(rule.head) for rule in program.rules if rule.origin == ORIGIN}
     ours = {path for path in ours if path.startswith(PREFIX)}
     if ours:
@@ -64,11 +64,11 @@ def _emptied(program: ir.Program, paths: set[str]) -> set[str]:
     after_waits = {
         rule.head
         for rule in program.rules
-        if any(path_in(one.collection) in paths for one in atoms_of(rule))
+        if any(path_in(atom.collection) in paths for atom in atoms_of(rule))
     }
     return {
         rule.head
         for rule in program.rules
         if rule.op == "<-" and (over := f"{reclaiming(rule.head)}.over") in after_waits
-        if any(one.collection == over for one in atoms_of(rule))
+        if any(atom.collection == over for atom in atoms_of(rule))
     }
