@@ -25,8 +25,8 @@ def _also(data: Data, **present: str) -> Data:
 
 def of_check(data: Data) -> Data:
     """Add the old keys of `bloomish check`."""
-    for one in (*data["points"], *data["notes"], *data["invariants"]):
-        _also(one, mends="fixes")
+    for entry in (*data["points"], *data["notes"], *data["invariants"]):
+        _also(entry, mends="fixes")
     return data
 
 
@@ -39,16 +39,16 @@ def of_sql(data: Data, report: SqlReport) -> Data:
         _also(verdict, not_analysed="gaps")
         verdict["word"] = SQL_WORDS.get(verdict["mode"], "not analysed")
         verdict["needs_coordination_when_acted_upon"] = verdict["mode"] in ("Flux", "Nondet")
-    statements = (one for one in data["verdicts"] if one["what"] == "statement")
+    statements = (verdict for verdict in data["verdicts"] if verdict["what"] == "statement")
     return data | {
         "name": ", ".join(report.dialects),
         "dialect": next(iter(report.dialects.values()), ""),
         "tables": [
-            {"name": one.name, "declared": one.said or "stream", "span": asdict(one.span)}
-            for one in report.tables
+            {"name": table.name, "declared": table.said or "stream", "span": asdict(table.span)}
+            for table in report.tables
         ]
-        + [{**one, "declared": "undeclared"} for one in data["assumed"]],
-        "not_analysed": [gap for one in statements for gap in one["gaps"]],
+        + [{**assumption, "declared": "undeclared"} for assumption in data["assumed"]],
+        "not_analysed": [gap for statement in statements for gap in statement["gaps"]],
     }
 
 

@@ -25,7 +25,9 @@ _AGAIN = "print the program again, with `bloomish coordinate -o`"
 def repaired(made: Compiled, new: Sequence[ir.Rule]) -> tuple[Compiled, Sequence[ir.Rule]]:
     """Return a program and its `new` rules, adapted if they contain the old log protocol."""
     types = {
-        (c.name, column.name): column.type for c in made.program.collections for column in c.columns
+        (collection.name, column.name): column.type
+        for collection in made.program.collections
+        for column in collection.columns
     }
     if types.get(("promised", "ballot")) == OLD_BALLOT:
         made = _with_old_ballots(made)
@@ -42,17 +44,20 @@ def _with_old_ballots(made: Compiled) -> Compiled:
     The replacements work on the copy's own form of ballots.
     """
     library, old = (
-        import_module(f"bloomish.{m}") for m in ("programs.log.paxos", "deprecated.paxos")
+        import_module(f"bloomish.{module}") for module in ("programs.log.paxos", "deprecated.paxos")
     )
     pythons = dict(made.externals.functions)
     declared = []
-    for one in made.program.functions:
-        if one.name in old.__all__ and pythons[one.name] is getattr(library, one.name).__wrapped__:
-            warn(f"`{one.name}` for ballots without an epoch", _AGAIN)
-            function = getattr(old, one.name)
-            one = function._decl
-            pythons[one.name] = function.__wrapped__
-        declared.append(one)
+    for declaration in made.program.functions:
+        if (
+            declaration.name in old.__all__
+            and pythons[declaration.name] is getattr(library, declaration.name).__wrapped__
+        ):
+            warn(f"`{declaration.name}` for ballots without an epoch", _AGAIN)
+            function = getattr(old, declaration.name)
+            declaration = function._decl
+            pythons[declaration.name] = function.__wrapped__
+        declared.append(declaration)
     program = replace(made.program, functions=tuple(declared))
     return replace(made, program=program, externals=replace(made.externals, functions=pythons))
 
@@ -60,17 +65,17 @@ def _with_old_ballots(made: Compiled) -> Compiled:
 def _skipping_ranks(program: ir.Program) -> ir.Program:
     """Give `skip` the columns that a node inserts now.  The copy only asks whether it has a row."""
 
-    def literal(one: Any) -> Any:
-        is_skip = isinstance(one, ir.Atom) and one.collection == "skip"
-        return replace(one, args=(ir.Wild(), ir.Wild())) if is_skip else one
+    def literal(part: Any) -> Any:
+        is_skip = isinstance(part, ir.Atom) and part.collection == "skip"
+        return replace(part, args=(ir.Wild(), ir.Wild())) if is_skip else part
 
     warn("`skip = input(rule=str)` in a log", _AGAIN)
     columns = (ir.Column("start", INT), ir.Column("end", INT))
     return replace(
         program,
         collections=tuple(
-            replace(one, columns=columns) if one.name == "skip" else one
-            for one in program.collections
+            replace(collection, columns=columns) if collection.name == "skip" else collection
+            for collection in program.collections
         ),
-        rules=tuple(replace(one, body=tuple(map(literal, one.body))) for one in program.rules),
+        rules=tuple(replace(rule, body=tuple(map(literal, rule.body))) for rule in program.rules),
     )

@@ -55,4 +55,6 @@ class MovedModules:
 
     def _exists(self, name: str) -> bool:
         paths = (Path(folder, *name.split(".")) for folder in self._folders)
-        return any(p.with_suffix(".py").exists() or (p / "__init__.py").exists() for p in paths)
+        return any(
+            path.with_suffix(".py").exists() or (path / "__init__.py").exists() for path in paths
+        )

@@ -20,7 +20,11 @@ def ask(
 ) -> frozenset[tuple[Any, ...]]:
     """Return a row per binding of the query's variables; one empty row if it has none and holds."""
     compiled = read(f"{dedent(text)}\npyDatalog.ask({query!r})", filename)
-    answer = [c for c in compiled.program.collections if c.name.startswith("query_")][-1]
+    answer = [
+        collection
+        for collection in compiled.program.collections
+        if collection.name.startswith("query_")
+    ][-1]
     evaluator = make_evaluator(compiled.program, compiled.externals, which=which)
     evaluator.tick()
     no_variables = answer.columns[0].name == "holds"
