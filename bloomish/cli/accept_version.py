@@ -43,7 +43,7 @@ def accept_version(cluster_file: str, patience: float) -> int:
 
 async def _run(file: ClusterFile) -> None:
     for name in await ready_replicas(file):
-        accepted = ", ".join(f"`{one}`" for one in await _accept(file, name))
+        accepted = ", ".join(f"`{line}`" for line in await _accept(file, name))
         outcome = f"this version may lack {accepted}" if accepted else "there is nothing to accept"
         click.echo(f"{role_name(name)}: {outcome}")
 
@@ -57,6 +57,6 @@ async def _accept(file: ClusterFile, name: str) -> list[str]:
         missing: list[Any] = await node.contents(MISSING)
         while {*missing} & {*await node.contents(MISSING)}:
             # The request is repeated, in case the node crashes.
-            await node.insert(REQUEST, [(rules, one) for (one,) in missing])
+            await node.insert(REQUEST, [(rules, missing_item) for (missing_item,) in missing])
             await asyncio.sleep(POLL)
-    return sorted(one for (one,) in missing)
+    return sorted(missing_item for (missing_item,) in missing)

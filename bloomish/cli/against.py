@@ -65,7 +65,7 @@ def _lines(found: Preview) -> Iterator[str]:
     elif not found.refused:
         yield "the way back stays open"
     if findings := found.findings():
-        yield f"if you mean that, add {' '.join(f'--accept {one}' for one in findings)}"
+        yield f"if you mean that, add {' '.join(f'--accept {finding}' for finding in findings)}"
     if not found.is_safe:
         yield "the upgrade is not safe"
     elif found.has_tried:

@@ -72,4 +72,9 @@ def _table(answers: Answers) -> list[str]:
 
 
 def _relations() -> list[str]:
-    return aligned([(f"{r.name}({', '.join(r.columns)})", r.meaning) for r in RELATIONS.values()])
+    return aligned(
+        [
+            (f"{relation.name}({', '.join(relation.columns)})", relation.meaning)
+            for relation in RELATIONS.values()
+        ]
+    )

@@ -72,7 +72,7 @@ class Attached:
                 show(collections(source), "text")
             case "rules":
                 heads = [source.collection(rest.strip())] if rest else source.collections.values()
-                names = {one.name for one in heads}
+                names = {collection.name for collection in heads}
                 for rule in source.program.rules:
                     if rule.head in names:
                         print(f"  {rule_text(rule)}")
@@ -108,7 +108,7 @@ class Attached:
         name = ast.unparse(call.func)
         if node is None:
             raise BloomishError("a stopped store takes no calls", cure="start the node")
-        named = [(one.arg or "**", one.value) for one in call.keywords]
+        named = [(keyword.arg or "**", keyword.value) for keyword in call.keywords]
         values = {}
         for column, given in matched(node, name, call.args, named):
             try:

@@ -96,7 +96,9 @@ def call(
         async with Place(cluster_file, node).connect() as remote:
             if name is None:
                 names = callable_inputs(remote.collections)
-                rows = [(one, _signature(parameters(remote, one))) for one in names]
+                rows = [
+                    (operation, _signature(parameters(remote, operation))) for operation in names
+                ]
                 show(QueryResult(("name", "parameters"), rows), form)
                 return 0
             positional, named = _split(arguments, parameters(remote, name))
@@ -123,7 +125,7 @@ def parameters(node: RemoteNode, name: str) -> tuple[ir.Column, ...]:
 
 
 def _signature(columns: Sequence[ir.Column]) -> str:
-    return ", ".join(f"{one.name}: {type_text(one.type)}" for one in columns)
+    return ", ".join(f"{column.name}: {type_text(column.type)}" for column in columns)
 
 
 def _split(
@@ -133,7 +135,7 @@ def _split(
 
     The first `name=value` must name a parameter.
     """
-    names = {one.name for one in columns}
+    names = {column.name for column in columns}
     positional: list[str] = []
     named: list[tuple[str, str]] = []
     for word in words:
@@ -155,16 +157,18 @@ def matched(
 ) -> list[tuple[ir.Column, Any]]:
     """Return each parameter with its argument.  An optional one may be left out."""
     columns = parameters(node, name)
-    renamed = {one.was: one.name for one in columns} | {one.name: one.name for one in columns}
+    renamed = {column.was: column.name for column in columns} | {
+        column.name: column.name for column in columns
+    }
     by_name = {renamed.get(given, given): value for given, value in named}
-    rest = [one.name for one in columns if one.name not in by_name]
+    rest = [column.name for column in columns if column.name not in by_name]
     given = by_name | dict(zip(rest, positional, strict=False))
-    optional = {one.name for one in columns if is_optional(one.type) or one.default}
+    optional = {column.name for column in columns if is_optional(column.type) or column.default}
     if len(given) < len(named) + len(positional) or {*given, *optional} != {
-        c.name for c in columns
+        column.name for column in columns
     }:
         raise BloomishError(f"{name} takes {_signature(columns) or 'no arguments'}")
-    return [(one, given.get(one.name)) for one in columns]
+    return [(column, given.get(column.name)) for column in columns]
 
 
 def _value(name: str, column: ir.Column, text: str | None) -> object:
@@ -219,7 +223,7 @@ async def called(
         else:
             await asyncio.wait_for(node.insert(name, [row]), timeout)
     except Refused as refused:
-        rows = [json_value(one) for one in refused.rows]
+        rows = [json_value(result_row) for result_row in refused.rows]
         shown = ", ".join(map(value_text, refused.rows[:10])) + ", ..." * (len(rows) > 10)
         text = f"{refused.reason}: {shown}" if rows else refused.reason
         _not_ok(form, "refused", text, reason=refused.reason, rows=rows, token=refused.token)
@@ -235,7 +239,9 @@ async def called(
         return UNKNOWN
     if form == "json":
         rows = (
-            [dict(zip(answer.columns, one, strict=True)) for one in answer.rows] if answer else []
+            [dict(zip(answer.columns, result_row, strict=True)) for result_row in answer.rows]
+            if answer
+            else []
         )
         print(json_text({"outcome": "ok", "rows": rows, **more}))
     elif answer is not None:

@@ -193,7 +193,7 @@ def check(
     if dialect or more:
         raise BloomishError("--dialect and several targets are for SQL")
     program = _load(target.text)
-    if not any(one.program.collections for one in program.programs):
+    if not any(compiled.program.collections for compiled in program.programs):
         raise BloomishError(
             f"{target.text}: the program is empty, so nothing was checked",
             cure="declare its tables and rules in the body of its class",
@@ -229,7 +229,7 @@ def _print_warnings(target: Target) -> None:
 
 
 def _has_a_service(target: Target) -> bool:
-    return any(is_source(one.program) for one in target.programs)
+    return any(is_source(compiled.program) for compiled in target.programs)
 
 
 def report_on(program: Checkable, asked: Asked) -> tuple[str, int]:
@@ -244,11 +244,13 @@ def report_on(program: Checkable, asked: Asked) -> tuple[str, int]:
         return printed_report(program, asked)
 
     source = loaded(program)
-    programs = [one for one, _ in source.programs]
-    is_large = sum(len(one.rules) for one in programs) >= LARGE
+    programs = [compiled_program for compiled_program, _ in source.programs]
+    is_large = sum(len(compiled_program.rules) for compiled_program in programs) >= LARGE
     if asked.form not in FORMATS or not is_large or not (python := fingerprint(source.programs)):
         return find_out()
-    files = (lock_file(one) for one in programs if is_source(one))
+    files = (
+        lock_file(compiled_program) for compiled_program in programs if is_source(compiled_program)
+    )
     locks = [file.read_bytes() for file in files if file and file.is_file()]
     known_warnings = (*source.warnings, *source.all_diagnostics)
     comments = [*map(ignore_comments, programs)]

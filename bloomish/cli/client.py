@@ -36,8 +36,10 @@ def client(target: str, role: str | None, blocking: bool, language: str) -> int:
     """
     if blocking and language != "python":
         raise click.UsageError("--blocking is for Python.")
-    found = {one.name: one.program for one in roles(load(target)).roles}
-    with_inputs = [name for name, one in found.items() if _has_inputs(one)]
+    found = {
+        declared_role.name: declared_role.program for declared_role in roles(load(target)).roles
+    }
+    with_inputs = [name for name, program in found.items() if _has_inputs(program)]
     names = [role] if role is not None else with_inputs
     if len(names) != 1 or names[0] not in found:
         known = ", ".join(with_inputs or found)
@@ -59,4 +61,4 @@ def client(target: str, role: str | None, blocking: bool, language: str) -> int:
 
 
 def _has_inputs(program: ir.Program) -> bool:
-    return any(one.kind == "input" for one in program.collections)
+    return any(collection.kind == "input" for collection in program.collections)

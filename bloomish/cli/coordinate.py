@@ -111,9 +111,11 @@ def coordinate(
         _write(output, coordinated.deployed.deployment)
     elif not only_plan:
         click.echo(printed(coordinated.deployed.deployment), nl=False)
-        for one in coordinated.plan.insertions:
-            if one.whole:
-                click.echo(f"bloomish: {one.role} has one log: {one.why_whole}", err=True)
+        for insertion in coordinated.plan.insertions:
+            if insertion.whole:
+                click.echo(
+                    f"bloomish: {insertion.role} has one log: {insertion.why_whole}", err=True
+                )
     return coordinated.status
 
 

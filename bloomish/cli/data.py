@@ -146,13 +146,19 @@ def _version_for(file: ClusterFile, node: str, lines: Iterable[str]) -> Version:
     if not file.spec.coordinate or file.spec.mechanism:
         return node_program(file, node)[1]
     records = (value for _, value, _ in json_records(enumerate(lines, 1)))
-    named = {(str(one.get("table")), "row" in one) for one in records if isinstance(one, dict)}
+    named = {
+        (str(record.get("table")), "row" in record)
+        for record in records
+        if isinstance(record, dict)
+    }
     tables = {table for table, has_rows in named if has_rows}
     version = node_program(file, node, exported={table for table, _ in named})[1]
-    if lacking := tables - {one.name for one in (*version.program.collections, *TABLES)}:
+    if lacking := tables - {
+        collection.name for collection in (*version.program.collections, *TABLES)
+    }:
         with suppress(CannotBeCoordinated):
             with_log = replace(file, spec=replace(file.spec, mechanism="paxos"))
             _, logged = node_program(with_log, node)
-            if lacking <= {one.name for one in logged.program.collections}:
+            if lacking <= {collection.name for collection in logged.program.collections}:
                 return logged
     return version

@@ -51,7 +51,7 @@ def drop_hidden(
 async def _run(file: ClusterFile, wanted: Sequence[str]) -> None:
     ready = await ready_replicas(file)
     hidden = {name: service_of(status).get("hidden", []) for name, status in ready.items()}
-    known = sorted({one["table"] for parts in hidden.values() for one in parts})
+    known = sorted({hidden_part["table"] for parts in hidden.values() for hidden_part in parts})
     if unknown := [name for name in wanted if name not in known]:
         raise BloomishError(
             f"nothing of {unknown[0]} is hidden",
@@ -60,18 +60,22 @@ async def _run(file: ClusterFile, wanted: Sequence[str]) -> None:
     if not known:
         click.echo("nothing is hidden")
     for name, parts in hidden.items():
-        for one in parts:
-            if one["table"] not in (wanted or known):
+        for hidden_part in parts:
+            if hidden_part["table"] not in (wanted or known):
                 continue
-            await _drop(file, name, one["table"])
+            await _drop(file, name, hidden_part["table"])
             click.echo(
-                f"{role_name(name)}: dropped {one['what']}, with {counted(one['rows'], 'row')}"
+                f"{role_name(name)}: dropped {hidden_part['what']}, with "
+                f"{counted(hidden_part['rows'], 'row')}"
             )
 
 
 async def _drop(file: ClusterFile, name: str, table: str) -> None:
     """Ask a replica's log to drop the hidden rows of `table`, block by block, until done."""
     async with as_operator(name, cluster=file.path) as node:
-        while any(one["table"] == table for one in service_of(await node.status())["hidden"]):
+        while any(
+            hidden_part["table"] == table
+            for hidden_part in service_of(await node.status())["hidden"]
+        ):
             await node.insert(REQUEST, [(table,)])
             await asyncio.sleep(POLL)

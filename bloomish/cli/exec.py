@@ -83,9 +83,9 @@ async def _run(editor: Editor, texts: Sequence[str], yes: bool, expect: str) -> 
         print_warning(warning)
     pairs = draft.pairs()
     fingerprint = draft.fingerprint()
-    for table, some in pairs.items():
+    for table, changes in pairs.items():
         click.echo(f"{table}:")
-        _show(editor, table, some)
+        _show(editor, table, changes)
     if expect and expect != fingerprint:
         raise Refused(
             f"these are other rows than those with the fingerprint {expect}. Check that this "
@@ -94,7 +94,7 @@ async def _run(editor: Editor, texts: Sequence[str], yes: bool, expect: str) -> 
     if not pairs:
         click.echo("no row changes")
         return 0
-    done = "; ".join(summary(table, some) for table, some in pairs.items())
+    done = "; ".join(summary(table, changes) for table, changes in pairs.items())
     if yes:
         await editor.write(draft.changes(), note_of(f"changed {done}", "; ".join(texts)))
         click.echo(f"done: {done}")

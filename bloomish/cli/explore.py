@@ -164,7 +164,7 @@ def explore(
     if unreduced and trust_verdicts:
         raise BloomishError("--unreduced leaves no order out, but --trust-verdicts does")
     loaded = load_target(target, "paxos" if protocol else "contract")
-    if any(one.program.service for one in loaded.programs):
+    if any(compiled.program.service for compiled in loaded.programs):
         if feeds or crashes or losses or protocol or trust_verdicts or converged:
             raise BloomishError(
                 "on a service, `explore` tries the orders of invented calls, without the protocol",
@@ -240,10 +240,10 @@ def _print(report: dict[str, Any], tried: Coverage) -> None:
     if "differ" in report:
         differ = report["differ"]
         click.echo("\ntwo schedules of the same messages end differently:")
-        for one in differ["differences"]:
-            click.echo(f"  {one['where']}")
-            click.echo(f"    first:  {one['first'] or 'nothing more'}")
-            click.echo(f"    second: {one['second'] or 'nothing more'}")
+        for difference in differ["differences"]:
+            click.echo(f"  {difference['where']}")
+            click.echo(f"    first:  {difference['first'] or 'nothing more'}")
+            click.echo(f"    second: {difference['second'] or 'nothing more'}")
         shared = len(commonprefix([differ["first"], differ["second"]]))
         if shared:
             click.echo("\nboth begin with:")
@@ -261,8 +261,8 @@ def _print_schedule(ticks: Sequence[str], start: int = 1) -> None:
 
 def _explore_services(target: Target, rows: int, seed: int, states: int, form: str) -> int:
     """Explore each service of a target, print a report, and return the exit status."""
-    services = (one for one in target.programs if one.program.service)
-    found = [summary_of_orders(one, rows, seed, states) for one in services]
+    services = (compiled for compiled in target.programs if compiled.program.service)
+    found = [summary_of_orders(service, rows, seed, states) for service in services]
     status = worst_status([report["status"] for report, _ in found])
     if form == "json":
         reports = [report | coverage_data(tried) for report, tried in found]

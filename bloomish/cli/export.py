@@ -125,7 +125,8 @@ def export(
             cure="name another folder, such as `manifests`",
         )
     contents = {
-        name: one.encode() if isinstance(one, str) else one for name, one in written.items()
+        name: content.encode() if isinstance(content, str) else content
+        for name, content in written.items()
     }
     _require_exported(folder, contents)
     _write(folder, contents)
@@ -207,7 +208,9 @@ def _units(cluster: Path, file: ClusterFile, machines: str | None) -> dict[str, 
         )
     declared = on_processes(roles(load_target(file.spec), tuple(file.nodes)))
     if machines is not None:
-        file = replace(file, nodes=placed(declared, [one.strip() for one in machines.split(",")]))
+        file = replace(
+            file, nodes=placed(declared, [machine.strip() for machine in machines.split(",")])
+        )
     units = systemd_units(cluster, file)
     for warning in crowded(declared, file.nodes):
         print_warning(warning)

@@ -98,7 +98,9 @@ def history(
         raise BloomishError(f"{recorded.name}: a {kind} cannot start as {value}") from None
     except RecursionError:
         raise BloomishError(f"{recorded.name}: a value is nested too deeply") from None
-    if judgement.verdict == "yes" and all(one.outcome != "ok" for one in recorded.operations):
+    if judgement.verdict == "yes" and all(
+        operation.outcome != "ok" for operation in recorded.operations
+    ):
         why = f"{recorded.name}: nothing was tested, because no operation was answered"
         data = as_data(judgement, consistency, kind) | {"verdict": "unknown", "why": why}
         click.echo(json.dumps(data, ensure_ascii=False) if form == "json" else why)

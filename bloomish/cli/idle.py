@@ -32,7 +32,11 @@ def idle(partition: str, cluster_file: str) -> int:
 
 async def _declare(file: ClusterFile, partition: str) -> None:
     statuses = await answering(file)
-    known = [(node, x["name"]) for node, one in statuses.items() for x in one.get("sources", ())]
+    known = [
+        (node, source["name"])
+        for node, status in statuses.items()
+        for source in status.get("sources", ())
+    ]
     if not (nodes := [node for node, name in known if name == partition]):
         names = ", ".join(sorted({name for _, name in known})) or "none"
         raise BloomishError(

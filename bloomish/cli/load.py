@@ -120,7 +120,7 @@ def _run(
         click.echo(f"bloomish: {problem}", err=True)
         click.echo(f"loaded {work.loaded:,} of {counted(work.total, 'row')}{skipped}")
         return status
-    tables = ", ".join(dict.fromkeys(one.table for one in files))
+    tables = ", ".join(dict.fromkeys(file.table for file in files))
     click.echo(f"loaded {counted(work.loaded, 'row')} into {tables}{skipped}")
     return 0
 

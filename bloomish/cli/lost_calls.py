@@ -60,7 +60,9 @@ def lost_calls(cluster_file: str | None, store: Path | None, forget: bool, form:
     if forget:
         raise click.UsageError("--forget needs a running replica, so leave out --store.")
     node, program, tables = read_store(store)
-    columns = {table.name: [c.name for c in table.columns] for table in program.collections}
+    columns = {
+        table.name: [column.name for column in table.columns] for table in program.collections
+    }
     _print(node, [*lost.lost_calls(tables), *lost.pending_calls(tables)], columns, as_json)
     return 0
 

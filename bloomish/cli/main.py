@@ -76,7 +76,7 @@ TASKS = {
     },
 }
 """The commands by task, in the order of `bloomish --help`."""
-COMMANDS = dict(sorted(one for commands in TASKS.values() for one in commands.items()))
+COMMANDS = dict(sorted(command for commands in TASKS.values() for command in commands.items()))
 """Every command with its summary, which is also the first line of its own help.
 
 Each command is the function of the same name in the module of the same name, with `_` for `-`.
@@ -113,9 +113,11 @@ class Commands(click.Group):
             return None
         name = cmd_name.replace("-", "_")
         command: click.Command = getattr(import_module(f"bloomish.cli.{name}"), name)
-        for one in command.params:
-            if one.name == "cluster_file" and (one.required or cmd_name in MAY_NEED_ONE):
-                one.envvar = CLUSTER
+        for parameter in command.params:
+            if parameter.name == "cluster_file" and (
+                parameter.required or cmd_name in MAY_NEED_ONE
+            ):
+                parameter.envvar = CLUSTER
         return command
 
     def invoke(self, ctx: click.Context) -> Any:

@@ -63,7 +63,9 @@ def members(
     if empty and action != "replace":
         raise BloomishError("`--empty` is only for `replace`", cure="leave it out")
     file = ClusterFile.read(cluster_file)
-    members = [one for one in file.nodes if role_name(one) == name and "-" in name]
+    members = [
+        node_name for node_name in file.nodes if role_name(node_name) == name and "-" in name
+    ]
     if members and not empty:
         raise BloomishError(
             f"{name} is a group", cure=f"name one of its members, such as {members[0]}"

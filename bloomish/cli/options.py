@@ -189,7 +189,7 @@ def replay(**changes: Any) -> str:
         elif isinstance(parameter, click.Option) and parameter.is_flag:
             words.append(parameter.opts[0])
         elif parameter.multiple:
-            words += [word for one in value for word in (parameter.opts[0], str(one))]
+            words += [word for item in value for word in (parameter.opts[0], str(item))]
         else:
             text = ",".join(value) if isinstance(value, tuple) else str(value)
             words += [parameter.opts[0], text]

@@ -47,21 +47,25 @@ class Output:
 
     def __init__(self, declared: Roles, form: str) -> None:
         self._kinds = {
-            (node, one.name): one.kind
+            (node, collection.name): collection.kind
             for role in declared.roles
-            for one in role.program.collections
+            for collection in role.program.collections
             for node in role.nodes
         }
         self._sinks = {
-            c.name for role in declared.roles for c in role.program.collections if c.sink
+            collection.name
+            for role in declared.roles
+            for collection in role.program.collections
+            if collection.sink
         }
         self._json = form == "json"
         self.problems: list[str] = []
         self.violations = 0
         self.has_protocol = any(
-            role.program.service or (one.kind == "channel" and is_inner(one, role.program))
+            role.program.service
+            or (collection.kind == "channel" and is_inner(collection, role.program))
             for role in declared.roles
-            for one in role.program.collections
+            for collection in role.program.collections
         )
         """Whether a log or another protocol of bloomish runs beside the user's rules."""
         self.fed = 0
@@ -111,7 +115,9 @@ class Output:
         """Print which nodes run, and what the user should know before trusting them."""
         names = " ".join(cluster.members)
         durable = any(
-            one.durable for role in cluster.roles.roles for one in role.program.collections
+            collection.durable
+            for role in cluster.roles.roles
+            for collection in role.program.collections
         )
         if durable and not keeps_data:
             names += "; durable rows in memory only (--data DIR keeps them)"
@@ -130,12 +136,12 @@ class Output:
         `late` has the number of late rows of each input.
         """
         self.problems += [f"{input}: {_counted(rows, 'rows late')}" for input, rows in late.items()]
-        counters = {name: one["counters"] for name, one in statuses.items()}
+        counters = {name: status["counters"] for name, status in statuses.items()}
         self.problems += [
-            f"{name}: {_counted(one[counter], COUNTERS[counter])}"
-            for name, one in counters.items()
+            f"{name}: {_counted(counts[counter], COUNTERS[counter])}"
+            for name, counts in counters.items()
             for counter in ("rows_refused", "rows_rejected")
-            if one[counter]
+            if counts[counter]
         ]
         if self._json:
             summary = {
@@ -149,7 +155,7 @@ class Output:
             }
             print(json.dumps(summary, ensure_ascii=False), flush=True)
             return
-        totals = {key: sum(one.get(key, 0) for one in counters.values()) for key in COUNTERS}
+        totals = {key: sum(counts.get(key, 0) for counts in counters.values()) for key in COUNTERS}
         kept = (key for key in totals if totals[key] and not (self.has_protocol and key in TRAFFIC))
         parts = [_counted(totals[key], COUNTERS[key]) for key in kept]
         if self.has_protocol and (shown := self.shown_at.total()):

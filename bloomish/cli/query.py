@@ -110,7 +110,11 @@ async def _with_progress(question: PreparedQuery) -> QueryResult:
 def collections(source: Source) -> QueryResult:
     """Return the list of collections."""
     rows = [
-        (one.name, one.kind, ", ".join(f"{c.name}: {type_text(c.type)}" for c in one.columns))
-        for one in source.listed()
+        (
+            collection.name,
+            collection.kind,
+            ", ".join(f"{column.name}: {type_text(column.type)}" for column in collection.columns),
+        )
+        for collection in source.listed()
     ]
     return QueryResult(("collection", "kind", "columns"), rows)

@@ -48,13 +48,25 @@ async def _print(file: ClusterFile, as_json: bool) -> int:
             click.echo(f"bloomish: {fault}", err=True)
             rows = []
             status = 1
-        for one in rows:
+        for rejected_row in rows:
             if as_json:
-                line = {"node": name, "collection": one.collection, "row": row_json(one.row)}
-                (place,) = row_json((one.place,))
-                origin = {"kind": one.kind, "partition": one.partition, "place": place}
-                click.echo(json.dumps(line | origin | {"reason": one.reason}))
+                line = {
+                    "node": name,
+                    "collection": rejected_row.collection,
+                    "row": row_json(rejected_row.row),
+                }
+                (place,) = row_json((rejected_row.place,))
+                origin = {
+                    "kind": rejected_row.kind,
+                    "partition": rejected_row.partition,
+                    "place": place,
+                }
+                click.echo(json.dumps(line | origin | {"reason": rejected_row.reason}))
             else:
-                reason = " ".join(one.reason.split())
-                click.echo(visible(f"{name}  {row_text(one.collection, one.row)}  {reason}"))
+                reason = " ".join(rejected_row.reason.split())
+                click.echo(
+                    visible(
+                        f"{name}  {row_text(rejected_row.collection, rejected_row.row)}  {reason}"
+                    )
+                )
     return status

@@ -81,7 +81,7 @@ class _Reloader:
                 return self.status  # there is no file to wait for
             while not self.ended.wait(LOOK) and time.monotonic() < self.deadline:
                 if changed := self._changed():
-                    _say(f"{', '.join(Path(one).name for one in changed)} changed")
+                    _say(f"{', '.join(Path(file).name for file in changed)} changed")
                     self._try_version()
                 elif self.child is not None and self.child.poll() is not None:
                     self.status = self.child.returncode
@@ -208,12 +208,12 @@ def _sources(target: TargetSpec, read: Iterable[str]) -> list[str]:
     """Return the user's files among those that were read, with the lock files beside them."""
     installed = [Path(sysconfig.get_path(name)).resolve() for name in ("stdlib", "purelib")]
     installed += (PACKAGE / name for name in ("bloomish", "analysis", "runtime", "programs"))
-    paths = (Path(one).resolve() for one in read if one.endswith(".py"))
-    own = [one for one in paths if "site-packages" not in one.parts]
-    own = [one for one in own if one.is_file() and not any(map(one.is_relative_to, installed))]
-    named = (Path(one) for one in (target.text, target.text.rpartition(":")[0]))
-    own += (one.resolve() for one in named if one.is_file())
-    return sorted({str(file) for one in own for file in (one, one.with_suffix(".plan.json"))})
+    paths = (Path(file).resolve() for file in read if file.endswith(".py"))
+    own = [path for path in paths if "site-packages" not in path.parts]
+    own = [path for path in own if path.is_file() and not any(map(path.is_relative_to, installed))]
+    named = (Path(text) for text in (target.text, target.text.rpartition(":")[0]))
+    own += (path.resolve() for path in named if path.is_file())
+    return sorted({str(file) for path in own for file in (path, path.with_suffix(".plan.json"))})
 
 
 def _main(question: str) -> None:
@@ -228,7 +228,7 @@ def _main(question: str) -> None:
     sys.addaudithook(note)
     sys.setrecursionlimit(3_000)  # walking an expression takes several frames per level
     found = _problem(target, data, cluster_file)
-    imported = (getattr(one, "__file__", None) or "" for one in list(sys.modules.values()))
+    imported = (getattr(module, "__file__", None) or "" for module in list(sys.modules.values()))
     Path(report).write_text(json.dumps([_sources(target, {*compiled, *imported}), *found]))
 
 

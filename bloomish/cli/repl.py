@@ -152,11 +152,11 @@ def _with_inputs(program: ir.Program) -> ir.Program:
     for table in program.collections:
         if table.kind != "table":
             continue
-        args = tuple(ir.Var(one.name) for one in table.columns)
+        args = tuple(ir.Var(column.name) for column in table.columns)
         operators: tuple[tuple[str, ir.Operator], ...] = (("+", "<="), ("-", "<-"))
         for sign, op in operators:
             entry = f"{sign}{table.name}"
-            columns = tuple(replace(one, key=False) for one in table.columns)
+            columns = tuple(replace(column, key=False) for column in table.columns)
             collections.append(ir.Collection(entry, "input", columns, span=table.span))
             body = (ir.Atom(entry, args),)
             rules.append(ir.Rule(entry, table.name, args, op, body, "repl", table.span))
@@ -169,8 +169,12 @@ class Session:
     def __init__(self, program: ir.Program, evaluator: Evaluator) -> None:
         self.evaluator = evaluator
         self._program = program
-        self._collections = {one.name: one for one in program.collections}
-        self._by_wire = {one.wire: one.name for one in program.collections if one.wire}
+        self._collections = {collection.name: collection for collection in program.collections}
+        self._by_wire = {
+            collection.wire: collection.name
+            for collection in program.collections
+            if collection.wire
+        }
         self._commands: dict[str, Callable[[str], None]] = {
             "tick": self._tick,
             "run": self._run,
@@ -277,13 +281,13 @@ class Session:
     # -- looking around
 
     def _list(self, rest: str) -> None:
-        for one in self._program.collections:
+        for collection in self._program.collections:
             columns = ", ".join(
                 f"{column.name}: {'key ' if column.key else ''}{type_text(column.type)}"
-                for column in one.columns
+                for column in collection.columns
             )
-            rows = len(self.evaluator.contents(one.name))
-            print(f"  {one.kind:10} {one.name}({columns})  {counted(rows, 'row')}")
+            rows = len(self.evaluator.contents(collection.name))
+            print(f"  {collection.kind:10} {collection.name}({columns})  {counted(rows, 'row')}")
 
     def _rules(self, name: str) -> None:
         if name:

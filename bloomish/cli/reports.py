@@ -57,7 +57,7 @@ def _services(parts: Parts, asked: Asked) -> list[Explained]:
         if asked.is_whole:
             found = explainer.whole()
         elif asked.why and (chosen := service.selected(found, asked.why)):
-            found = explainer.whole({one.operation.name for one in chosen})
+            found = explainer.whole({explanation.operation.name for explanation in chosen})
         services.append(found)
     return services
 

@@ -55,8 +55,10 @@ async def _run(file: ClusterFile, patience: float) -> None:
 
 async def _services(file: ClusterFile) -> list[Clocks]:
     """Return the clocks of the replicas that are ready, for each service with all its groups."""
-    replicas = {name: one for name, one in (await answering(file)).items() if one.get("service")}
-    ready = {name: one for name, one in replicas.items() if not one["why_not_ready"]}
+    replicas = {
+        name: status for name, status in (await answering(file)).items() if status.get("service")
+    }
+    ready = {name: status for name, status in replicas.items() if not status["why_not_ready"]}
     if not ready:
         raise BloomishError("no replica of a service is ready", cure="see `bloomish status`")
     if wrong := "\n".join(f"{name}: {text}" for name, text in wrong_clocks(replicas)):
@@ -85,10 +87,10 @@ async def _reset(file: ClusterFile, clocks: Clocks) -> None:
 
     The amount must be the same, because commits carry times from one group to another.
     """
-    ahead = {name: (one["agreed"] or 0.0) - one["time"] for name, one in clocks.items()}
+    ahead = {name: (clock["agreed"] or 0.0) - clock["time"] for name, clock in clocks.items()}
     total = max(
-        one["set_back"] + (ahead[name] if ahead[name] > NOTICED else 0.0)
-        for name, one in clocks.items()
+        clock["set_back"] + (ahead[name] if ahead[name] > NOTICED else 0.0)
+        for name, clock in clocks.items()
     )
     for role, name in {role_name(name): name for name in clocks}.items():
         if clocks[name]["set_back"] >= total:

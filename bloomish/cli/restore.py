@@ -237,7 +237,7 @@ def _destination(
         yield stores, show
         return
     with ProgressLine() as line:
-        versions = {name: one.version.name for one in replicas.groups for name in one.names}
+        versions = {name: group.version.name for group in replicas.groups for name in group.names}
         asyncio.run(require_waiting(file, versions, PATIENCE, line))
     with TemporaryDirectory() as folder:
         stores = {name: Path(folder, f"{name}.sqlite") for name in names}
@@ -281,7 +281,8 @@ def _list_moments(path: Path) -> int:
     with ProgressLine() as line:
         index, problems = whole_part(folder, line)
     lines = [
-        (one.time, True, "", f"full copy {one.file}, {decimal(one.size)}") for one in index.copies
+        (copy.time, True, "", f"full copy {copy.file}, {decimal(copy.size)}")
+        for copy in index.copies
     ]
     for old, new in pairwise(index.copies):
         if old.cluster != new.cluster:

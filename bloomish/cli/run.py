@@ -238,7 +238,7 @@ def run(
     with ProgressLine() as progress:
         times = Times(time_zone, time_unit)
         parsed = [parse_feed(text, declared, progress, times) for text in feeds]
-    if sum(one.source == "-" for one in parsed) > 1:
+    if sum(input_file.source == "-" for input_file in parsed) > 1:
         raise BadOption("standard input can feed only one collection")
     marks = FeedMarks(declared, parsed, lateness, closes=not keep_open)
     watched = _watched(watches, no_watch, declared)
@@ -267,7 +267,7 @@ def run(
     session.keeps_data = data is not None
     session.evaluator = evaluator
     session.max_jump = max_jump
-    is_free = all(one.source != "-" for one in parsed) and has_the_terminal()
+    is_free = all(input_file.source != "-" for input_file in parsed) and has_the_terminal()
     session.is_typed = is_free and bool(inputs_of(declared))
     return asyncio.run(session.run(cluster))
 
@@ -321,10 +321,18 @@ def _watched(watches: Sequence[str], no_watch: bool, declared: Roles) -> list[tu
     kinds = ("invariant",) if no_watch or watches else WATCHABLE
     for role in declared.roles:
         for_runtime = membership_inputs(role.program, SWITCH)
-        for one in role.program.collections:
-            if one.kind in kinds and one.name not in for_runtime and not role.program.service:
-                places.append(Selection(one.name, role.nodes))
-    return list(dict.fromkeys((node, one.collection) for one in places for node in one.nodes))
+        for collection in role.program.collections:
+            if (
+                collection.kind in kinds
+                and collection.name not in for_runtime
+                and not role.program.service
+            ):
+                places.append(Selection(collection.name, role.nodes))
+    return list(
+        dict.fromkeys(
+            (node, selection.collection) for selection in places for node in selection.nodes
+        )
+    )
 
 
 @dataclass
@@ -415,13 +423,13 @@ class _Session:
         if self.keeps_data:
             self.late_before = await cluster.status(FIRST_STATUS)
         names = {node for node, _ in self.watched}
-        names |= {node for one in self.feeds for node in one.selection.nodes}
+        names |= {node for input_file in self.feeds for node in input_file.selection.nodes}
         names.update(self._fed_nodes())
         nodes = {name: await cluster.connect(name) for name in sorted(names)}
         watches = [
             (name, collection, nodes[name].changes(collection)) for name, collection in self.watched
         ]
-        printing = [asyncio.ensure_future(self._print(*one)) for one in watches]
+        printing = [asyncio.ensure_future(self._print(*watch)) for watch in watches]
         for hint in hints(self.declared, self.is_typed):
             self.output.message(hint)
         feeding = asyncio.ensure_future(self._feed_all(nodes))
@@ -464,12 +472,14 @@ class _Session:
                 await insert(risen.watermark, nodes, self.output.problem)
                 await insert(risen.late, nodes, self.output.problem)
 
-        async def one_feed(number: int, one: Feed) -> bool:
+        async def one_feed(number: int, input_file: Feed) -> bool:
             holds_back = partial(self.marks.holds_back, number, self.output.message)
-            to = one.selection
+            to = input_file.selection
             jumps = FeedJumps(self.declared, to.nodes[0], to.collection, self.max_jump)
             try:
-                async for rows in feed(one, nodes, self.output.problem, ends, holds_back, jumps):
+                async for rows in feed(
+                    input_file, nodes, self.output.problem, ends, holds_back, jumps
+                ):
                     self.output.count_fed(to, len(rows))
                     await mark(number)
                 await mark(number, has_ended=True)
@@ -524,7 +534,9 @@ class _Session:
                 self.output.count_fed(Selection(collection, tuple(names), every_node=True), 1)
             except (BloomishError, RequestFailed) as fault:
                 self.output.message(str(fault))
-        typed_at = [n for role in self.declared.roles if role.name in roles for n in role.nodes]
+        typed_at = [
+            node for role in self.declared.roles if role.name in roles for node in role.nodes
+        ]
         with suppress(RequestFailed):
             if self.marks.closes:
                 for name, collection, rows in ends.rows(typed_at):
@@ -543,11 +555,13 @@ class _Session:
             await show(cluster, self.output, lambda: is_temporary and feeding.done())
 
     def _ends(self) -> EndOfInput:
-        return EndOfInput({node: one.program for one in self.declared.roles for node in one.nodes})
+        return EndOfInput(
+            {node: role.program for role in self.declared.roles for node in role.nodes}
+        )
 
     def _fed_nodes(self) -> list[str]:
         """Return all nodes of the roles that a file feeds."""
-        fed = {self.declared.of(one.selection.nodes[0]).name for one in self.feeds}
+        fed = {self.declared.of(input_file.selection.nodes[0]).name for input_file in self.feeds}
         return [node for role in self.declared.roles if role.name in fed for node in role.nodes]
 
     # -- ending
@@ -575,7 +589,11 @@ class _Session:
     async def _check_eventually(self, cluster: RunningCluster, nodes: Container[str]) -> None:
         """Report every `eventually` that is empty at a node that still runs."""
         for role in self.declared.roles:
-            names = [one.name for one in role.program.collections if one.kind == "eventually"]
+            names = [
+                collection.name
+                for collection in role.program.collections
+                if collection.kind == "eventually"
+            ]
             if not names:
                 continue
             for node in role.nodes:

@@ -28,7 +28,7 @@ def save_plans(parts: Parts, to_errors: bool) -> None:
         decisions = proved_plan(service).decisions
         file, before = save(service, decisions)
         for name in dict.fromkeys((*decisions, *before)):
-            old, new = (one[name].word if name in one else "none" for one in (before, decisions))
+            old, new = (plan[name].word if name in plan else "none" for plan in (before, decisions))
             if old != new:
                 click.echo(f"{name}: {old} -> {new}" if before else f"{name}: {new}", err=to_errors)
         click.echo(f"{service.program.name}: the plan is in {file}", err=to_errors)

@@ -139,7 +139,7 @@ def sim(
     cluster = load_judged(target, nodes, several=3)
     cluster = with_claims(with_converged(cluster, converged), evaluator)
     inserts = inserts_from_feeds(feeds, FAULTY_TIME // 2, cluster) if feeds else None
-    if any(cluster.member(one.node).program.service for one in inserts or ()):
+    if any(cluster.member(insert.node).program.service for insert in inserts or ()):
         raise BloomishError(
             "--feed cannot give rows to a service, which takes calls",
             cure="leave it out for invented calls, or make your own in a test with `@simulate`",
@@ -189,7 +189,7 @@ def _story_files(name: str | None) -> Sequence[Path]:
         return ()
     book = Path(str(files("bloomish.programs"))) / "book"
     places = (Path(name), *(chapter / name for chapter in book.glob("chapter?")))
-    path = next((one for one in places if one.exists()), places[0])
+    path = next((place for place in places if place.exists()), places[0])
     if not path.is_dir():
         return [path]
     if not (found := stories_in(path)):
@@ -204,8 +204,8 @@ def _not_as_told(
     for file, story in stories.items():
         shorter = replace(story, seeds=min(story.seeds, seeds))
         played = play(shorter, settings.cluster, settings.evaluator, strict=settings.strict)
-        for one in played.failures:
-            yield f"{file}:{one.line}: {one}" if one.line else f"{file}: {one}"
+        for failure in played.failures:
+            yield f"{file}:{failure.line}: {failure}" if failure.line else f"{file}: {failure}"
 
 
 def _print(report: dict[str, Any], tried: Coverage) -> None:

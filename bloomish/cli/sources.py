@@ -126,7 +126,7 @@ class Place:
         A rule that is no longer in the program's file gets none.
         """
         programs = self._target.programs if self._target else ()
-        now = {rule: rule for one in programs for rule in one.program.rules}
+        now = {rule: rule for compiled in programs for rule in compiled.program.rules}
         rules = tuple(now.get(rule, rule) for rule in source.program.rules)
         return replace(source, program=replace(source.program, rules=rules))
 

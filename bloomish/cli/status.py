@@ -100,7 +100,11 @@ def status(
     found = health(statuses)
     problems = found.problems
     if form == "json":
-        nodes = {name: one for name, one in statuses.items() if isinstance(one, dict)}
+        nodes = {
+            name: node_status
+            for name, node_status in statuses.items()
+            if isinstance(node_status, dict)
+        }
         verdict = {"healthy": not problems, "problems": problems, "warnings": found.warnings}
         print(json.dumps({**verdict, "nodes": nodes}, indent=2))
         return 1 if problems else 0
@@ -156,10 +160,10 @@ def _primaries(statuses: Statuses) -> Iterator[str]:
 
 
 def _frontiers(statuses: Statuses) -> Iterator[str]:
-    for name, one in statuses.items():
-        if isinstance(one, str):
+    for name, node_status in statuses.items():
+        if isinstance(node_status, str):
             continue
-        for stream in one.get("frontiers", ()):
+        for stream in node_status.get("frontiers", ()):
             reached = f"has reached {stream['time']}" if stream["time"] else "has no frontier yet"
             holders = ", ".join(stream["held_by"]) or "its clients"
             state = "has ended" if stream.get("has_ended") else f"{reached}, held by {holders}"
@@ -170,8 +174,8 @@ def _pipes(statuses: Statuses) -> Iterator[str]:
     """Yield how far each source and each sink has come."""
     for name, status in statuses.items():
         if isinstance(status, dict):
-            yield from (f"{name}: {source_text(one)}" for one in status.get("sources", ()))
-            yield from (f"{name}: {sink_text(one)}" for one in status.get("sinks", ()))
+            yield from (f"{name}: {source_text(source)}" for source in status.get("sources", ()))
+            yield from (f"{name}: {sink_text(sink)}" for sink in status.get("sinks", ()))
 
 
 def _commits(statuses: Statuses) -> Iterator[str]:
@@ -209,13 +213,13 @@ def _table(statuses: Statuses) -> Table:
     for column in COLUMNS:
         table.add_column(column, justify="left" if column in ("node", "state") else "right")
     hosts = primaries(statuses).values()
-    for name, one in statuses.items():
-        if isinstance(one, str):
-            table.add_row(visible(name), state_of(one))
+    for name, node_status in statuses.items():
+        if isinstance(node_status, str):
+            table.add_row(visible(name), state_of(node_status))
             continue
-        logs = one["logs"]
-        free = one["disk_free_bytes"]
-        state = state_of(one)
+        logs = node_status["logs"]
+        free = node_status["disk_free_bytes"]
+        state = state_of(node_status)
         if name in hosts:
             state = "primary" if state == "up" else f"primary, {state}"
         table.add_row(
@@ -223,10 +227,10 @@ def _table(statuses: Statuses) -> Table:
             state,
             ", ".join(f"{log['slot']:,}" for log in logs),
             ", ".join(f"{log['behind']:,}" for log in logs),
-            f"{one['rejected_rows']:,}",
-            decimal(sum(size for _, size in one["queues"].values())),
-            decimal(one["store_bytes"]) if free is not None else "",
+            f"{node_status['rejected_rows']:,}",
+            decimal(sum(size for _, size in node_status["queues"].values())),
+            decimal(node_status["store_bytes"]) if free is not None else "",
             decimal(free) if free is not None else "",
-            decimal(one["memory_bytes"]),
+            decimal(node_status["memory_bytes"]),
         )
     return table

@@ -164,11 +164,13 @@ def torture(
         folder=histories,
     )
     statuses = set()
-    for one in range(seed, seed + runs):
+    for run_seed in range(seed, seed + runs):
         if form == "text":
-            click.echo(f"seed {one}: {format_schedule(planned(settings, one)) or 'no faults'}")
-        outcome = asyncio.run(_followed(run(settings, one), one, evaluator))
-        again = again_with(one, format_schedule(outcome.schedule))
+            click.echo(
+                f"seed {run_seed}: {format_schedule(planned(settings, run_seed)) or 'no faults'}"
+            )
+        outcome = asyncio.run(_followed(run(settings, run_seed), run_seed, evaluator))
+        again = again_with(run_seed, format_schedule(outcome.schedule))
         if form == "json":
             click.echo(json.dumps(_data(outcome, again), ensure_ascii=False))
         else:
@@ -266,7 +268,7 @@ def _data(outcome: TortureResult, again: str) -> dict[str, Any]:
     return {
         "seed": outcome.seed,
         "status": outcome.status,
-        "faults": [str(one) for one in outcome.schedule],
+        "faults": [str(fault) for fault in outcome.schedule],
         "operations": outcome.counts,
         "seconds": round(outcome.seconds, 3),
         "recovered": None if outcome.recovered is None else round(outcome.recovered, 3),

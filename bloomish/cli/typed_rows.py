@@ -29,27 +29,33 @@ BACKGROUND = 0.5
 def inputs_of(declared: Roles) -> list[tuple[Role, ir.Collection]]:
     """Return the inputs that the user has declared.  A service takes calls instead."""
     return [
-        (role, one)
+        (role, collection)
         for role in declared.roles
-        for one in role.program.collections
-        if one.kind == "input" and not role.program.service and not is_inner(one, role.program)
+        for collection in role.program.collections
+        if collection.kind == "input"
+        and not role.program.service
+        and not is_inner(collection, role.program)
     ]
 
 
 def hints(declared: Roles, is_typed: bool) -> Iterator[str]:
     """Yield the lines that say how rows get into a running program."""
     services = (role.program.service for role in declared.roles if role.program.service)
-    calls = (one for service in services for one in service.operations)
-    if names := [*dict.fromkeys(one.name for one in calls if one.kind in ("operation", "query"))]:
+    calls = (operation for service in services for operation in service.operations)
+    if names := [
+        *dict.fromkeys(
+            operation.name for operation in calls if operation.kind in ("operation", "query")
+        )
+    ]:
         how = "make them over --api, or with --cluster FILE and `bloomish call`"
         yield f"calls: {_some(names)}; {how}"
     if not (inputs := inputs_of(declared)):
         yield from () if names else ["inputs: none, so there is nothing for --feed"]
         return
     role, first = inputs[0]
-    is_shared = sum(one.name == first.name for _, one in inputs) > 1
+    is_shared = sum(collection.name == first.name for _, collection in inputs) > 1
     feed = f"{role.name}:{first.name}" if is_shared else first.name
-    forms = [*dict.fromkeys(_form(one) for _, one in inputs)]
+    forms = [*dict.fromkeys(_form(collection) for _, collection in inputs)]
     yield f"inputs: {_some(forms)}; insert a file of rows with --feed {feed}=FILE"
     if is_typed:
         yield (
@@ -73,13 +79,17 @@ def typed_row(line: str, declared: Roles) -> tuple[Sequence[str], str, Row]:
 
     Without a node or a role before it, the row goes to the first node that has the input.
     """
-    known = ", ".join(dict.fromkeys(_form(one) for _, one in inputs_of(declared)))
+    known = ", ".join(dict.fromkeys(_form(collection) for _, collection in inputs_of(declared)))
     found = _LINE.fullmatch(line.strip())
-    if found is None or all(one.name != found["name"] for _, one in inputs_of(declared)):
+    if found is None or all(
+        collection.name != found["name"] for _, collection in inputs_of(declared)
+    ):
         raise BloomishError("this is no row of an input", cure=f"write one of: {known}")
     to = select(":".join(filter(None, (found["who"], found["name"]))), declared, ["input"], "input")
     role = declared.of(to.nodes[0])
-    (collection,) = (one for one in role.program.collections if one.name == to.collection)
+    (collection,) = (
+        declaration for declaration in role.program.collections if declaration.name == to.collection
+    )
     schema = CollectionSchema(collection, Values(role.program.lattices, role.externals.lattices))
     try:
         row = schema.row(_values(found["values"], collection))
@@ -98,8 +108,8 @@ def _values(text: str, collection: ir.Collection) -> list[object]:
         raise ValueError("a line has one row")
     names = [column.name for column in collection.columns]
     given = dict(zip(names, map(written_value, call.args), strict=False))
-    named = {one.arg: written_value(one.value) for one in call.keywords}
-    defaults = {one.name: one.default[0] for one in collection.columns if one.default}
+    named = {keyword.arg: written_value(keyword.value) for keyword in call.keywords}
+    defaults = {column.name: column.default[0] for column in collection.columns if column.default}
     values = defaults | given | named
     if len(call.args) > len(names) or values.keys() != {*names} or given.keys() & named.keys():
         raise ValueError(f"{collection.name} has {counted(len(names), 'column')}")

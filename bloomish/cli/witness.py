@@ -24,15 +24,21 @@ def check_with_witness(loaded: Target, asked: Asked, states: int, page: Path | N
     report, races = check_with_races(loaded, asked.replicas, asked.explain)
     found = backed(report, races, loaded, states)
     if asked.form == "json":
-        print_json([_data(one) for one in found])
+        print_json([_data(evidence) for evidence in found])
     else:
         click.echo(render(report, Commands(asked.target, asked.replicas)), nl=False)
-        for one in found:
-            _print(one)
+        for evidence in found:
+            _print(evidence)
     if page is not None:
-        points = [(f"{one.point}  {one.text}", one.searched) for one in found if one.point]
+        points = [
+            (f"{evidence.point}  {evidence.text}", evidence.searched)
+            for evidence in found
+            if evidence.point
+        ]
         write_page(page, witness_page(report.name, points))
-    return 1 if any(one.contradicts for one in found) else exit_status(report, asked.strict)
+    return (
+        1 if any(evidence.contradicts for evidence in found) else exit_status(report, asked.strict)
+    )
 
 
 def check_with_page(loaded: Target, asked: Asked, page: Path) -> int:
@@ -40,32 +46,34 @@ def check_with_page(loaded: Target, asked: Asked, page: Path) -> int:
     report, races = check_with_races(loaded, asked.replicas, asked.explain)
     click.echo(render(report, Commands(asked.target, asked.replicas)), nl=False)
     drawn = {race.title: race.witness for race in races}
-    flagged = (one for one in report.verdicts if one.word == FLAGGED)
-    unproved = {one.collection: one.proof for one in flagged if not one.counterexample}
+    flagged = (verdict for verdict in report.verdicts if verdict.word == FLAGGED)
+    unproved = {
+        verdict.collection: verdict.proof for verdict in flagged if not verdict.counterexample
+    }
     write_page(page, race_page(report.name, drawn, unproved))
     return exit_status(report, asked.strict)
 
 
-def _print(one: Backed) -> None:
-    names = ", ".join(one.collections)
-    searched = one.searched
+def _print(evidence: Backed) -> None:
+    names = ", ".join(evidence.collections)
+    searched = evidence.searched
     explored = f"{searched.states:,} states explored ({searched.bounds})"
     click.echo("")
-    if one.point and searched.witness is None:
-        click.echo(f"{one.point}  unconfirmed: no two schedules end differently in {names}")
+    if evidence.point and searched.witness is None:
+        click.echo(f"{evidence.point}  unconfirmed: no two schedules end differently in {names}")
         click.echo(f"    {explored}")
         return
     if searched.witness is None:
         ways = "unreduced, all schedules end alike" if searched.complete else "unreduced, in part"
-        click.echo(f"{names}: {one.text}; {ways}")
+        click.echo(f"{names}: {evidence.text}; {ways}")
         click.echo(f"    {explored}")
         return
-    if not one.point and not one.contradicts:
-        click.echo(f"{names}: {one.text}; but nodes rejected rows that made a tick fail")
-    elif one.contradicts:
-        click.echo(f"REFUTED: {names} ({one.text}) ends differently under two schedules")
+    if not evidence.point and not evidence.contradicts:
+        click.echo(f"{names}: {evidence.text}; but nodes rejected rows that made a tick fail")
+    elif evidence.contradicts:
+        click.echo(f"REFUTED: {names} ({evidence.text}) ends differently under two schedules")
     else:
-        click.echo(f"{one.point}  witness: the same messages end differently in {names}")
+        click.echo(f"{evidence.point}  witness: the same messages end differently in {names}")
     print_lines(_schedules(searched.witness), "    ")
 
 
@@ -73,25 +81,27 @@ def _schedules(found: Witness) -> list[str]:
     lines = []
     for name, schedule in (("first", found.first), ("second", found.second)):
         lines.append(f"{name}:")
-        lines += [f"  {n}. {tick}" for n, tick in enumerate(schedule.ticks, start=1)]
-    for one in found.differences:
+        lines += [f"  {number}. {tick}" for number, tick in enumerate(schedule.ticks, start=1)]
+    for difference in found.differences:
         first, second = (
             ", ".join(row_text("", row) for row in rows) or "nothing"
-            for rows in (one.first, one.second)
+            for rows in (difference.first, difference.second)
         )
-        lines.append(f"{one.collection} at {one.node}: first has {first}; second has {second}")
+        lines.append(
+            f"{difference.collection} at {difference.node}: first has {first}; second has {second}"
+        )
     return lines
 
 
-def _data(one: Backed) -> dict[str, object]:
-    searched = one.searched
+def _data(evidence: Backed) -> dict[str, object]:
+    searched = evidence.searched
     data: dict[str, object] = {
-        "point": one.point,
-        "collections": list(one.collections),
+        "point": evidence.point,
+        "collections": list(evidence.collections),
         "states": searched.states,
         "bounds": searched.bounds,
         "complete": searched.complete,
-        "refuted": one.contradicts,
+        "refuted": evidence.contradicts,
         "witness": None,
     }
     if searched.witness is not None:
@@ -101,12 +111,12 @@ def _data(one: Backed) -> dict[str, object]:
             "second": [str(tick) for tick in found.second.ticks],
             "differences": [
                 {
-                    "node": each.node,
-                    "collection": each.collection,
-                    "first": [repr(row) for row in each.first],
-                    "second": [repr(row) for row in each.second],
+                    "node": difference.node,
+                    "collection": difference.collection,
+                    "first": [repr(row) for row in difference.first],
+                    "second": [repr(row) for row in difference.second],
                 }
-                for each in found.differences
+                for difference in found.differences
             ],
         }
     return data

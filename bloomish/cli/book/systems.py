@@ -99,7 +99,10 @@ def systems() -> list[System]:
     lines = read_text(book / "order.txt").splitlines()
     taught = [name for line in lines for name in line.partition("#")[0].split()]
     places = {name: place for place, name in enumerate(taught)}
-    return sorted(found, key=lambda one: (one.chapter, places.get(one.name, len(places)), one.name))
+    return sorted(
+        found,
+        key=lambda system: (system.chapter, places.get(system.name, len(places)), system.name),
+    )
 
 
 def find_system(name: str) -> System:
@@ -108,7 +111,11 @@ def find_system(name: str) -> System:
     if name in known:
         return known[name]
     words = name.lower()
-    near = [one for one, system in known.items() if words in f"{one} {system.claim}".lower()]
+    near = [
+        system_name
+        for system_name, system in known.items()
+        if words in f"{system_name} {system.claim}".lower()
+    ]
     near = near[:5] or difflib.get_close_matches(name, known, 3, cutoff=0.5)
     meant = f"did you mean {' or '.join(near)}? " if near else ""
     raise BloomishError(

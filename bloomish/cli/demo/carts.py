@@ -70,16 +70,16 @@ class Outcome:
 
     def differing(self, what: str) -> list[str]:
         """Return the sessions whose `carts` or `receipts` differ between replicas."""
-        held: list[Holdings] = [getattr(one, what) for one in self.replicas.values()]
+        held: list[Holdings] = [getattr(replica, what) for replica in self.replicas.values()]
         return [
             session
             for session in sorted(self.sessions(what))
-            if any(one.get(session) != held[0].get(session) for one in held)
+            if any(carts.get(session) != held[0].get(session) for carts in held)
         ]
 
     def sessions(self, what: str) -> set[str]:
         """Return the sessions with `carts` or `receipts` at any replica."""
-        return {session for one in self.replicas.values() for session in getattr(one, what)}
+        return {session for replica in self.replicas.values() for session in getattr(replica, what)}
 
     @property
     def agrees(self) -> bool:
@@ -115,7 +115,9 @@ async def run_cart(
             for name in (*SHOPPERS, *REPLICAS)
         }
         watches = {name: await nodes[name].watch("receipt") for name in REPLICAS}
-        await asyncio.gather(*(replay(nodes[one], mine, progress) for one, mine in actions.items()))
+        await asyncio.gather(
+            *(replay(nodes[replica], mine, progress) for replica, mine in actions.items())
+        )
         printed = await at_rest(nodes, watches)
         for status in (await cluster.status()).values():
             outcome.sent += status["counters"]["rows_out"]
@@ -129,8 +131,8 @@ async def replay(
     device: RemoteNode, actions: Sequence[Action], progress: Callable[[int], None]
 ) -> None:
     """Send the actions of one device in their order, several at a time."""
-    for collection, some in groupby(actions, key=lambda action: action[0]):
-        rows = [row for _, row in some]
+    for collection, grouped_actions in groupby(actions, key=lambda action: action[0]):
+        rows = [row for _, row in grouped_actions]
         for start in range(0, len(rows), BATCH):
             batch = rows[start : start + BATCH]
             await device.insert(collection, batch)
@@ -173,4 +175,7 @@ def holdings(rows: Sequence[tuple[Any, ...]]) -> Holdings:
                     cart[item] += change
         else:
             cart[rest[0]] += rest[1]
-    return {s: {i: n for i, n in sorted(c.items()) if n} for s, c in sorted(held.items())}
+    return {
+        session: {i: count for i, count in sorted(counts.items()) if count}
+        for session, counts in sorted(held.items())
+    }

@@ -41,8 +41,8 @@ class _Play:
         )
         async with launching as cluster, AsyncExitStack() as stack:
             yield {
-                one: await stack.enter_async_context(cluster.connect(one))
-                for one in cluster.members
+                member: await stack.enter_async_context(cluster.connect(member))
+                for member in cluster.members
             }
 
     async def _until(
@@ -52,7 +52,11 @@ class _Play:
         time = asyncio.get_running_loop().time
         end = time() + PATIENCE
         while True:
-            found = {n: await node.contents(name) for n, node in nodes.items() if role in n}
+            found = {
+                node_name: await node.contents(name)
+                for node_name, node in nodes.items()
+                if role in node_name
+            }
             if is_done(found):
                 return found
             if time() > end:
@@ -68,13 +72,15 @@ class _Play:
         self._say("A. A lattice needs no coordination. Three devices fill one cart at once.\n")
         items = ("milk", "tea", "rice")
         async with self._running("cart:lattice", False) as nodes:
-            rows = {f"shopper-{n}": ("ann", n, item, 1) for n, item in enumerate(items)}
+            rows = {
+                f"shopper-{number}": ("ann", number, item, 1) for number, item in enumerate(items)
+            }
             await _at_once(nodes, "do", rows)
             carts = await self._until(
                 nodes,
                 "replica",
                 "cart",
-                lambda found: all(len(_items(one)) == 3 for one in found.values()),
+                lambda found: all(len(_items(node_rows)) == 3 for node_rows in found.values()),
             )
         for replica, cart in carts.items():
             self.scenes.carts[replica] = _items(cart)
@@ -102,8 +108,8 @@ class _Play:
         )
         async with self._running("bank", True) as nodes:
             rows = {
-                f"teller-{n}": (n + 1, "bank-0", "alice", "bank-1", payee, 70)
-                for n, payee in enumerate(("bob", "carol"))
+                f"teller-{number}": (number + 1, "bank-0", "alice", "bank-1", payee, 70)
+                for number, payee in enumerate(("bob", "carol"))
             }
             await _at_once(nodes, "transfer", rows)
             await self._until(nodes, "teller", "short", lambda found: any(found.values()))

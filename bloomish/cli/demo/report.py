@@ -55,8 +55,8 @@ def replicas(outcome: Outcome) -> str:
 
 def _units(outcome: Outcome, what: str, session: str, differ: bool) -> str:
     counts = "".join(
-        f"{sum(getattr(one, what).get(session, {}).values()):>{WIDTH}}"
-        for one in outcome.replicas.values()
+        f"{sum(getattr(replica, what).get(session, {}).values()):>{WIDTH}}"
+        for replica in outcome.replicas.values()
     )
     colour = "red" if differ else "green"
     return f"[{colour}]{counts}[/{colour}]"
@@ -85,9 +85,9 @@ def _examples(outcome: Outcome, what: str) -> list[str]:
     """Return a few items whose quantities differ between the replicas."""
     examples = []
     for session in outcome.differing(what):
-        held = [getattr(one, what).get(session, {}) for one in outcome.replicas.values()]
+        held = [getattr(replica, what).get(session, {}) for replica in outcome.replicas.values()]
         for item in sorted(set().union(*held)):
-            quantities = [one.get(item, 0) for one in held]
+            quantities = [carts.get(item, 0) for carts in held]
             if len(set(quantities)) > 1:
                 examples.append(f"{session} {item} {'/'.join(map(str, quantities))}")
     return examples[:EXAMPLES]
@@ -96,8 +96,8 @@ def _examples(outcome: Outcome, what: str) -> list[str]:
 def verdict(checked: Report) -> str:
     """Name the rules to blame."""
     lines = [_title(2, f"Why: bloomish check {DESTRUCTIVE.target}")]
-    for one in checked.verdicts:
-        lines.append(f"{one.collection}  [red]{one.word}[/red]")
+    for checked_verdict in checked.verdicts:
+        lines.append(f"{checked_verdict.collection}  [red]{checked_verdict.word}[/red]")
     for point in checked.points:
         place = f"{PurePath(point.span.file).name}:{point.span.line}"
         lines.append(f"  {place:12} {point.kind}: {_escaped(point.why)}")
@@ -127,13 +127,13 @@ def insertion(plan: Plan) -> str:
     lines = [
         _title(3, f"The same program, coordinated: bloomish run {COORDINATED.target} --coordinate")
     ]
-    for one in plan.insertions:
+    for inserted in plan.insertions:
         costs = (
-            f"{one.price.messages:g} messages per action, fewer if actions share a batch; "
-            f"{one.price.round_trips:g} round trips"
+            f"{inserted.price.messages:g} messages per action, fewer if actions share a batch; "
+            f"{inserted.price.round_trips:g} round trips"
         )
-        lines.append(f"{one.mechanism} at {one.role}: {_escaped(one.what)}")
-        for head, text in (("costs", costs), ("stops", one.price.stops)):
+        lines.append(f"{inserted.mechanism} at {inserted.role}: {_escaped(inserted.what)}")
+        for head, text in (("costs", costs), ("stops", inserted.price.stops)):
             lines += wrap(
                 _escaped(text), 80, initial_indent=f"  {head}  ", subsequent_indent=" " * 9
             )
@@ -156,9 +156,9 @@ def price(outcomes: Sequence[Outcome]) -> str:
     """Compare the messages of the runs.  A run is too short to say how fast a cart is."""
     head = f"{'':30}{'messages per action':>21}   replicas"
     lines = [_title(5, "The price"), head]
-    for one in outcomes:
-        word = "[green]agree[/green]" if one.agrees else "[red]disagree[/red]"
-        lines.append(f"{one.cart.name:30}{one.sent / one.actions:>21.1f}   {word}")
+    for outcome in outcomes:
+        word = "[green]agree[/green]" if outcome.agrees else "[red]disagree[/red]"
+        lines.append(f"{outcome.cart.name:30}{outcome.sent / outcome.actions:>21.1f}   {word}")
     lines += ["", "`python -m benchmarks coordination` measures how fast they are."]
     return "\n".join(lines)
 
@@ -168,10 +168,15 @@ def as_data(story: Story) -> dict[str, Any]:
     return {
         "actions": story.actions,
         "evaluator": story.evaluator,
-        "runs": [_run(one) for one in story.outcomes],
+        "runs": [_run(outcome) for outcome in story.outcomes],
         "points": [
-            {"rule": one.rule, "kind": one.kind, "file": one.span.file, "line": one.span.line}
-            for one in story.checked.points
+            {
+                "rule": point.rule,
+                "kind": point.kind,
+                "file": point.span.file,
+                "line": point.span.line,
+            }
+            for point in story.checked.points
         ],
         "witness": [
             [str(tick) for tick in schedule.ticks]
@@ -179,14 +184,14 @@ def as_data(story: Story) -> dict[str, Any]:
         ],
         "insertions": [
             {
-                "mechanism": one.mechanism,
-                "role": one.role,
-                "rules": list(one.rules),
-                "messages": one.price.messages,
-                "round_trips": one.price.round_trips,
-                "stops": one.price.stops,
+                "mechanism": inserted.mechanism,
+                "role": inserted.role,
+                "rules": list(inserted.rules),
+                "messages": inserted.price.messages,
+                "round_trips": inserted.price.round_trips,
+                "stops": inserted.price.stops,
             }
-            for one in story.plan.insertions
+            for inserted in story.plan.insertions
         ],
     }
 
@@ -201,8 +206,8 @@ def _run(outcome: Outcome) -> dict[str, Any]:
         "carts_differ": outcome.differing("carts"),
         "receipts_differ": outcome.differing("receipts"),
         "replicas": {
-            name: {"carts": one.carts, "receipts": one.receipts}
-            for name, one in outcome.replicas.items()
+            name: {"carts": replica.carts, "receipts": replica.receipts}
+            for name, replica in outcome.replicas.items()
         },
     }
 

@@ -61,9 +61,9 @@ class _Play:
         except NodeUnavailable:
             answer = NO_ANSWER
         text = f"{name}({', '.join(map(repr, values))})".replace("'", '"')
-        one = Exchange(replica, text, answer, (time() - started) * 1000)
-        self.story.calls.append(one)
-        self.say(f"  {replica}  {text:<34}{answer:<19}{one.milliseconds:>7,.0f} ms")
+        exchange = Exchange(replica, text, answer, (time() - started) * 1000)
+        self.story.calls.append(exchange)
+        self.say(f"  {replica}  {text:<34}{answer:<19}{exchange.milliseconds:>7,.0f} ms")
         return answer
 
     def expect(self, holds: bool, what: str) -> None:

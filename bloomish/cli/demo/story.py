@@ -25,8 +25,8 @@ class Story:
     def contradictions(self) -> list[str]:
         """Carts and receipts on which replicas differ, although the analysis rules it out."""
         return [
-            f"{one.cart.name}: {what} of {', '.join(one.differing(what))}"
-            for one in self.outcomes
+            f"{outcome.cart.name}: {what} of {', '.join(outcome.differing(what))}"
+            for outcome in self.outcomes
             for what in ("carts", "receipts")
-            if one.cart.must_agree and one.differing(what)
+            if outcome.cart.must_agree and outcome.differing(what)
         ]

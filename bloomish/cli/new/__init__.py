@@ -58,9 +58,10 @@ def _files(name: str) -> dict[str, bytes]:
 
 def _is_unfinished(folder: Path, files: Mapping[str, bytes]) -> bool:
     """Return whether a folder has only some of these files, as an interrupted command leaves it."""
-    there = [one for one in folder.iterdir() if not one.name.startswith(DRAFT)]
+    there = [path for path in folder.iterdir() if not path.name.startswith(DRAFT)]
     return len(there) < len(files) and all(
-        one.name in files and one.is_file() and one.read_bytes() == files[one.name] for one in there
+        path.name in files and path.is_file() and path.read_bytes() == files[path.name]
+        for path in there
     )
 
 
