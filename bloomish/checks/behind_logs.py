@@ -66,7 +66,7 @@ class BehindLog:
 @once_per_program
 def behind_logs(program: ir.Program) -> Mapping[str, BehindLog]:
     """Map the path of each inserted log that has snapshots to its `BehindLog`."""
-    names = {one.name for one in program.collections}
+    names = {collection.name for collection in program.collections}
     modules = {guard.scope for guard in program.guards if f"{guard.scope}.installed" in names}
     views = tuple(path + ORDERED for path in modules)
     reading = (rule for rule in program.rules if rule.head.startswith(views))
@@ -80,7 +80,11 @@ def behind_logs(program: ir.Program) -> Mapping[str, BehindLog]:
 
 def without_own_snapshots(program: ir.Program) -> ir.Program:
     """Return a program whose snapshots leave out the tables that depend on their node."""
-    copied = {(path, one) for path, log in behind_logs(program).items() for one in log.copied}
+    copied = {
+        (path, copied_name)
+        for path, log in behind_logs(program).items()
+        for copied_name in log.copied
+    }
 
     def copies(rule: ir.Rule) -> bool:
         read = {atom.collection for atom in atoms_of(rule)}
@@ -100,7 +104,7 @@ class _Flow:
 
     def __init__(self, program: ir.Program, paths: Iterable[str]) -> None:
         self._program = program
-        self._declared = {one.name: one for one in program.collections}
+        self._declared = {collection.name: collection for collection in program.collections}
         self._protocols = tuple({f"{guard.scope}." for guard in program.guards if guard.scope})
         self._logs = tuple(f"{path}." for path in paths)
         self._rules = [
@@ -131,9 +135,16 @@ class _Flow:
         ]
         restored = {rule.head for rule in self._readers[f"{path}.installed"]}
         forwarded = {name for name in tables if self._is_forwarded(name)}
-        own = [t for t in tables if t not in restored or (self._causes[t] and t not in forwarded)]
+        own = [
+            table
+            for table in tables
+            if table not in restored or (self._causes[table] and table not in forwarded)
+        ]
         listed = (
-            row for f in program.facts if f.collection == f"{path}.{UNPROVED}" for row in f.rows
+            row
+            for facts in program.facts
+            if facts.collection == f"{path}.{UNPROVED}"
+            for row in facts.rows
         )
         unproved = {*forwarded, *(name for (name,) in listed)}
         return BehindLog(
@@ -181,8 +192,14 @@ class _Flow:
     def _answers(self, path: str, views: Iterable[ir.Rule]) -> Iterator[str]:
         """Yield the events that follow from a replica's own commands.  `views` read the log."""
         boxes = [f"{path}.{name}" for name in BOXES]
-        submitted = {text for r in self._program.rules if r.head in boxes for text in _texts(r)}
-        own = (r.head for r in views if self._causes[r.head] or submitted.intersection(_texts(r)))
+        submitted = {
+            text for rule in self._program.rules if rule.head in boxes for text in _texts(rule)
+        }
+        own = (
+            rule.head
+            for rule in views
+            if self._causes[rule.head] or submitted.intersection(_texts(rule))
+        )
         events = self._reached(own) & ephemeral_collections(self._program)
         yield from (name for name in events if self._declared[name].kind == "output")
         sends = self._reading(events, lambda rule: rule.op == "<~")
@@ -195,9 +212,9 @@ class _Flow:
         addresses = self._address_columns()
         starts = {
             name
-            for name, one in self._declared.items()
+            for name, collection in self._declared.items()
             if not name.startswith(self._logs)
-            and (one.kind in SOURCES or (one.kind == "table" and addresses[name]))
+            and (collection.kind in SOURCES or (collection.kind == "table" and addresses[name]))
         }
         starts.update(
             rule.head
@@ -241,7 +258,11 @@ class _Flow:
 
 def _texts(rule: ir.Rule) -> set[str]:
     """Return the string constants of a rule.  One of them is the label of the rule's command."""
-    return {x.value for x in walk(rule) if isinstance(x, ir.Const) and isinstance(x.value, str)}
+    return {
+        expr.value
+        for expr in walk(rule)
+        if isinstance(expr, ir.Const) and isinstance(expr.value, str)
+    }
 
 
 def _read_addresses(rule: ir.Rule, addresses: Mapping[str, set[int]]) -> list[ir.Expr]:

@@ -31,27 +31,43 @@ def tied_to_calls(program: ir.Program, service: ir.Service) -> ir.Program:
 
     A scratch that depends on the caller gets a copy of its rules for each operation that reads it.
     """
-    if all(one.name != CALLER.name for one in program.collections):
+    if all(collection.name != CALLER.name for collection in program.collections):
         return program
-    collections = {one.name: one for one in program.collections if one.name != CALLER.name}
-    names = [one.name for one in service.operations]
-    direct = {n: one for one in names for n in (one, *(part(one, p) for p in (ID, REFUSE, ANSWER)))}
+    collections = {
+        collection.name: collection
+        for collection in program.collections
+        if collection.name != CALLER.name
+    }
+    names = [operation.name for operation in service.operations]
+    direct = {
+        collection_name: name
+        for name in names
+        for collection_name in (name, *(part(name, suffix) for suffix in (ID, REFUSE, ANSWER)))
+    }
     of_calls = callers(program, service)
     personal = _personal(program, {*direct, *of_calls})
     readers: dict[str, set[str]] = {name: set(of_calls.get(name, ())) for name in collections}
 
     def operations(rule: ir.Rule) -> set[str]:
-        read = [one.collection for one in atoms_of(rule)]
+        read = [atom.collection for atom in atoms_of(rule)]
         named = {direct[name] for name in (rule.head, *read) if name in direct}
-        return named or {one for n in read for one in of_calls.get(n, ())} or readers[rule.head]
+        return (
+            named
+            or {
+                operation_name
+                for read_name in read
+                for operation_name in of_calls.get(read_name, ())
+            }
+            or readers[rule.head]
+        )
 
     for _ in personal:  # each round goes one scratch further down
         for rule in program.rules:
-            for name in personal.intersection(one.collection for one in atoms_of(rule)):
+            for name in personal.intersection(atom.collection for atom in atoms_of(rule)):
                 readers.setdefault(name, set()).update(operations(rule))
 
     def tied(rule: ir.Rule) -> Iterator[ir.Rule]:
-        read = {one.collection for one in atoms_of(rule)}
+        read = {atom.collection for atom in atoms_of(rule)}
         if personal.isdisjoint({rule.head, *read}):
             yield rule
             return
@@ -59,7 +75,7 @@ def tied_to_calls(program: ir.Program, service: ir.Service) -> ir.Program:
             what = f"`{rule.head}` describes the state, so it cannot depend on `caller()`"
             fix = "store the caller in a column, or test it in a `refuse` rule"
             raise ProgramError(rule.span, what, fix, code="SRV18")
-        body = tuple(one for one in rule.body if one != READS_CALLER)
+        body = tuple(literal for literal in rule.body if literal != READS_CALLER)
         owners = sorted(operations(rule))
         if not direct.keys().isdisjoint({rule.head, *read}) or (
             not owners and rule.head not in personal
@@ -77,11 +93,17 @@ def tied_to_calls(program: ir.Program, service: ir.Service) -> ir.Program:
 
 def _personal(program: ir.Program, of_calls: set[str]) -> set[str]:
     """Return the caller's input, and the scratches that depend on it but on no operation."""
-    scratches = {one.name for one in program.collections if one.kind == "scratch"}
+    scratches = {
+        collection.name for collection in program.collections if collection.kind == "scratch"
+    }
     scratches = {name for name in scratches - of_calls if "." not in name}
     found = [CALLER.name]
     for name in found:
-        reading = (r for r in program.rules if any(a.collection == name for a in atoms_of(r)))
+        reading = (
+            rule
+            for rule in program.rules
+            if any(atom.collection == name for atom in atoms_of(rule))
+        )
         found += sorted({rule.head for rule in reading}.intersection(scratches).difference(found))
     return set(found)
 
@@ -103,18 +125,18 @@ def with_caller_parameters(program: ir.Program) -> ir.Program:
 def _with_parameter(program: ir.Program, operation: ir.Operation, span: ir.Span) -> ir.Program:
     assert program.service is not None
     name = operation.name
-    (declared,) = (one for one in program.collections if one.name == name)
+    (declared,) = (collection for collection in program.collections if collection.name == name)
     column = CALLERS.columns[0]
-    while any(one.name == column.name for one in declared.columns):
+    while any(other.name == column.name for other in declared.columns):
         column = replace(column, name=f"{column.name}_")
 
     def widened(rule: ir.Rule) -> ir.Rule:
         last = CALLER if CALLER in walk(rule) else ir.Wild()
         body = (
-            replace(one, args=(*one.args, last))
-            if isinstance(one, ir.Atom) and one.collection == name
-            else one
-            for one in rule.body
+            replace(literal, args=(*literal.args, last))
+            if isinstance(literal, ir.Atom) and literal.collection == name
+            else literal
+            for literal in rule.body
         )
         return replace(rule, body=tuple(body))
 
@@ -122,12 +144,16 @@ def _with_parameter(program: ir.Program, operation: ir.Operation, span: ir.Span)
     reason = (ir.Const(NO_CALLER),)
     refusal = ir.Rule(f"{name}.caller", part(name, REFUSE), reason, "<=", (nobody,), "caller", span)
     changed = replace(operation, rules=(refusal.name, *operation.rules), has_caller=True)
-    operations = tuple(changed if one.name == name else one for one in program.service.operations)
+    operations = tuple(
+        changed if other.name == name else other for other in program.service.operations
+    )
     return replace(
         program,
         collections=tuple(
-            replace(one, columns=(*one.columns, column)) if one is declared else one
-            for one in program.collections
+            replace(collection, columns=(*collection.columns, column))
+            if collection is declared
+            else collection
+            for collection in program.collections
         ),
         rules=(refusal, *map(widened, program.rules)),
         service=replace(program.service, operations=operations),

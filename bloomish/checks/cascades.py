@@ -48,7 +48,9 @@ def with_cascades(program: ir.Program, cascades: Sequence[Cascade]) -> ir.Progra
     for operation in service.service.operations:
         added = _Drops(service, operation.name, collections).rules_for(cascades)
         rules += added
-        operations.append(replace(operation, rules=(*operation.rules, *(r.name for r in added))))
+        operations.append(
+            replace(operation, rules=(*operation.rules, *(rule.name for rule in added)))
+        )
     return replace(
         program,
         collections=tuple(collections.values()),
@@ -84,7 +86,7 @@ class _Drops:
 
     def rules_for(self, cascades: Sequence[Cascade]) -> list[ir.Rule]:
         """Return the rules that follow the cascades from the operation's own drops."""
-        targets = dict.fromkeys(one.target for one in cascades)
+        targets = dict.fromkeys(cascade.target for cascade in cascades)
         losing = [table for table in targets if self._writes(table, drops=True)]
         for table in losing:
             for cascade in cascades:
@@ -172,7 +174,9 @@ class _Drops:
             name += "_"
         columns = self._collections[table].columns[:size]
         merges = any(isinstance(column.type, ir.Lattice) for column in columns)
-        own = tuple(ir.Column(one.name, one.type, one.key and merges) for one in columns)
+        own = tuple(
+            ir.Column(column.name, column.type, column.key and merges) for column in columns
+        )
         self._collections[name] = ir.Collection(name, "scratch", own, span=span)
         return name
 
@@ -186,7 +190,9 @@ class _Drops:
     ) -> None:
         """Add a rule.  Like every rule of an operation, it reads the call."""
         operation = self._operation
-        if not any(isinstance(one, ir.Atom) and one.collection == operation for one in body):
+        if not any(
+            isinstance(literal, ir.Atom) and literal.collection == operation for literal in body
+        ):
             call = tuple(ir.Wild() for _ in self._collections[operation].columns)
             body = (ir.Atom(operation, call), *body)
         name = f"{operation}.{ORIGIN}_{len(self._rules) + 1}"

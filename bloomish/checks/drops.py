@@ -40,7 +40,7 @@ def _without_fetch(service: Written, rule: ir.Rule) -> ir.Rule | None:
         if is_positive(literal) and (literal.collection, literal.args) == (rule.head, rule.args):
             keys = replace(rule, args=key, body=rule.body[:place] + rule.body[place + 1 :])
             others = set(walk(keys))
-            fetched = {one for one in rest if isinstance(one, ir.Var) and one not in others}
+            fetched = {arg for arg in rest if isinstance(arg, ir.Var) and arg not in others}
             if len(fetched) == len(rest):
                 return keys
     return None
@@ -52,7 +52,7 @@ def derives_keys(program: ir.Program, rule: ir.Rule) -> bool:
     If it is not well formed, the drop needs its table: to bind a variable, or to filter out values
     that the key cannot have.
     """
-    table = next(one for one in program.collections if one.name == rule.head)
+    table = next(collection for collection in program.collections if collection.name == rule.head)
     keys = ir.Collection("", "scratch", table.columns[: len(rule.args)])
     rule = replace(rule, head=keys.name, op="<=")
     checker = RuleChecker(replace(program, collections=(*program.collections, keys)))

@@ -37,9 +37,9 @@ _Row = Sequence[_Moved | None]
 def endless_rules(program: ir.Program) -> tuple[ir.Rule, ...]:
     """Return the rules that never stop once they derive a row, and so make the tick fail."""
     sets = {
-        one.name
-        for one in program.collections
-        if not any(isinstance(column.type, ir.Lattice) for column in one.columns)
+        collection.name
+        for collection in program.collections
+        if not any(isinstance(column.type, ir.Lattice) for column in collection.columns)
     }
     rules = [
         rule
@@ -98,19 +98,21 @@ def _goes_round(first: ir.Rule, copies: Mapping[str, Sequence[ir.Rule]]) -> bool
             row = [_value(arg, values) for arg in rule.args]
             yield rule.head == start.collection and any(_steps(row))
             if rule.head not in seen:
-                pending += [(one, row, seen | {rule.head}) for one in copies.get(rule.head, ())]
+                pending += [(copy, row, seen | {rule.head}) for copy in copies.get(rule.head, ())]
 
     return any(islice(paths(), _PATHS))
 
 
 def _repeats(rule: ir.Rule) -> bool:
     """Return whether each row that a rule derives matches its body again, giving a new row."""
-    atoms = [one for one in rule.body if is_positive(one) and one.collection == rule.head]
+    atoms = [
+        literal for literal in rule.body if is_positive(literal) and literal.collection == rule.head
+    ]
     if len(atoms) != 1 or atoms[0].at is not None:
         return False
     (atom,) = atoms
     values = _bound(atom, [_Moved(place, 0) for place in range(len(atom.args))])
-    others = [one for one in rule.body if one is not atom]
+    others = [literal for literal in rule.body if literal is not atom]
     for literal in list(others):
         pair = assigned(literal, values.keys())
         if pair is not None and (value := _value(pair[1], values)) is not None:

@@ -35,7 +35,7 @@ def ephemeral_collections(program: ir.Program | Schema) -> frozenset[str]:
 
 @once_per_program
 def _ephemeral(program: ir.Program) -> frozenset[str]:
-    kinds = {c.name: c.kind for c in program.collections}
+    kinds = {collection.name: collection.kind for collection in program.collections}
     ephemeral = {name for name, kind in kinds.items() if kind in SOURCES}
     readers: dict[str, list[ir.Rule]] = {}
     work = list(ephemeral)
@@ -70,7 +70,9 @@ def is_ephemeral(
 def output_views(program: ir.Program | Schema) -> frozenset[str]:
     """Return the outputs that are views: derived from state alone.  All others hand over events."""
     schema = schema_of(program)
-    outputs = frozenset(c.name for c in schema.program.collections if c.kind == "output")
+    outputs = frozenset(
+        collection.name for collection in schema.program.collections if collection.kind == "output"
+    )
     return outputs - ephemeral_collections(schema)
 
 
@@ -81,7 +83,11 @@ def has_standing_sends(program: ir.Program) -> bool:
     Durable channels do not need this: they repeat each message until it is acknowledged.
     """
     ephemeral = ephemeral_collections(program)
-    durable = {c.name for c in program.collections if c.kind == "channel" and c.durable}
+    durable = {
+        collection.name
+        for collection in program.collections
+        if collection.kind == "channel" and collection.durable
+    }
     return any(
         rule.op == "<~" and rule.head not in durable and not is_ephemeral(program, rule, ephemeral)
         for rule in program.rules
@@ -94,7 +100,7 @@ def works_in_steps(program: ir.Program) -> bool:
     A crash between the two ticks would lose it.  So a node commits such ticks together.  Protocols
     repeat their own steps after a crash, and do not count.
     """
-    kinds = {c.name: c.kind for c in program.collections}
+    kinds = {collection.name: collection.kind for collection in program.collections}
     protocols = tuple(f"{guard.scope}." if guard.scope else "" for guard in program.guards)
     return any(
         rule.op == "<+" and kinds[rule.head] == "scratch" and not rule.name.startswith(protocols)
@@ -107,7 +113,7 @@ def command_steps(program: ir.Program) -> list[str]:
 
     A node goes on until they are empty, so that it never commits half of a command.
     """
-    names = {c.name for c in program.collections}
+    names = {collection.name for collection in program.collections}
     scopes = sorted({guard.scope for guard in program.guards})
     pairs = [(f"{scope}.deliver", f"{scope}.changing") for scope in scopes]
     return [name for pair in pairs if names.issuperset(pair) for name in pair]

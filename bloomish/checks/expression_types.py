@@ -119,8 +119,8 @@ class ExpressionChecker:
             case ir.SetExpr(items):
                 return ir.Lattice("SetUnion", (self._common(items, variables),))
             case ir.MapExpr(pairs):
-                keys = self._common(tuple(k for k, _ in pairs), variables)
-                values = self._common(tuple(v for _, v in pairs), variables)
+                keys = self._common(tuple(key for key, _ in pairs), variables)
+                values = self._common(tuple(entry_value for _, entry_value in pairs), variables)
                 return ir.Lattice("MapUnion", (keys, values))
             case ir.Field():
                 return self._field(expr, variables)
@@ -143,25 +143,25 @@ class ExpressionChecker:
             for side in (left, right):
                 self.condition(side, variables, "`either`" if op == "or" else "`&`")
             return BOOL
-        one, two = self.expr(left, variables), self.expr(right, variables)
+        side_type, two = self.expr(left, variables), self.expr(right, variables)
         text = expr_text(ir.Binary(op, left, right))  # type: ignore[arg-type]
         if op in COMPARISONS:
-            if not (comparable(one, two) or self._literal_fits(left, one, right, two)):
+            if not (comparable(side_type, two) or self._literal_fits(left, side_type, right, two)):
                 fix = "compare values of the same type; convert in a function marked @function"
-                fix = _fix(one, two) or fix
-                for side, type_ in ((left, one), (right, two)):
+                fix = _fix(side_type, two) or fix
+                for side, type_ in ((left, side_type), (right, two)):
                     if isinstance(type_, ir.Lattice) and plain(type_) == type_:
                         fix = f"the number of its elements is `size({expr_text(side)})`"
                 raise Clash(
-                    "TYP04", f"`{text}` compares {type_text(one)} with {type_text(two)}", fix
+                    "TYP04", f"`{text}` compares {type_text(side_type)} with {type_text(two)}", fix
                 )
-            for side, type_ in ((left, two), (right, one)):
+            for side, type_ in ((left, two), (right, side_type)):
                 if op in ("==", "!=") and isinstance(side, ir.Const) and side.value is not None:
                     if (choices := choices_of(type_)) and side.value not in choices:
                         what = f"`{text}`: {type_text(type_)} has no value {expr_text(side)}"
                         fix = f"its values are {', '.join(map(value_text, choices))}"
                         raise Clash("TYP04", what, fix)
-            if op not in ("==", "!=") and _is_set(one) and _is_set(two):
+            if op not in ("==", "!=") and _is_set(side_type) and _is_set(two):
                 part, whole = (left, right) if op in ("<", "<=") else (right, left)
                 raise Clash(
                     "TYP04",
@@ -171,14 +171,14 @@ class ExpressionChecker:
                 )
             return BOOL
         if op == "|":
-            met = meet(one, two)
+            met = meet(side_type, two)
             if met is None or not (
-                isinstance(one, ir.Lattice) or isinstance(two, ir.Lattice) or met == ANY
+                isinstance(side_type, ir.Lattice) or isinstance(two, ir.Lattice) or met == ANY
             ):
                 raise Clash(
                     "LAT04",
                     f"`{text}`: `|` merges two values of one lattice, but these are "
-                    f"{type_text(one)} and {type_text(two)}",
+                    f"{type_text(side_type)} and {type_text(two)}",
                     "to join conditions write `either(x < y, x == 0)`",
                 )
             met = two if _has_plain_values(met) and isinstance(two, ir.Lattice) else met
@@ -186,39 +186,44 @@ class ExpressionChecker:
                 what = f"`{text}`: the values of these maps are no lattices, so they cannot merge"
                 raise Clash("LAT04", what, _STORE_THE_MAP)
             return met
-        one, two = plain(one), plain(two)
-        if ANY in (one, two):
+        side_type, two = plain(side_type), plain(two)
+        if ANY in (side_type, two):
             return FLOAT if op == "/" else ANY
-        if one in NUMBERS and two in NUMBERS:
-            if op == "div" and FLOAT in (one, two):
+        if side_type in NUMBERS and two in NUMBERS:
+            if op == "div" and FLOAT in (side_type, two):
                 raise Clash("TYP05", f"`{text}`: `div` is for ints", "write `/` or `//`")
-            if op == "/" or FLOAT in (one, two):
+            if op == "/" or FLOAT in (side_type, two):
                 return FLOAT
             return INT
-        if result := ARITHMETIC.get((type_text(one), op, type_text(two))):
+        if result := ARITHMETIC.get((type_text(side_type), op, type_text(two))):
             return ir.Plain(result)
         if op == "+":
-            for listed, other in ((one, two), (two, one)):
+            for listed, other in ((side_type, two), (two, side_type)):
                 if item_of(listed) and items_of(other) is not None:
                     return listed if set(items_of(other) or ()) <= {item_of(listed)} else ANY
-            if one in TEXTS and two in TEXTS:
+            if side_type in TEXTS and two in TEXTS:
                 return STR
-            if one == BYTES and two == BYTES:
+            if side_type == BYTES and two == BYTES:
                 return BYTES
-            if isinstance(one, ir.TupleOf) and isinstance(two, ir.TupleOf):
-                return ir.TupleOf(one.items + two.items)
-        fix = _fix(one, two) or "arithmetic takes numbers; `+` also joins two str, bytes or tuples"
-        if BOOL in (one, two):
+            if isinstance(side_type, ir.TupleOf) and isinstance(two, ir.TupleOf):
+                return ir.TupleOf(side_type.items + two.items)
+        fix = (
+            _fix(side_type, two)
+            or "arithmetic takes numbers; `+` also joins two str, bytes or tuples"
+        )
+        if BOOL in (side_type, two):
             fix = "a bool is not a number; count rows with `count()`"
-        elif isinstance(one, ir.Lattice) or isinstance(two, ir.Lattice):
+        elif isinstance(side_type, ir.Lattice) or isinstance(two, ir.Lattice):
             fix = "lattice values merge with `|`; the number of their elements is `size(x)`"
         raise Clash(
-            "TYP05", f"`{text}`: `{op}` does not work on {type_text(one)} and {type_text(two)}", fix
+            "TYP05",
+            f"`{text}`: `{op}` does not work on {type_text(side_type)} and {type_text(two)}",
+            fix,
         )
 
-    def _literal_fits(self, left: ir.Expr, one: ir.Type, right: ir.Expr, two: ir.Type) -> bool:
+    def _literal_fits(self, left: ir.Expr, first: ir.Type, right: ir.Expr, second: ir.Type) -> bool:
         """Return whether a constant is compared with a lattice value, as in `voters == {"a"}`."""
-        for expr, type_ in ((left, two), (right, one)):
+        for expr, type_ in ((left, second), (right, first)):
             if isinstance(type_, ir.Lattice) and self.misfit(expr, type_, {}) is None:
                 return True
         return False
@@ -237,17 +242,17 @@ class ExpressionChecker:
         if test != BOOL:
             what = f"`{expr_text(expr.test)}` is {type_text(test)}, but `when` takes a condition"
             raise Clash("TYP06", what, "compare it with something")
-        one, two = (self.expr(side, variables) for side in (expr.then, expr.otherwise))
-        if one == two:
-            return one
-        for type_, other in ((plain(one), expr.otherwise), (plain(two), expr.then)):
+        side_type, two = (self.expr(side, variables) for side in (expr.then, expr.otherwise))
+        if side_type == two:
+            return side_type
+        for type_, other in ((plain(side_type), expr.otherwise), (plain(two), expr.then)):
             is_none = other == ir.Const(None)
             if type_ != ANY and (is_none or self.misfit(other, type_, variables) is None):
-                if is_none or is_optional(one) or is_optional(two):
+                if is_none or is_optional(side_type) or is_optional(two):
                     has_lattice = any(isinstance(part, ir.Lattice) for part in leaves(type_))
                     return ANY if has_lattice else ir.Plain("Optional", type_)
                 return type_
-        return join(one, two)
+        return join(side_type, two)
 
     def _call(
         self, name: str, args: tuple[ir.Expr, ...], variables: Mapping[str, ir.Type]
@@ -511,7 +516,7 @@ def _check_template(template: ir.Expr, values: int) -> None:
     if not isinstance(template, ir.Const):
         raise Clash("LAT03", f"the template `{expr_text(template)}` is not a constant", fix)
     try:
-        fields = [one for one in Formatter().parse(str(template.value)) if one[1] is not None]
+        fields = [piece for piece in Formatter().parse(str(template.value)) if piece[1] is not None]
     except ValueError as error:
         raise Clash("LAT03", f"the template {expr_text(template)}: {error}", fix) from None
     for place, (_, name, spec, _) in enumerate(fields):
@@ -521,8 +526,8 @@ def _check_template(template: ir.Expr, values: int) -> None:
             raise Clash("LAT03", what, fix)
 
 
-def _fix(one: ir.Type, two: ir.Type) -> str:
-    first, second = sorted(type_text(plain(type_)) for type_ in (one, two))
+def _fix(left: ir.Type, right: ir.Type) -> str:
+    first, second = sorted(type_text(plain(type_)) for type_ in (left, right))
     return _FIXES.get((first, second), "")
 
 

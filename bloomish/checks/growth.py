@@ -37,7 +37,7 @@ def growth(schema: Schema, typing: RuleChecker, groups: Iterable[Iterable[str]])
 
 def tolerated(program: ir.Program) -> dict[str, str]:
     """Return the recursive rules that load although they are not monotone, each with its reason."""
-    columns = (column for one in program.collections for column in one.columns)
+    columns = (column for collection in program.collections for column in collection.columns)
     if not any(isinstance(column.type, ir.Lattice) for column in columns):
         return {}
     if not any(rule.op == "<=" and mentions(rule, ir.Method) for rule in program.rules):
@@ -75,9 +75,9 @@ def _falling(
     still grow while the rule reads them.
     """
     lattices = frozenset(
-        c.name
-        for c in schema.program.collections
-        if any(isinstance(column.type, ir.Lattice) for column in c.columns)
+        collection.name
+        for collection in schema.program.collections
+        if any(isinstance(column.type, ir.Lattice) for column in collection.columns)
     )
     if not lattices:
         return
@@ -95,7 +95,9 @@ def _wrong(
     positions = lattice_positions(typing.schema, rule, growing)
     head = typing.schema.collections[rule.head].columns
     found = Monotonicity(typing, rule, positions, head, misreads_min)
-    return next((one.what for one in found.objections if one.doubt is Doubt.FALLS), "")
+    return next(
+        (objection.what for objection in found.objections if objection.doubt is Doubt.FALLS), ""
+    )
 
 
 def _read(rule: ir.Rule) -> frozenset[str]:

@@ -52,11 +52,11 @@ def impure_warnings(
     program: ir.Program, externals: Externals, rules: Iterable[ir.Rule]
 ) -> Iterator[Diagnostic]:
     """Yield a warning for each impure function that these rules call."""
-    called = {one.function for rule in rules for one in walk(rule) if isinstance(one, ir.Call)}
-    for one_1_ in program.functions:
-        if one_1_.name not in called:
+    called = {expr.function for rule in rules for expr in walk(rule) if isinstance(expr, ir.Call)}
+    for function in program.functions:
+        if function.name not in called:
             continue
-        name = one_1_.name
+        name = function.name
         found: dict[Source, ir.Span] = {}
         for source, place in impure_reads(externals.functions.get(name), set()):
             if not is_ignored("impure-function", place):
@@ -80,7 +80,7 @@ def impure_reads(function: Any, seen: set[object]) -> Iterator[tuple[Source, ir.
         return ir.Span(function.__code__.co_filename, node.lineno)
 
     names = Names.in_function(function, tree)
-    calls = {one: names.of(one.func) for one in ast.walk(tree) if isinstance(one, ast.Call)}
+    calls = {node: names.of(node.func) for node in ast.walk(tree) if isinstance(node, ast.Call)}
     is_seeded = any(name == "random.seed" and call.args for call, name in calls.items())
     for call, name in calls.items():
         if source := source_of_call(call, name, is_seeded):
@@ -137,7 +137,9 @@ class Names:
         for node in ast.walk(tree):
             if isinstance(node, (ast.Import, ast.ImportFrom)):
                 module = f"{node.module}." if isinstance(node, ast.ImportFrom) else ""
-                imported |= {one.asname or one.name: module + one.name for one in node.names}
+                imported |= {
+                    alias.asname or alias.name: module + alias.name for alias in node.names
+                }
         return Names(values, imported)
 
     def value(self, node: ast.expr) -> Any:
@@ -168,8 +170,10 @@ class _Sets:
     """Finds the expressions in a function that are obviously sets."""
 
     def __init__(self, tree: ast.AST) -> None:
-        parameters = (one for one in ast.walk(tree) if isinstance(one, ast.arg))
-        self._names = {one.arg for one in parameters if _last_name(one.annotation) in _SETS}
+        parameters = (node for node in ast.walk(tree) if isinstance(node, ast.arg))
+        self._names = {
+            parameter.arg for parameter in parameters if _last_name(parameter.annotation) in _SETS
+        }
         others: set[str] = set()
         for node in ast.walk(tree):
             match node:
@@ -201,7 +205,9 @@ class _Sets:
             case ast.ListComp(_, loops) | ast.GeneratorExp(_, loops):
                 yield from (loop.iter for loop in loops if self._is_set(loop.iter))
             case ast.For(ast.Name(item), items, body) if self._is_set(items):
-                if any(_keeps_order(one, item) for part in body for one in ast.walk(part)):
+                if any(
+                    _keeps_order(descendant, item) for part in body for descendant in ast.walk(part)
+                ):
                     yield node
         for child in ast.iter_child_nodes(node):
             yield from self.in_order(child)
@@ -210,5 +216,5 @@ class _Sets:
 def _keeps_order(node: ast.AST, item: str) -> bool:
     """Return whether a part of a loop appends to a list, or returns the item."""
     if isinstance(node, ast.Return):
-        return any(isinstance(one, ast.Name) and one.id == item for one in ast.walk(node))
+        return any(isinstance(inner, ast.Name) and inner.id == item for inner in ast.walk(node))
     return isinstance(node, ast.Call) and _last_name(node.func) == "append"

@@ -33,23 +33,23 @@ def checks_late(rule: ir.Rule, declared: Mapping[str, ir.Collection], own: Conta
             used += (arg for arg in literal.args if not isinstance(arg, ir.Var))
         else:
             used.append(literal)
-    for one in filter(is_positive, rule.body):
-        for cell, column in zip(one.args, declared[one.collection].columns, strict=True):
+    for atom in filter(is_positive, rule.body):
+        for cell, column in zip(atom.args, declared[atom.collection].columns, strict=True):
             sources.setdefault(cell, set()).add(column.type)
-    for one_1_ in rule.body:
-        if not isinstance(one_1_, ir.Each):
+    for literal in rule.body:
+        if not isinstance(literal, ir.Each):
             continue
-        source = one_1_.source
+        source = literal.source
         if not any(isinstance(type_, ir.Lattice) for type_ in sources.get(source, ())):
             return True
     for arg, column in zip(rule.args, declared[rule.head].columns, strict=True):
         inside = [*_within(column.type)]
-        if any(isinstance(one, ir.Lattice) and one.name in own for one in inside):
+        if any(isinstance(type_, ir.Lattice) and type_.name in own for type_ in inside):
             return True
         if not _fits_as_it_is(arg, column.type, sources):
             if any(map(item_of, inside)):
                 return True
-            if any(isinstance(one, ir.Lattice) for one in _types_in(arg, sources)):
+            if any(isinstance(type_, ir.Lattice) for type_ in _types_in(arg, sources)):
                 return True  # an empty `Max` is None, which a plain column or a tuple may refuse
             used.append(arg)
     read = (sources.get(ir.Var(name), ()) for node in used for name in variables_of(node))
@@ -91,7 +91,7 @@ def _fits_as_it_is(arg: ir.HeadArg | None, column: ir.Type, sources: _Sources) -
 
 def _tests_of(rule: ir.Rule) -> Iterator[ir.Expr]:
     """Yield the expressions that must be bools."""
-    yield from (one.test for one in rule.body if isinstance(one, ir.Condition))
+    yield from (literal.test for literal in rule.body if isinstance(literal, ir.Condition))
     for node in walk(rule):
         match node:
             case ir.Unary("not") | ir.Binary("and" | "or"):
@@ -105,5 +105,5 @@ def _is_bool(test: ir.Expr, sources: _Sources) -> bool:
         return _is_bool(test.then, sources) and _is_bool(test.otherwise, sources)
     types = sources.get(test, ())
     return not isinstance(test, ir.Var) or any(
-        plain(t) == BOOL and not is_optional(t) for t in types
+        plain(type_) == BOOL and not is_optional(type_) for type_ in types
     )

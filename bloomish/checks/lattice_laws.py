@@ -121,19 +121,19 @@ def _merge_laws(
         return broken("bottom", f"bottom is not neutral: {text}, not {a!r}", a)
 
     def commutative(a: Any, b: Any) -> Broken | None:
-        one, two = merge(a, b), merge(b, a)
-        if same(one, two):
+        first, second = merge(a, b), merge(b, a)
+        if same(first, second):
             return None
-        text = f"merge({a!r}, {b!r}) = {one!r}, but merge({b!r}, {a!r}) = {two!r}"
+        text = f"merge({a!r}, {b!r}) = {first!r}, but merge({b!r}, {a!r}) = {second!r}"
         return broken("commutative", f"merge is not commutative: {text}", a, b)
 
     def associative(a: Any, b: Any, c: Any) -> Broken | None:
-        one, two = merge(merge(a, b), c), merge(a, merge(b, c))
-        if same(one, two):
+        first, second = merge(merge(a, b), c), merge(a, merge(b, c))
+        if same(first, second):
             return None
         text = (
-            f"merge(merge({a!r}, {b!r}), {c!r}) = {one!r}, "
-            f"but merge({a!r}, merge({b!r}, {c!r})) = {two!r}"
+            f"merge(merge({a!r}, {b!r}), {c!r}) = {first!r}, "
+            f"but merge({a!r}, merge({b!r}, {c!r})) = {second!r}"
         )
         return broken("associative", f"merge is not associative: {text}", a, b, c)
 

@@ -19,12 +19,12 @@ from bloomish.lattices.structure import item_of
 def merged_items(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterable[Diagnostic]:
     """Return a warning for each of these rules that totals a list without its positions."""
     counters = program.service.counters if program.service else ()
-    adds = {part(one.name, ADD) for one in counters}
+    adds = {part(counter.name, ADD) for counter in counters}
     found: dict[tuple[str, int], Diagnostic] = {}
     for rule in rules:
         if total := "`add`" if rule.head in adds else _total(rule):
-            for each in _over_lists(program, rule):
-                found.setdefault((rule.span.file, rule.span.line), _warning(total, rule, each))
+            for range_ in _over_lists(program, rule):
+                found.setdefault((rule.span.file, rule.span.line), _warning(total, rule, range_))
     return found.values()
 
 
@@ -41,21 +41,21 @@ def _total(rule: ir.Rule) -> str:
 
 def _over_lists(program: ir.Program, total: ir.Rule) -> Iterator[ir.Each]:
     """Yield the `each` literals over lists without positions, in a rule and in its scratches."""
-    read = {one.collection for one in filter(is_positive, total.body)}
-    read &= {one.name for one in program.collections if one.kind == "scratch"}
+    read = {atom.collection for atom in filter(is_positive, total.body)}
+    read &= {collection.name for collection in program.collections if collection.kind == "scratch"}
     copying = (
         rule
         for rule in program.rules
         if rule.head in read and not any(isinstance(arg, ir.Aggregate) for arg in rule.args)
     )
     for rule in (total, *copying):
-        for each in rule.body:
-            if not isinstance(each, ir.Each):
+        for literal in rule.body:
+            if not isinstance(literal, ir.Each):
                 continue
-            if not (isinstance(each.source, ir.Method) and each.source.name == ENUMERATED):
+            if not (isinstance(literal.source, ir.Method) and literal.source.name == ENUMERATED):
                 checker = RuleChecker(program)
-                if item_of(plain(checker.expr(each.source, checker.rule(rule)))):
-                    yield each
+                if item_of(plain(checker.expr(literal.source, checker.rule(rule)))):
+                    yield literal
 
 
 def _warning(total: str, rule: ir.Rule, each: ir.Each) -> Diagnostic:

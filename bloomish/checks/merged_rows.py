@@ -19,15 +19,17 @@ from bloomish.ir.walk import variables_of
 def merged_rows(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterable[Diagnostic]:
     """Return a warning for each of these rules that adds up a scratch whose rule drops a column."""
     counters = program.service.counters if program.service else ()
-    adds = {part(one.name, ADD) for one in counters}
+    adds = {part(counter.name, ADD) for counter in counters}
     found: dict[tuple[str, int], Diagnostic] = {}
     for rule in rules:
-        sums = [a.value for a in rule.args if isinstance(a, ir.Aggregate) and a.name == "sum"]
+        sums = [
+            arg.value for arg in rule.args if isinstance(arg, ir.Aggregate) and arg.name == "sum"
+        ]
         values: list[ir.HeadArg] = [value for value in sums if value is not None]
         values += rule.args[-1:] if rule.head in adds and not sums else ()
-        for v in values:
-            for one_1_ in _merges(program, rule, v, set()):
-                merging, dropped = one_1_
+        for arg in values:
+            for merge in _merges(program, rule, arg, set()):
+                merging, dropped = merge
                 warning = Diagnostic(
                     "merged-rows",
                     rule.span,
@@ -45,7 +47,7 @@ def _merges(
     program: ir.Program, rule: ir.Rule, value: ir.HeadArg, seen: set[tuple[str, int]]
 ) -> Iterator[tuple[ir.Rule, str]]:
     """Yield the rules of scratches that merge rows on the way to a value, and what each drops."""
-    declared = {one.name: one for one in program.collections}
+    declared = {collection.name: collection for collection in program.collections}
     for atom in filter(is_positive, rule.body):
         for column, arg in enumerate(atom.args):
             is_source = variables_of(arg) & variables_of(value)
@@ -55,12 +57,14 @@ def _merges(
             if (atom.collection, column) in seen or "." in atom.collection:
                 continue
             seen.add((atom.collection, column))
-            for one in program.rules:
-                if one.head != atom.collection:
+            for maker in program.rules:
+                if maker.head != atom.collection:
                     continue
-                if not any(isinstance(arg, ir.Aggregate) for arg in one.args):
-                    yield from ((one, name) for name in _dropped(program, one, one.args[column]))
-                    yield from _merges(program, one, one.args[column], seen)
+                if not any(isinstance(arg, ir.Aggregate) for arg in maker.args):
+                    yield from (
+                        (maker, name) for name in _dropped(program, maker, maker.args[column])
+                    )
+                    yield from _merges(program, maker, maker.args[column], seen)
 
 
 def _dropped(program: ir.Program, rule: ir.Rule, value: ir.HeadArg) -> Iterator[str]:
@@ -68,13 +72,13 @@ def _dropped(program: ir.Program, rule: ir.Rule, value: ir.HeadArg) -> Iterator[
 
     Other atoms may only test that some row exists, so their columns do not count.
     """
-    declared = {one.name: one for one in program.collections}
+    declared = {collection.name: collection for collection in program.collections}
     atoms = [
         (atom, _identity(program, declared[atom.collection]))
         for atom in filter(is_positive, rule.body)
     ]
     kept = (arg.items if isinstance(arg, ir.TupleExpr) else (arg,) for arg in rule.args)
-    known = {one.name for items in kept for one in items if isinstance(one, ir.Var)}
+    known = {arg.name for items in kept for arg in items if isinstance(arg, ir.Var)}
     for atom, _ in atoms:
         if program.service and declared[atom.collection].kind == "input":  # a call is one row
             known |= variables_of(atom)
@@ -86,10 +90,10 @@ def _dropped(program: ir.Program, rule: ir.Rule, value: ir.HeadArg) -> Iterator[
         for atom, identity in atoms:
             if all(is_known(atom.args[place]) for place in identity):
                 known |= variables_of(atom)
-        for one_1_ in rule.body:
-            if not isinstance(one_1_, ir.Condition):
+        for literal in rule.body:
+            if not isinstance(literal, ir.Condition):
                 continue
-            test = one_1_.test
+            test = literal.test
             if isinstance(test, ir.Binary) and test.op == "==":
                 sides = (test.left, test.right), (test.right, test.left)
                 known |= {a.name for a, b in sides if isinstance(a, ir.Var) and is_known(b)}
@@ -108,7 +112,9 @@ def _identity(program: ir.Program, collection: ir.Collection) -> list[int]:
     columns = [*enumerate(collection.columns)][collection.kind == "channel" :]
     if program.service and collection.kind == "input":  # a call is one row
         return []
-    if program.service and collection.name in (one.name for one in program.service.counters):
+    if program.service and collection.name in (
+        counter.name for counter in program.service.counters
+    ):
         columns = columns[:-1]
-    plain = [place for place, one in columns if not isinstance(one.type, ir.Lattice)]
-    return [place for place, one in columns if one.key] or plain
+    plain = [place for place, column in columns if not isinstance(column.type, ir.Lattice)]
+    return [place for place, column in columns if column.key] or plain

@@ -28,20 +28,22 @@ def without_migrations(
     program: ir.Program, service: ir.Service, names: Sequence[str]
 ) -> tuple[ir.Program, ir.Service]:
     """Return a program without the named migrations, and a service that lists them."""
-    declared = {one.name: one for one in program.collections}
+    declared = {collection.name: collection for collection in program.collections}
     found = [_migration(program, service, declared[name], names) for name in names]
     if not found:
         return program, service
-    for place, one in enumerate(found):
-        _Check(declared, service, one, found[:place], found[place + 1 :]).run()
-    own = {name for one in found for name in _own_collections(program, service, one.name)}
-    rules = (r for r in program.rules if own.isdisjoint((r.head, *_read(r))))
+    for place, migration in enumerate(found):
+        _Check(declared, service, migration, found[:place], found[place + 1 :]).run()
+    own = {
+        name for migration in found for name in _own_collections(program, service, migration.name)
+    }
+    rules = (rule for rule in program.rules if own.isdisjoint((rule.head, *_read(rule))))
     for facts in program.facts:
         if facts.collection not in own:
             continue
         what = f"`{facts.collection}` belongs to a migration, so it cannot have facts"
         raise ProgramError(facts.span, what, "keep the facts in a `const`", code="SRV30")
-    collections = (one for one in program.collections if one.name not in own)
+    collections = (collection for collection in program.collections if collection.name not in own)
     program = replace(program, collections=tuple(collections), rules=tuple(rules))
     return program, replace(service, migrations=tuple(found))
 
@@ -52,12 +54,20 @@ def _read(rule: ir.Rule) -> list[str]:
 
 def _own_collections(program: ir.Program, service: ir.Service, name: str) -> list[str]:
     """Return the old tables of a migration, and the scratches that depend on them."""
-    scratches = {one.name for one in program.collections if one.kind == "scratch"}
-    owners = {one.name for one in service.operations} | {one.name for one in service.counters}
-    scratches = {one for one in scratches if one.partition(".")[0] not in owners}
-    own = [one.name for one in program.collections if one.name.partition(".")[0] == name]
-    for one in own:  # the list grows while it is read
-        heads = {rule.head for rule in program.rules if one in _read(rule)}
+    scratches = {
+        collection.name for collection in program.collections if collection.kind == "scratch"
+    }
+    owners = {operation.name for operation in service.operations} | {
+        counter.name for counter in service.counters
+    }
+    scratches = {scratch for scratch in scratches if scratch.partition(".")[0] not in owners}
+    own = [
+        collection.name
+        for collection in program.collections
+        if collection.name.partition(".")[0] == name
+    ]
+    for own_name in own:  # the list grows while it is read
+        heads = {rule.head for rule in program.rules if own_name in _read(rule)}
         own += sorted(heads.intersection(scratches).difference(own))
     return own
 
@@ -67,8 +77,10 @@ def _migration(
 ) -> ir.Migration:
     """Return a migration with its own rules, and with the rules of the scratches that it reads."""
     own = set(_own_collections(program, service, declared.name))
-    kinds = {one.name: one.kind for one in program.collections}
-    others = {one for name in names for one in _own_collections(program, service, name)} - own
+    kinds = {collection.name: collection.kind for collection in program.collections}
+    others = {
+        own_name for name in names for own_name in _own_collections(program, service, name)
+    } - own
     rules = [
         rule
         for rule in program.rules
@@ -76,10 +88,18 @@ def _migration(
     ]
     for rule in rules:  # the list grows while it is read
         views = {name for name in _read(rule) if kinds[name] in ("scratch", "invariant")}
-        rules += [one for one in program.rules if one.head in views and one not in rules]
+        rules += [
+            view_rule
+            for view_rule in program.rules
+            if view_rule.head in views and view_rule not in rules
+        ]
     used = {*own, *(name for rule in rules for name in (rule.head, *_read(rule)))}
     used |= {written_table(service, rule.head) for rule in rules}
-    collections = (one for one in program.collections if one.name in used - {declared.name})
+    collections = (
+        collection
+        for collection in program.collections
+        if collection.name in used - {declared.name}
+    )
     return ir.Migration(declared.name, tuple(collections), (*map(unseeded, rules),), declared.span)
 
 
@@ -95,9 +115,9 @@ class _Check:
         self.declared = declared
         self.service = service
         self.migration = migration
-        self.own = {one.name for one in old_tables(migration)}
-        self.earlier = {table.name for one in earlier for table in old_tables(one)}
-        self.later = {table.name for one in later for table in old_tables(one)}
+        self.own = {table.name for table in old_tables(migration)}
+        self.earlier = {table.name for other in earlier for table in old_tables(other)}
+        self.later = {table.name for other in later for table in old_tables(other)}
         self.heads = {written_table(service, rule.head) for rule in migration.rules}
 
     def run(self) -> None:
@@ -143,10 +163,12 @@ class _Check:
     def head(self, rule: ir.Rule) -> None:
         name = written_table(self.service, rule.head)
         head = self.declared[name]
-        is_counter = any(one.name == name for one in self.service.counters)
+        is_counter = any(counter.name == name for counter in self.service.counters)
         if head.kind != "table":
-            is_part = any(one.name == name.partition(".")[0] for one in self.service.operations)
-            is_read = any(name in _read(one) for one in self.migration.rules)
+            is_part = any(
+                operation.name == name.partition(".")[0] for operation in self.service.operations
+            )
+            is_read = any(name in _read(other) for other in self.migration.rules)
             if is_part or rule.op != "<=" or (head.kind != "scratch" and not is_read):
                 what = f"cannot derive `{name}` with `{rule.op}`"
                 raise self.error(rule, what, "derive a table with `<+`, or a scratch with `<=`")
@@ -160,7 +182,7 @@ class _Check:
             fix = f"declare the old `{name}` in the migration, and derive all its rows with `<+`"
             raise self.error(rule, f"changes rows of `{name}`, but can only derive rows", fix)
         elif name in self.later and any(
-            one != name and stored_name(one) == stored_name(name) for one in self.heads
+            other != name and stored_name(other) == stored_name(name) for other in self.heads
         ):
             what = f"writes `{stored_name(name)}` in two shapes"
             raise self.error(rule, what, f"write only `{name}`")
@@ -172,8 +194,8 @@ class _Check:
             first = self.declared[name].columns[0]
             return (args[0], first.type) if first.name == by else None
 
-        atoms = [one for one in atoms_of(rule) if self.declared[one.collection].kind != "const"]
-        keys = {key(one.collection, one.args) for one in atoms}
+        atoms = [atom for atom in atoms_of(rule) if self.declared[atom.collection].kind != "const"]
+        keys = {key(atom.collection, atom.args) for atom in atoms}
         if keys != {key(rule.head, rule.args)} or not any(map(is_positive, atoms)):
             raise self.error(
                 rule,

@@ -133,21 +133,25 @@ class Monotonicity:
 
     def _bind(self, growing: Mapping[Position, ir.Lattice]) -> None:
         """Find the cells.  A variable that is also bound by a column of fixed values is no cell."""
-        atoms = {n: one for n, one in enumerate(self._rule.body) if isinstance(one, ir.Atom)}
+        atoms = {
+            index: literal
+            for index, literal in enumerate(self._rule.body)
+            if isinstance(literal, ir.Atom)
+        }
         taken = {
             arg
-            for n, atom in atoms.items()
+            for index, atom in atoms.items()
             for i, arg in enumerate(atom.args)
-            if (n, i) not in growing and isinstance(arg, ir.Var) and not atom.negated
+            if (index, i) not in growing and isinstance(arg, ir.Var) and not atom.negated
         }
-        for (n, i), lattice in growing.items():
-            arg = atoms[n].args[i]
-            if isinstance(arg, ir.Var) and arg not in taken and not atoms[n].negated:
+        for (index, i), lattice in growing.items():
+            arg = atoms[index].args[i]
+            if isinstance(arg, ir.Var) and arg not in taken and not atoms[index].negated:
                 taken.add(arg)
-                self.cells[arg.name] = n, i
+                self.cells[arg.name] = index, i
                 self._moving[arg.name] = Motion(_growth(lattice), lattice, frozenset([arg.name]))
             elif not isinstance(arg, ir.Wild):
-                self.compared.add(n)
+                self.compared.add(index)
 
     def _bind_others(self) -> set[int]:
         """Follow the cells through `==` and `each`.  Return the literals that bind a variable."""
@@ -176,22 +180,22 @@ class Monotonicity:
 
     def _judge_body(self, growing: Mapping[Position, ir.Lattice], binding: Set[int]) -> None:
         """Judge the atoms, the conditions and each `each`."""
-        for n, literal in enumerate(self._rule.body):
+        for index, literal in enumerate(self._rule.body):
             if isinstance(literal, ir.Atom):
                 columns = self._checker.schema.collections[literal.collection].columns
                 why = f"a column of {literal.collection} is compared with its value"
                 for i, (arg, column) in enumerate(zip(literal.args, columns, strict=True)):
-                    if isinstance(arg, ir.Var) and self.cells.get(arg.name) == (n, i):
+                    if isinstance(arg, ir.Var) and self.cells.get(arg.name) == (index, i):
                         continue
                     motion = self._into(arg, BOOL)
-                    if (n, i) in growing and not isinstance(arg, ir.Wild):
+                    if (index, i) in growing and not isinstance(arg, ir.Wild):
                         way = UNKNOWN if isinstance(arg, ir.Var) else motion.way
                         motion = motion._replace(way=way, doubt=Doubt.TYPES)
                     where = f" in the column `{column.name}` of `{literal.collection}`"
                     self._use(motion, arg, why, after=where)
             elif isinstance(literal, ir.Each):
-                self._judge_each(literal, n in binding)
-            elif n not in binding:
+                self._judge_each(literal, index in binding)
+            elif index not in binding:
                 motion = self._into(literal.test, TRUTH)
                 self._is_tested |= bool(motion.cells)
                 why = "may become false as the value grows" if motion.way is DOWN else ""
@@ -283,7 +287,7 @@ class Monotonicity:
             if core.name == "Pair":
                 return _moved(_together(parts), type_, parts)
             # A newer version drops the value of an older one.
-            return _moved(_together(parts), None, parts, is_whole=all(p.cells for p in parts))
+            return _moved(_together(parts), None, parts, is_whole=all(part.cells for part in parts))
         motion = self._motion(expr)
         if motion.lattice and _is_same(motion.lattice, type_):
             doubt = Doubt.NONE
@@ -335,7 +339,7 @@ class Monotonicity:
         own = parts[0].lattice
         other = parts[-1].lattice
         constant = expr.right if left.cells else expr.left
-        is_number = all(p.lattice is None or _is_number(p.lattice) for p in parts)
+        is_number = all(part.lattice is None or _is_number(part.lattice) for part in parts)
         way = UNKNOWN
         lattice = None
         if op in ("and", "or"):
@@ -346,7 +350,7 @@ class Monotonicity:
             way = either(high.way, opposite(low.way))
             # Lattices of `Any` are excluded.  A merge ranks a Decimal above every int, but `>`
             # compares the two as numbers.
-            if own and other and all(one.name in ("Max", "Min") for one in (own, other)):
+            if own and other and all(side.name in ("Max", "Min") for side in (own, other)):
                 is_alike = _is_same(own, ir.Lattice(own.name, other.args))
                 lattice = TRUTH if is_alike and own.args != (ANY,) else None
         elif op in ("==", "!="):
@@ -435,7 +439,9 @@ class Monotonicity:
             case ir.Binary("+" | "*" | "/" | "//" | "div", left, right):
                 return self._is_nonnegative(left) and self._is_nonnegative(right)
             case ir.Var():
-                tests = (one.test for one in self._rule.body if isinstance(one, ir.Condition))
+                tests = (
+                    literal.test for literal in self._rule.body if isinstance(literal, ir.Condition)
+                )
                 bounds = (_lower_bound(expr, part) for test in tests for part in conjuncts(test))
                 return any(map(self._is_nonnegative, bounds))
         return isinstance(expr, ir.Size)
@@ -446,8 +452,8 @@ def lattice_positions(
 ) -> dict[Position, ir.Lattice]:
     """Map each position at which a rule reads a lattice column of `collections` to its lattice."""
     return {
-        (n, i): column.type
-        for n, atom in enumerate(rule.body)
+        (index, i): column.type
+        for index, atom in enumerate(rule.body)
         if isinstance(atom, ir.Atom) and atom.collection in collections
         for i, column in enumerate(schema.collections[atom.collection].columns)
         if isinstance(column.type, ir.Lattice)
@@ -527,10 +533,10 @@ def _is_number(lattice: ir.Lattice) -> bool:
     return lattice.name in ("Max", "Min") and lattice.args[0] in NUMBERS
 
 
-def _is_same(one: ir.Lattice, other: ir.Lattice) -> bool:
+def _is_same(lattice: ir.Lattice, other: ir.Lattice) -> bool:
     """Return whether two lattices order their values in the same way."""
-    numbers = one.name == other.name and _is_number(one) and _is_number(other)
-    return numbers or _bare(one) == _bare(other)
+    numbers = lattice.name == other.name and _is_number(lattice) and _is_number(other)
+    return numbers or _bare(lattice) == _bare(other)
 
 
 def _bare(type_: ir.Type) -> ir.Type:

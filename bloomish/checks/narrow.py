@@ -30,8 +30,10 @@ def narrow(program: ir.Program, rules: Iterable[ir.Rule]) -> None:
     The rules must be well typed.
     """
     checker = RuleChecker(Schema(program))
-    types = [column.type for one in program.collections for column in one.columns]
-    types += [type_ for one in program.functions for type_ in (*one.params, one.result)]
+    types = [column.type for collection in program.collections for column in collection.columns]
+    types += [
+        type_ for function in program.functions for type_ in (*function.params, function.result)
+    ]
     if any(map(_is_narrowed, types)):
         for rule in rules:
             narrow_rule(checker, rule)
@@ -66,12 +68,12 @@ def _parts_fit(value: ir.Type, column: ir.Type) -> bool:
     """
     mine = items_of(plain(value)) or ()
     wanted = items_of(plain(column)) or ()
-    for one, other in zip(mine, wanted * len(mine), strict=False):
-        own = choices_of(one)
+    for type_, other in zip(mine, wanted * len(mine), strict=False):
+        own = choices_of(type_)
         choices = set(choices_of(other))
-        if is_optional(one) and not takes_none(other):
+        if is_optional(type_) and not takes_none(other):
             return False
-        if (choices and not (own and choices.issuperset(own))) or not _parts_fit(one, other):
+        if (choices and not (own and choices.issuperset(own))) or not _parts_fit(type_, other):
             return False
     return True
 
@@ -82,13 +84,13 @@ def _not_none(test: ir.Expr, holds: bool = True) -> Iterator[ir.Expr]:
         case ir.Unary("not", inner):
             yield from _not_none(inner, not holds)
         case ir.Binary("and" | "or" as op, left, right):
-            one, two = set(_not_none(left, holds)), set(_not_none(right, holds))
-            yield from one | two if holds == (op == "and") else one & two
+            first, two = set(_not_none(left, holds)), set(_not_none(right, holds))
+            yield from first | two if holds == (op == "and") else first & two
         case ir.Binary(op, left, right) if op in COMPARISONS:
-            for side, other in ((left, right), (right, left)):
+            for side, second in ((left, right), (right, left)):
                 if op not in ("==", "!="):
                     yield from (side,) * holds
-                elif isinstance(other, ir.Const) and (other == _NONE) != (holds == (op == "==")):
+                elif isinstance(second, ir.Const) and (second == _NONE) != (holds == (op == "==")):
                     yield side
         case ir.Method(_, receiver) if holds:
             yield receiver
@@ -101,9 +103,9 @@ class _Rule:
         self.types: Mapping[str, ir.Type] = checker.rule(rule)
         self.tests = [
             test
-            for one in rule.body
-            if isinstance(one, ir.Condition)
-            for test in conjuncts(one.test)
+            for literal in rule.body
+            if isinstance(literal, ir.Condition)
+            for test in conjuncts(literal.test)
         ]
         self.columns: dict[ir.Expr, list[ir.Type]] = {}
         """The types of the columns and elements that a variable ranges over."""
@@ -111,11 +113,11 @@ class _Rule:
             declared = checker.schema.collections[atom.collection].columns
             for arg, column in zip(atom.args, declared, strict=True):
                 self.columns.setdefault(arg, []).append(column.type)
-        for each in rule.body:
-            if not isinstance(each, ir.Each):
+        for literal in rule.body:
+            if not isinstance(literal, ir.Each):
                 continue
-            elements = checker.elements(self.type(each.source), each)
-            for item, element in zip(each.items, elements, strict=True):
+            elements = checker.elements(self.type(literal.source), literal)
+            for item, element in zip(literal.items, elements, strict=True):
                 self.columns.setdefault(item, []).append(element)
         self.assigned: dict[ir.Expr, ir.Expr] = {
             ir.Var(name): value
@@ -125,8 +127,8 @@ class _Rule:
         }
 
     def check(self) -> None:
-        known = {one for test in self.tests for one in _not_none(test)}
-        known |= {one for one, types in self.columns.items() if not all(map(is_optional, types))}
+        known = {expr for test in self.tests for expr in _not_none(test)}
+        known |= {expr for expr, types in self.columns.items() if not all(map(is_optional, types))}
         for part in (*self.rule.body, *self.rule.args):
             self.calls(part, frozenset(known))
         head = self.checker.schema.collections[self.rule.head]
@@ -222,7 +224,7 @@ class _Rule:
         if isinstance(expr, ir.When):
             return self.is_among(expr.then, choices) and self.is_among(expr.otherwise, choices)
         own = (choices_of(type_) for type_ in (*self.columns.get(expr, ()), self.type(expr)))
-        if any(some and choices.issuperset(some) for some in own):
+        if any(own_choices and choices.issuperset(own_choices) for own_choices in own):
             return True
         value = self.assigned.get(expr)
         return value is not None and self.is_among(value, choices)

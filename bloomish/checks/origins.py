@@ -93,11 +93,13 @@ class _Tracer:
         self._rules = service.rules_of(name)
         parameters = service.collections[name].columns
         self._given: tuple[Origins, ...] = tuple(
-            (Origin(ir.Field(ARGUMENTS, place, one.type), one.type),)
-            for place, one in enumerate(parameters)
+            (Origin(ir.Field(ARGUMENTS, place, parameter.type), parameter.type),)
+            for place, parameter in enumerate(parameters)
         )
         derived = [rule for rule in self._rules if service.write_of(rule) is None]
-        self._own: dict[str, tuple[Origins, ...]] = {r.head: ((),) * len(r.args) for r in derived}
+        self._own: dict[str, tuple[Origins, ...]] = {
+            rule.head: ((),) * len(rule.args) for rule in derived
+        }
         self._own |= {name: self._given, part(name, ID): ((Origin(CALL, ir.Plain("str")),),)}
         self._seen: set[tuple[str, tuple[Origins, ...]]] = set()
         self._followed: set[tuple[str, tuple[Origins, ...], bool]] = set()
@@ -133,7 +135,9 @@ class _Tracer:
 
     def _variables(self, rule: ir.Rule, given: Mapping[str, Origins]) -> dict[str, Origins]:
         known = dict(given)
-        body = sorted(rule.body, key=lambda one: getattr(one, "collection", "") != self._name)
+        body = sorted(
+            rule.body, key=lambda literal: getattr(literal, "collection", "") != self._name
+        )
         for _ in body:
             for literal in body:
                 for arg, origins in self._bound(literal, known):
@@ -204,10 +208,12 @@ class _Tracer:
         """Yield what the invariants read when a rule gains or loses a match with the given row."""
         columns = self._service.collections[rule.head].columns
         combines = any(isinstance(arg, ir.Aggregate) for arg in rule.args) or any(
-            one.key or isinstance(one.type, ir.Lattice) for one in columns
+            column.key or isinstance(column.type, ir.Lattice) for column in columns
         )
         is_read = any(
-            one.collection == rule.head for r in self._invariant_rules for one in atoms_of(r)
+            body_atom.collection == rule.head
+            for invariant_rule in self._invariant_rules
+            for body_atom in atoms_of(invariant_rule)
         )
         if not (gains or combines or is_read):
             return  # a lost violation refuses no call
@@ -233,12 +239,12 @@ class _Tracer:
         return list(self._service.rules_below(self._service.invariants))
 
     def _reads(self, rule: ir.Rule, known: Mapping[str, Origins]) -> Iterator[Access]:
-        for one in atoms_of(rule):
-            columns = self._columns(one.collection, one.args, known)
-            if one.collection in self._service.tables:
-                yield Access(rule, one.collection, columns)
-            elif one.collection not in self._own:
-                yield from self._view(one.collection, columns)
+        for atom in atoms_of(rule):
+            columns = self._columns(atom.collection, atom.args, known)
+            if atom.collection in self._service.tables:
+                yield Access(rule, atom.collection, columns)
+            elif atom.collection not in self._own:
+                yield from self._view(atom.collection, columns)
 
     def _view(self, name: str, wanted: tuple[Origins, ...]) -> Iterator[Access]:
         if (name, wanted) in self._seen:
@@ -255,12 +261,12 @@ class _Tracer:
 
 def _identifying(rule: ir.Rule, columns: Sequence[ir.Column]) -> list[int]:
     """Return the head columns that split a rule's rows into independently computable parts."""
-    keyed = any(one.key or isinstance(one.type, ir.Lattice) for one in columns)
+    keyed = any(column.key or isinstance(column.type, ir.Lattice) for column in columns)
     return [place for place in group_of(rule.args) if columns[place].key or not keyed]
 
 
-def _union(one: Origins, other: Origins) -> Origins:
-    return None if one is None or other is None else tuple(dict.fromkeys((*one, *other)))
+def _union(first: Origins, second: Origins) -> Origins:
+    return None if first is None or second is None else tuple(dict.fromkeys((*first, *second)))
 
 
 def _bind(pattern: ir.HeadArg, origins: Origins, known: dict[str, Origins]) -> None:
@@ -273,13 +279,13 @@ def _bind(pattern: ir.HeadArg, origins: Origins, known: dict[str, Origins]) -> N
 
 def _items(wholes: Origins, place: int) -> Origins:
     found = []
-    for one in wholes or ():
-        if not isinstance(one.type, ir.TupleOf) or place >= len(one.type.items):
+    for origin in wholes or ():
+        if not isinstance(origin.type, ir.TupleOf) or place >= len(origin.type.items):
             return None
-        type_ = one.type.items[place]
-        value = one.value
+        type_ = origin.type.items[place]
+        value = origin.value
         item = value.items[place] if isinstance(value, ir.TupleExpr) else None
-        found.append(Origin(item or ir.Field(value, place, type_), type_, one.ranging))
+        found.append(Origin(item or ir.Field(value, place, type_), type_, origin.ranging))
     return None if wholes is None else tuple(found)
 
 
@@ -306,14 +312,17 @@ def _tuples(items: Sequence[Origins]) -> Origins:
 
     At most one item may be an element of a collection, because two elements may differ.
     """
-    known = [some for some in items if some is not None]
-    if len(known) < len(items) or sum(any(one.ranging for one in some) for some in known) > 1:
+    known = [origins for origins in items if origins is not None]
+    if (
+        len(known) < len(items)
+        or sum(any(origin.ranging for origin in origins) for origins in known) > 1
+    ):
         return None
     return tuple(
         Origin(
-            ir.TupleExpr(tuple(one.value for one in row)),
-            ir.TupleOf(tuple(one.type for one in row)),
-            tuple(each for one in row for each in one.ranging),
+            ir.TupleExpr(tuple(origin.value for origin in row)),
+            ir.TupleOf(tuple(origin.type for origin in row)),
+            tuple(range_ for origin in row for range_ in origin.ranging),
         )
         for row in product(*known)
     )
@@ -349,10 +358,10 @@ def _route(value: ir.Expr, ranging: tuple[ir.Each, ...]) -> Route:
             return ("tuple", *(_route(item, ranging) for item in items))
         case ir.Field(whole, place, _):
             return ("item", _route(whole, ranging), place)
-    for each in ranging:
-        if each.items[0] == value:
-            element = ("each", _route(each.source, ranging))
-            return element if len(each.items) == 1 else ("item", element, 0)
+    for range_ in ranging:
+        if range_.items[0] == value:
+            element = ("each", _route(range_.source, ranging))
+            return element if len(range_.items) == 1 else ("item", element, 0)
     return ("id",) if value == CALL else ("arguments",)
 
 
@@ -360,11 +369,11 @@ def values_at(route: Route, id: str, arguments: Sequence[object]) -> list[Any]:
     """Return the values of a call that a route leads to."""
     match route:
         case ("item", whole, place):
-            return [one[place] for one in values_at(whole, id, arguments)]
+            return [values[place] for values in values_at(whole, id, arguments)]
         case ("arguments",):
             return [arguments]
         case ("each", whole):
-            return [item for one in values_at(whole, id, arguments) for item in one]
+            return [item for values in values_at(whole, id, arguments) for item in values]
         case ("tuple", *items):
             return [*product(*(values_at(item, id, arguments) for item in items))]
         case ("const", value):

@@ -15,7 +15,9 @@ def one_kind(schema: Schema) -> None:
 
     Its readers cannot tell which rows are final, and which ones may be taken back.
     """
-    outputs = {c.name for c in schema.program.collections if c.kind == "output"}
+    outputs = {
+        collection.name for collection in schema.program.collections if collection.kind == "output"
+    }
     if not outputs:
         return
     ephemeral = ephemeral_collections(schema)

@@ -50,7 +50,7 @@ class Reach:
     @property
     def several(self) -> bool:
         """Whether a call may have several keys."""
-        return len(self.keys) > 1 or any(one.ranging for one in self.keys)
+        return len(self.keys) > 1 or any(origin.ranging for origin in self.keys)
 
     @property
     def anchor(self) -> Origin | None:
@@ -59,7 +59,7 @@ class Reach:
         The call may need any number of rows under this key, which may be too many to send to
         another group.
         """
-        keys = [one.key for one in self.rows if not one.bounded and not one.key.ranging]
+        keys = [rows.key for rows in self.rows if not rows.bounded and not rows.key.ranging]
         return max(keys, key=keys.count, default=None)
 
 
@@ -116,8 +116,10 @@ class Partitioning:
                     rows.append(self._rows(access.table, key, access.columns))
                 if access.writes:
                     checked = self._checked({access.table})
-                    rows += (self._rows(table, key, ()) for _, some in checked for table in some)
-        rows += self._excusing(rows, {one.table for one in touched if one.writes})
+                    rows += (
+                        self._rows(table, key, ()) for _, faults in checked for table in faults
+                    )
+        rows += self._excusing(rows, {access.table for access in touched if access.writes})
         return Reach(tuple(dict.fromkeys(keys)), tuple(dict.fromkeys(rows)))
 
     def _keys(self, name: str, access: Access) -> tuple[Origin, ...]:
@@ -125,7 +127,7 @@ class Partitioning:
             return (UNSPLIT,)
         keys = access.columns[0]
         type_ = self._service.collections[access.table].columns[0].type
-        if keys is not None and all(exact(one.type) == exact(type_) for one in keys):
+        if keys is not None and all(exact(origin.type) == exact(type_) for origin in keys):
             return keys
         verb = "writes" if access.writes else "reads"
         why = f"that does not follow from the arguments of `{name}`"
@@ -148,14 +150,22 @@ class Partitioning:
         if kind == "drop":
             return blind_body(service, rule) is None
         conflicts = kind == "put" and rule.op == "<+" and service.key_size(table) < len(rule.args)
-        return kind == "add" or conflicts or any(table == one for one, _ in service.minted())
+        return (
+            kind == "add"
+            or conflicts
+            or any(table == minted_table for minted_table, _ in service.minted())
+        )
 
     def _checked(self, written: set[str]) -> Iterator[tuple[ir.Rule, list[str]]]:
         """Yield the rules of invariants over these tables, each with all tables that it reads."""
         service = self._service
         for name in service.invariants:
             for rule in service.views.get(name, ()):
-                below = {t for one in atoms_of(rule) for t in service.tables_below(one.collection)}
+                below = {
+                    table
+                    for atom in atoms_of(rule)
+                    for table in service.tables_below(atom.collection)
+                }
                 if below & written:
                     yield rule, sorted(below)
 
@@ -166,20 +176,22 @@ class Partitioning:
         like the same violation.
         """
         return [
-            self._rows(table, one.key, ())
+            self._rows(table, reached_rows.key, ())
             for rule, tables in self._checked(written)
             if next(self._exposed(rule, self._sources(rule)[0][1]), None) is None
-            for one in rows
-            if one.table in tables
+            for reached_rows in rows
+            if reached_rows.table in tables
             for table in tables
         ]
 
     def _rows(self, table: str, key: Origin, known: tuple[Origins, ...]) -> Rows:
         declared = self._service.collections[table].columns
         columns: list[Origins] = [None] * len(declared)
-        for place, (column, some) in enumerate(zip(declared, known, strict=False)):
-            if exact(column.type) and all(exact(o.type) == exact(column.type) for o in some or ()):
-                columns[place] = some
+        for place, (column, origins) in enumerate(zip(declared, known, strict=False)):
+            if exact(column.type) and all(
+                exact(origin.type) == exact(column.type) for origin in origins or ()
+            ):
+                columns[place] = origins
         if key != UNSPLIT:
             columns[0] = (key,)
         bounded = None not in columns[: self._service.key_size(table)]
@@ -202,8 +214,8 @@ class Partitioning:
 
     def _sources(self, rule: ir.Rule) -> list[tuple[ir.Atom, ir.Expr | None]]:
         """Return the atoms that depend on tables, each with its key; None if that is unknown."""
-        paths = ((one, self._path(one.collection)) for one in atoms_of(rule))
-        return [(one, _key_at(rule, one.args, path)) for one, path in paths if path is not None]
+        paths = ((atom, self._path(atom.collection)) for atom in atoms_of(rule))
+        return [(atom, _key_at(rule, atom.args, path)) for atom, path in paths if path is not None]
 
     def _exposed(self, rule: ir.Rule, key: ir.Expr | None) -> Iterator[Path]:
         """Yield the paths at which the head of a rule has this partition key."""
@@ -230,8 +242,8 @@ class Partitioning:
                     )
 
     def _check_local(self, rule: ir.Rule, whose: str, seen: set[str]) -> None:
-        for one in atoms_of(rule):
-            self._check_view(one.collection, whose, seen)
+        for atom in atoms_of(rule):
+            self._check_view(atom.collection, whose, seen)
         sources = self._sources(rule)
         for atom, key in sources[1:]:
             first, other = sources[0]
@@ -243,7 +255,7 @@ class Partitioning:
         if sources and next(self._exposed(rule, sources[0][1]), None) is None:
             if any(isinstance(arg, ir.Aggregate) for arg in rule.args):
                 raise self._spans(rule, whose, "it aggregates over all values of it")
-            if all(one.negated for one, _ in sources):
+            if all(atom.negated for atom, _ in sources):
                 raise self._spans(rule, whose, "it asks for the absence of rows in all groups")
             if self._groups > 1 and self._holds_without_rows(rule, ()):
                 why = f"its violations lack a column for the `{self.by}` whose rows are absent"
@@ -254,8 +266,8 @@ class Partitioning:
         return rule.head not in above and all(
             atom.negated
             or any(
-                self._holds_without_rows(one, (*above, rule.head))
-                for one in self._service.views.get(atom.collection, ())
+                self._holds_without_rows(view_rule, (*above, rule.head))
+                for view_rule in self._service.views.get(atom.collection, ())
             )
             for atom, _ in self._sources(rule)
         )
@@ -280,18 +292,18 @@ def moved_answers(old: ir.Program, new: ir.Program) -> Iterator[str]:
     Only the lowest group of a call's keys remembers its answer.
     """
     services = services_of(old, new) or ()
-    partitions = [one.service.partition for one in services]
-    if not services or not all(one and one.groups > 1 for one in partitions):
+    partitions = [service.service.partition for service in services]
+    if not services or not all(partition and partition.groups > 1 for partition in partitions):
         return
     before, after = services
-    was, now = (Partitioning(one).reach for one in services)
+    was, now = (Partitioning(service).reach for service in services)
     for name, operation in after.operations.items():
         if operation.kind != "operation" or name not in before.operations:
             continue
         earlier = Parameters.of(before, name)
         present = Parameters.of(after, name)
         # Both lists have the old names of the arguments.  The caller comes last.
-        names = [*(one.name for one in earlier.columns), ""]
+        names = [*(column.name for column in earlier.columns), ""]
         later = [*former_names(earlier.columns, present.columns), present.caller_among(earlier)]
         if _deciding_keys(was[name], names) != _deciding_keys(now[name], later):
             yield Message(
@@ -314,7 +326,10 @@ def _deciding_keys(reach: Reach, names: Sequence[str]) -> set[object]:
                 return ("argument", names[place])
             case ("const", _):
                 return route
-        return tuple(by_name(one) if isinstance(one, tuple) else one for one in route)
+        return tuple(
+            by_name(route_part) if isinstance(route_part, tuple) else route_part
+            for route_part in route
+        )
 
     return set() if UNSPLIT in reach.keys else {by_name(key.route) for key in reach.keys}
 
@@ -346,7 +361,7 @@ def _normal(value: ir.Expr, rule: ir.Rule, within: frozenset[str]) -> ir.Expr:
             return _normal(whole.items[value.place], rule, within)
         return replace(value, of=whole, type=UNSPLIT.type)
     if isinstance(value, ir.Var) and value.name not in within:
-        tests = (one.test for one in rule.body if isinstance(one, ir.Condition))
+        tests = (literal.test for literal in rule.body if isinstance(literal, ir.Condition))
         for test in tests:
             for pair in assignments(test):
                 name, other = pair

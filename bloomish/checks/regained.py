@@ -18,7 +18,9 @@ def regained_tables(program: ir.Program) -> frozenset[str]:
     named = {name for guard in program.guards for name in (*guard.ordered, *guard.regained)}
     if not named:
         return frozenset()
-    regained = {c.name for c in program.collections if c.kind not in SOURCES} | named
+    regained = {
+        collection.name for collection in program.collections if collection.kind not in SOURCES
+    } | named
     rules = [rule for rule in program.rules if rule.head not in named]
     regained -= {rule.head for rule in rules if is_volatile(rule)}
     before = -1
@@ -37,4 +39,8 @@ def regained_tables(program: ir.Program) -> frozenset[str]:
     # the position must be on disk before the report leaves.
     logs = behind_logs(program)
     regained -= {f"{path}.log.current" for path in logs if not logs[path].snapshot_loses_nothing}
-    return frozenset(c.name for c in program.collections if c.durable and c.name in regained)
+    return frozenset(
+        collection.name
+        for collection in program.collections
+        if collection.durable and collection.name in regained
+    )

@@ -73,7 +73,9 @@ def _unbound(rule: ir.Rule, waiting: Sequence[ir.Literal], bound: AbstractSet[st
                     f'write `_` for "any value", or use `{name}` in a literal without `notin`',
                     code="NEG01",
                 )
-    lacking = [lit for lit in waiting if not any(one.needs <= bound for one in bindings(lit))]
+    lacking = [
+        lit for lit in waiting if not any(binding.needs <= bound for binding in bindings(lit))
+    ]
     if not lacking:
         return ProgramError(
             rule.span,
@@ -88,7 +90,10 @@ def _unbound(rule: ir.Rule, waiting: Sequence[ir.Literal], bound: AbstractSet[st
     listed = ", ".join(f"`{name}`" for name in missing)
     text = literal_text(literal)
     if isinstance(literal, ir.Each):
-        listed = ", ".join(f"`{n}`" for n in sorted(variables_of(literal.source) - bound)) or listed
+        listed = (
+            ", ".join(f"`{variable}`" for variable in sorted(variables_of(literal.source) - bound))
+            or listed
+        )
     kind = {ir.Condition: "the condition ", ir.Each: ""}.get(type(literal), "the literal ")
     fix = "use it in a literal of the body, or compute it: `(z == x + y)`"
     match literal:

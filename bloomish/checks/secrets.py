@@ -15,19 +15,21 @@ from bloomish.ir.walk import atoms_of
 
 def with_secrets(program: ir.Program, service: ir.Service) -> ir.Program:
     """Return a service in which a rule derives each secret that other rules read."""
-    read = {one.collection for rule in program.rules for one in atoms_of(rule)}
-    owners = {part(one.name, SECRET): one.name for one in service.operations}
+    read = {atom.collection for rule in program.rules for atom in atoms_of(rule)}
+    owners = {part(operation.name, SECRET): operation.name for operation in service.operations}
     collections = tuple(
-        replace(one, kind="scratch") if one.name in owners else one
-        for one in program.collections
-        if one.name in read or one.name not in owners
+        replace(collection, kind="scratch") if collection.name in owners else collection
+        for collection in program.collections
+        if collection.name in read or collection.name not in owners
     )
     id_ = ir.Var("id")
     secret = (ir.Binary("+", ir.Const(HASHED), id_),)
     rules = (
-        ir.Rule(one.name, one.name, secret, "<=", (source,), "secret", one.span)
-        for one in collections
-        if one.name in owners
-        for source in [ir.Atom(part(owners[one.name], ID), (id_,))]
+        ir.Rule(
+            collection.name, collection.name, secret, "<=", (source,), "secret", collection.span
+        )
+        for collection in collections
+        if collection.name in owners
+        for source in [ir.Atom(part(owners[collection.name], ID), (id_,))]
     )
     return replace(program, collections=collections, rules=(*rules, *program.rules))

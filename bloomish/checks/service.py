@@ -49,45 +49,60 @@ def checked_service(program: ir.Program, service: ir.Service) -> ir.Program:
         owners[refusal.name] = owners[rule.name]
         program = replace(program, rules=(*program.rules, refusal))
     operations = tuple(
-        replace(one, rules=tuple(r.name for r in program.rules if owners.get(r.name) == one.name))
-        for one in service.operations
+        replace(
+            operation,
+            rules=tuple(
+                rule.name for rule in program.rules if owners.get(rule.name) == operation.name
+            ),
+        )
+        for operation in service.operations
     )
-    for one in operations:
-        if one.attempts and part(one.name, FAILED) not in owners.values():
-            raise _unnoticed(check.collections[part(one.name, FAILED)], one.name)
-    rules = tuple(check.reading_the_call(unseeded(r), owners.get(r.name)) for r in program.rules)
+    for operation in operations:
+        if operation.attempts and part(operation.name, FAILED) not in owners.values():
+            raise _unnoticed(check.collections[part(operation.name, FAILED)], operation.name)
+    rules = tuple(
+        check.reading_the_call(unseeded(rule), owners.get(rule.name)) for rule in program.rules
+    )
     return replace(program, rules=rules, service=replace(service, operations=operations))
 
 
 def callers(program: ir.Program, service: ir.Service) -> dict[str, list[str]]:
     """Return the collections that hold rows of a call, with the operations that can fill each."""
-    names = [one.name for one in service.operations]
-    found = {name: {one} for one in names for name in (one, part(one, ID))}
-    parts = {part(one, name) for one in names for name in (REFUSE, ANSWER, DUE)}
-    parts |= {part(one.name, ADD) for one in service.counters}
-    scratches = {one.name for one in program.collections if one.kind == "scratch"} - parts
+    names = [operation.name for operation in service.operations]
+    found = {
+        name: {operation_name}
+        for operation_name in names
+        for name in (operation_name, part(operation_name, ID))
+    }
+    parts = {
+        part(operation_name, name) for operation_name in names for name in (REFUSE, ANSWER, DUE)
+    }
+    parts |= {part(counter.name, ADD) for counter in service.counters}
+    scratches = {
+        collection.name for collection in program.collections if collection.kind == "scratch"
+    } - parts
     again = True
     while again:
         again = False
         for rule in program.rules:
             if rule.head not in scratches:
                 continue
-            read = [found[one.collection] for one in atoms_of(rule) if one.collection in found]
+            read = [found[atom.collection] for atom in atoms_of(rule) if atom.collection in found]
             if read and (new := set.intersection(*read) - found.get(rule.head, set())):
                 found.setdefault(rule.head, set()).update(new)
                 again = True
-    return {name: sorted(some) for name, some in found.items()}
+    return {name: sorted(owners) for name, owners in found.items()}
 
 
 def _unshared(program: ir.Program, service: ir.Service) -> ir.Program:
     """Copy each scratch that several operations derive, and the rules that mention it."""
     found = callers(program, service)
-    taken = {one.name for one in program.collections}
+    taken = {collection.name for collection in program.collections}
     copies = {}
-    for name, some in found.items():
-        if len(some) <= 1:
+    for name, names in found.items():
+        if len(names) <= 1:
             continue
-        for operation in some:
+        for operation in names:
             copy = f"{name}_of_{operation}"
             while copy in taken:
                 copy += "_"
@@ -95,21 +110,21 @@ def _unshared(program: ir.Program, service: ir.Service) -> ir.Program:
             taken.add(copy)
     shared = {name for name, _ in copies}
     direct = {
-        name: one.name
-        for one in service.operations
-        for name in (one.name, *(part(one.name, last) for last in (ID, REFUSE, ANSWER)))
+        name: operation.name
+        for operation in service.operations
+        for name in (operation.name, *(part(operation.name, last) for last in (ID, REFUSE, ANSWER)))
     }
 
     def own(operation: str, name: str) -> str:
         return copies.get((name, operation), name)
 
     def copied(rule: ir.Rule) -> Iterator[ir.Rule]:
-        read = [one.collection for one in atoms_of(rule)]
+        read = [atom.collection for atom in atoms_of(rule)]
         if shared.isdisjoint((rule.head, *read)):
             yield rule
             return
         owners = {direct[name] for name in (rule.head, *read) if name in direct}
-        owners = owners or {one for name in read for one in found.get(name, ())}
+        owners = owners or {caller for name in read for caller in found.get(name, ())}
         for owner in sorted(owners or found[rule.head]):
             for name in read:
                 if owner not in found.get(name, (owner,)):
@@ -118,9 +133,9 @@ def _unshared(program: ir.Program, service: ir.Service) -> ir.Program:
             yield replace(copy, name=f"{rule.name}_of_{owner}" if len(owners) != 1 else rule.name)
 
     collections = (
-        replace(one, name=own(operation, one.name))
-        for one in program.collections
-        for operation in found.get(one.name, [""])
+        replace(collection, name=own(operation, collection.name))
+        for collection in program.collections
+        for operation in found.get(collection.name, [""])
     )
     for facts in program.facts:
         if facts.collection not in shared:
@@ -154,22 +169,30 @@ def unseeded(rule: ir.Rule) -> ir.Rule:
 class _Check:
     def __init__(self, program: ir.Program, service: ir.Service) -> None:
         self.program = program
-        self.collections = {c.name: c for c in program.collections}
-        self.kinds = {one.name: one.kind for one in service.operations}
-        self.calls = {name: one for one in self.kinds for name in (one, part(one, ID))}
-        self.results = {part(one, name): one for one in self.kinds for name in (REFUSE, ANSWER)}
-        self.dues = {part(one, DUE) for one in self.kinds}
-        self.counters = {one.name: one for one in service.counters}
+        self.collections = {collection.name: collection for collection in program.collections}
+        self.kinds = {operation.name: operation.kind for operation in service.operations}
+        self.calls = {
+            name: operation_name
+            for operation_name in self.kinds
+            for name in (operation_name, part(operation_name, ID))
+        }
+        self.results = {
+            part(operation_name, name): operation_name
+            for operation_name in self.kinds
+            for name in (REFUSE, ANSWER)
+        }
+        self.dues = {part(operation_name, DUE) for operation_name in self.kinds}
+        self.counters = {counter.name: counter for counter in service.counters}
         self.adds = {part(name, ADD) for name in self.counters}
 
     def declarations(self) -> None:
-        for one in self.program.collections:
-            if one.kind in _INSTEAD and one.name not in self.calls:
-                what = f"a service has no {one.kind}, such as `{one.name}`"
-                raise ProgramError(one.span, what, _INSTEAD[one.kind], code="SRV10")
-            if one.name.partition(".")[0] == SERVING:
+        for collection in self.program.collections:
+            if collection.kind in _INSTEAD and collection.name not in self.calls:
+                what = f"a service has no {collection.kind}, such as `{collection.name}`"
+                raise ProgramError(collection.span, what, _INSTEAD[collection.kind], code="SRV10")
+            if collection.name.partition(".")[0] == SERVING:
                 what = f"`{SERVING}` names the protocol that replicates a service"
-                raise ProgramError(one.span, what, "use another name", code="SRV04")
+                raise ProgramError(collection.span, what, "use another name", code="SRV04")
         promises: list[ir.Guard | ir.Assume | ir.Intent] = [*self.program.guards]
         promises += (*self.program.assumptions, *self.program.intents)
         for promise in promises:
@@ -213,7 +236,9 @@ class _Check:
             if len(owners) == before:
                 break
         for rule in self.program.rules:
-            tied = any(is_positive(one) and one.collection in reads for one in rule.body)
+            tied = any(
+                is_positive(literal) and literal.collection in reads for literal in rule.body
+            )
             if rule.name in owners and rule.head not in reads and not tied:
                 raise _negated(rule, owners[rule.name])
         return owners
@@ -262,7 +287,11 @@ class _Check:
                 return True
             below = {atom.collection for atom in atoms_of(rule)} - seen
             seen |= below
-            work += [r for r in self.program.rules if r.head in below and r.op == "<="]
+            work += [
+                view_rule
+                for view_rule in self.program.rules
+                if view_rule.head in below and view_rule.op == "<="
+            ]
         return False
 
     def reading_the_call(self, rule: ir.Rule, owner: str | None) -> ir.Rule:
@@ -273,7 +302,7 @@ class _Check:
 
 
 def _unnoticed(failed: ir.Collection, task: str) -> ProgramError:
-    columns = ", ".join(one.name for one in failed.columns)
+    columns = ", ".join(column.name for column in failed.columns)
     return ProgramError(
         failed.span,
         f"no rule reads `{failed.name}`, so `{task}` would give up its rows unnoticed",
@@ -286,10 +315,11 @@ def _no_ticks(span: ir.Span) -> ProgramError:
     return ProgramError(span, "a service has no numbered ticks", "leave out `at`", code="SRV11")
 
 
-def _of_both(rule: ir.Rule, one: str, other: str) -> ProgramError:
+def _of_both(rule: ir.Rule, first: str, second: str) -> ProgramError:
     return ProgramError(
         rule.span,
-        f"this rule belongs to both `{one}` and `{other}`, but a service runs one call at a time",
+        f"this rule belongs to both `{first}` and `{second}`, but a service runs one call at a "
+        "time",
         "write a rule for each of the two; one operation passes rows to another through a table",
         code="SRV13",
     )

@@ -16,11 +16,14 @@ def check_rule_size(rule: ir.Rule) -> None:
     if sum(map(is_positive, rule.body)) > limits.JOINED:
         what = f"this rule joins more than the limit of {limits.JOINED} literals"
         _refuse(rule.span, what, "split it into several rules")
-    level: list[ir.HeadArg] = [*rule.args, *(part for one in rule.body for part in parts(one))]
+    level: list[ir.HeadArg] = [
+        *rule.args,
+        *(part for literal in rule.body for part in parts(literal)),
+    ]
     for _ in range(limits.EXPRESSION + 1):
         # The same part may occur many times in an expression, so visit it once per level.
         inner = {
-            id(part): part for one in level if not isinstance(one, LEAVES) for part in parts(one)
+            id(part): part for arg in level if not isinstance(arg, LEAVES) for part in parts(arg)
         }
         if not (level := list(inner.values())):
             return

@@ -112,7 +112,7 @@ def strata(program: ir.Program | Schema) -> list[list[str]]:
             reads.setdefault(rule.head, []).append(edge.source)
             if edge.negative:
                 negative.append((rule, edge))
-    groups = components((c.name for c in schema.program.collections), reads)
+    groups = components((collection.name for collection in schema.program.collections), reads)
     member = {name: number for number, component in enumerate(groups) for name in component}
     for rule, edge in negative:
         if member[rule.head] == member[edge.source]:
@@ -150,7 +150,7 @@ def _path(
     rules: dict[str, list[tuple[ir.Rule, Edge]]] = {}
     for rule in schema.program.rules:
         if rule.op == "<=" and rule.head in component:
-            rules.setdefault(rule.head, []).extend((rule, e) for e in edges(schema, rule))
+            rules.setdefault(rule.head, []).extend((rule, edge) for edge in edges(schema, rule))
     came: dict[str, tuple[str, ir.Rule, Edge]] = {}
     layer = [start]
     while layer and goal not in came:

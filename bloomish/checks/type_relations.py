@@ -56,66 +56,68 @@ def items_of(type_: ir.Type) -> tuple[ir.Type, ...] | None:
     return (item,) if item else None
 
 
-def meet(one: ir.Type, two: ir.Type) -> ir.Type | None:
+def meet(type_: ir.Type, two: ir.Type) -> ir.Type | None:
     """Return the type of a variable that is used in columns of both types, or None."""
-    if two == ANY or (one == two and not isinstance(one, ir.TupleOf)):
-        return one
-    if one == ANY:
+    if two == ANY or (type_ == two and not isinstance(type_, ir.TupleOf)):
+        return type_
+    if type_ == ANY:
         return two
-    if one in TEXTS and two in TEXTS:
+    if type_ in TEXTS and two in TEXTS:
         return ADDRESS
-    if isinstance(one, ir.Lattice) and plain(one) != one:
-        return one if meet(plain(one), plain(two)) is not None else None
+    if isinstance(type_, ir.Lattice) and plain(type_) != type_:
+        return type_ if meet(plain(type_), plain(two)) is not None else None
     if isinstance(two, ir.Lattice) and plain(two) != two:
-        return two if meet(one, plain(two)) is not None else None
-    if is_optional(one) or is_optional(two):
-        inner = meet(_required(one), _required(two))
+        return two if meet(type_, plain(two)) is not None else None
+    if is_optional(type_) or is_optional(two):
+        inner = meet(_required(type_), _required(two))
         return inner and ir.Plain("Optional", inner)
-    if plain(one) != one or plain(two) != two:
-        mine, theirs = choices_of(one), choices_of(two)
+    if plain(type_) != type_ or plain(two) != two:
+        mine, theirs = choices_of(type_), choices_of(two)
         apart = mine and theirs and set(mine).isdisjoint(theirs)
-        return None if apart else meet(plain(one), plain(two))
-    for listed, other in ((one, two), (two, one)):
+        return None if apart else meet(plain(type_), plain(two))
+    for listed, other in ((type_, two), (two, type_)):
         if (item := item_of(listed)) and (others := items_of(other)) is not None:
             return listed if all(meet(item, part) for part in others) else None
-    if isinstance(one, ir.TupleOf) and isinstance(two, ir.TupleOf):
-        if len(one.items) != len(two.items):
+    if isinstance(type_, ir.TupleOf) and isinstance(two, ir.TupleOf):
+        if len(type_.items) != len(two.items):
             return None
-        items = [meet(a, b) for a, b in zip(one.items, two.items, strict=True)]
+        items = [meet(a, b) for a, b in zip(type_.items, two.items, strict=True)]
         met = tuple(item for item in items if item is not None)
-        return replace(one if one.record else two, items=met) if len(met) == len(items) else None
-    if isinstance(one, ir.Lattice) and isinstance(two, ir.Lattice):
-        left, right = expand(one), expand(two)
+        return (
+            replace(type_ if type_.record else two, items=met) if len(met) == len(items) else None
+        )
+    if isinstance(type_, ir.Lattice) and isinstance(two, ir.Lattice):
+        left, right = expand(type_), expand(two)
         if left.name == right.name and len(left.args) == len(right.args):
             if all(meet(a, b) is not None for a, b in zip(left.args, right.args, strict=True)):
-                return one
+                return type_
     return None
 
 
-def join(one: ir.Type, two: ir.Type) -> ir.Type:
+def join(type_: ir.Type, two: ir.Type) -> ir.Type:
     """Return a type for values of both types: `Any`, unless a better one exists."""
-    if one == two:
-        return one
-    if one in TEXTS and two in TEXTS:
+    if type_ == two:
+        return type_
+    if type_ in TEXTS and two in TEXTS:
         return STR
-    if plain(one) == plain(two) and isinstance(one, ir.Plain) and isinstance(two, ir.Plain):
-        optional = is_optional(one) or is_optional(two)
-        return ir.Plain("Optional", plain(one)) if optional else plain(one)
+    if plain(type_) == plain(two) and isinstance(type_, ir.Plain) and isinstance(two, ir.Plain):
+        optional = is_optional(type_) or is_optional(two)
+        return ir.Plain("Optional", plain(type_)) if optional else plain(type_)
     return ANY
 
 
-def comparable(one: ir.Type, two: ir.Type) -> bool:
+def comparable(type_: ir.Type, two: ir.Type) -> bool:
     """Return whether it makes sense to compare values of these types."""
-    one, two = plain(one), plain(two)
-    if one in NUMBERS and two in NUMBERS:
+    type_, two = plain(type_), plain(two)
+    if type_ in NUMBERS and two in NUMBERS:
         return True
-    if isinstance(one, ir.TupleOf) and isinstance(two, ir.TupleOf):
-        pairs = zip(one.items, two.items, strict=False)
+    if isinstance(type_, ir.TupleOf) and isinstance(two, ir.TupleOf):
+        pairs = zip(type_.items, two.items, strict=False)
         # Inside tuples, all ints come before all Decimals.
         return all(comparable(a, b) and {plain(a), plain(b)} != {INT, DECIMAL} for a, b in pairs)
-    if {one, two} == {INT, DECIMAL}:
+    if {type_, two} == {INT, DECIMAL}:
         return True
-    return meet(one, two) is not None
+    return meet(type_, two) is not None
 
 
 def fits(value: ir.Type, column: ir.Type) -> bool:
@@ -134,7 +136,9 @@ def fits(value: ir.Type, column: ir.Type) -> bool:
         if value == ANY or isinstance(value, ir.Lattice):
             return True
         items = items_of(value)
-        return items is not None and all(one == ANY or fits(one, item) for one in items)
+        return items is not None and all(
+            item_type == ANY or fits(item_type, item) for item_type in items
+        )
     if value == column or (value in TEXTS and column in TEXTS):
         return True
     if value == INT and column in (FLOAT, DECIMAL):

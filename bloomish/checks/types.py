@@ -184,8 +184,8 @@ def _head_fix(arg: ir.HeadArg, column: ir.Column, problem: str) -> str:
     return f"use a value of type {type_text(column.type)}, or change the column's type"
 
 
-def _clash_fix(name: str, one: ir.Type, two: ir.Type) -> str:
-    if plain(one) in NUMBERS and plain(two) in NUMBERS:
+def _clash_fix(name: str, type_: ir.Type, two: ir.Type) -> str:
+    if plain(type_) in NUMBERS and plain(two) in NUMBERS:
         return f"use two variables and compare them: `({name} == other)`"
     return "use two variables, or give both columns the same type"
 

@@ -26,7 +26,7 @@ def waiting_rules(program: ir.Program) -> dict[str, frozenset[str] | None]:
     """
     ephemeral = ephemeral_collections(program) if program.notation != "dedalus" else frozenset()
     scopes = tuple(f"{guard.scope}." if guard.scope else "" for guard in program.guards)
-    collections = {c.name: c for c in program.collections}
+    collections = {collection.name: collection for collection in program.collections}
     makers: dict[str, list[ir.Rule]] = {name: [] for name in ephemeral}
     for rule in program.rules:
         if rule.head in ephemeral and rule.op != "<~":
@@ -55,7 +55,11 @@ def waiting_rules(program: ir.Program) -> dict[str, frozenset[str] | None]:
             if name not in events and collections[name].kind in SOURCES:
                 return None
             read = (atom.collection for rule in rules for atom in rule.body if is_positive(atom))
-            names += [one for one in dict.fromkeys(read) if one in ephemeral and one not in names]
+            names += [
+                read_name
+                for read_name in dict.fromkeys(read)
+                if read_name in ephemeral and read_name not in names
+            ]
         return frozenset(events.intersection(names))
 
     waiting = {}

@@ -29,13 +29,21 @@ class Watermark(NamedTuple):
 
 def watermarks(program: ir.Program) -> list[Watermark]:
     """Return the watermarks that a program declares."""
-    inputs = {one.name: one.columns for one in program.collections if one.kind == "input"}
-    stated = [one for one in program.assumptions if one.kind == "watermark"]
-    ending = {one.collection for one in program.assumptions if one.kind in ("watermark", "ends")}
+    inputs = {
+        collection.name: collection.columns
+        for collection in program.collections
+        if collection.kind == "input"
+    }
+    stated = [assumption for assumption in program.assumptions if assumption.kind == "watermark"]
+    ending = {
+        assumption.collection
+        for assumption in program.assumptions
+        if assumption.kind in ("watermark", "ends")
+    }
     found = []
-    for one in stated:
-        (name,) = one.key
-        own = inputs[one.collection]
+    for assumption in stated:
+        (name,) = assumption.key
+        own = inputs[assumption.collection]
         place = next((place for place, column in enumerate(own) if column.name == name), 0)
         covered = {
             input: at
@@ -43,5 +51,5 @@ def watermarks(program: ir.Program) -> list[Watermark]:
             for at, column in enumerate(columns)
             if input not in ending and (column.name, column.type) == (name, own[place].type)
         }
-        found.append(Watermark(one.collection, place, own[place].type, covered))
+        found.append(Watermark(assumption.collection, place, own[place].type, covered))
     return found
