@@ -61,8 +61,12 @@ class Blame:
     def _at(self, node: str) -> tuple[Finding, ...]:
         if node not in self._reach:
             conclusions = self.by_head.get(node, [])
-            findings = [finding for c in conclusions for finding in c.findings]
-            if not findings and not any(c.mode is NONDET for c in conclusions) and conclusions:
+            findings = [finding for conclusion in conclusions for finding in conclusion.findings]
+            if (
+                not findings
+                and not any(conclusion.mode is NONDET for conclusion in conclusions)
+                and conclusions
+            ):
                 findings = [self._mixture(node, conclusions)]
             self._reach[node] = tuple(findings)
         return self._reach[node]
@@ -75,13 +79,17 @@ class Blame:
         """
         for node in nodes:
             conclusions = self.by_head.get(node, [])
-            fine = [c for c in conclusions if c.mode is not NONDET]
+            fine = [conclusion for conclusion in conclusions if conclusion.mode is not NONDET]
             if fine and len(fine) < len(conclusions):
                 # Prefer a rule that hands rows to a module, because the module's promise does not
                 # cover such a rule.
                 gives = self.inference.known.contracts.gives
-                rest = next(c for c in reversed(conclusions) if c.mode is NONDET)
-                rest = next((c for c in conclusions if gives(c.unit)), rest)
+                rest = next(
+                    conclusion for conclusion in reversed(conclusions) if conclusion.mode is NONDET
+                )
+                rest = next(
+                    (conclusion for conclusion in conclusions if gives(conclusion.unit)), rest
+                )
                 modes = sorted({label_of(conclusion.mode.word) for conclusion in fine})
                 why = (
                     f"its rules mix {' and '.join(modes)} rows with rows whose time of arrival "
@@ -97,7 +105,7 @@ class Blame:
         unit = conclusions[-1].unit
         kind = PointKind.FINAL_OUTPUT if self._is_output(node) else PointKind.LATCH
         why = f"its rules mix {' and '.join(modes)} rows in one collection"
-        origin = next((o for c in conclusions for o in c.origins), None)
+        origin = next((other for conclusion in conclusions for other in conclusion.origins), None)
         return Finding(unit.id, kind, "T1", why, origin.gate if origin else (), "", origin)
 
     def _is_output(self, node: str) -> bool:

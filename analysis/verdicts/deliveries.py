@@ -345,7 +345,9 @@ class Deliveries:
             for end in self.system.producers[use.node]:
                 if end.op == "<-":
                     answers |= {
-                        one.node for one in end.positives if not self.system.is_own_row(end, one)
+                        other.node
+                        for other in end.positives
+                        if not self.system.is_own_row(end, other)
                     }
         return any(answer != table and unit.head in self._sources(answer) for answer in answers)
 

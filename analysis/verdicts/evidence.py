@@ -47,7 +47,9 @@ class Evidence:
         self._sources = sources
         given = {
             name: frozenset(
-                c.name for c in role.program.collections if system.id(name, c.name) in sources
+                collection.name
+                for collection in role.program.collections
+                if system.id(name, collection.name) in sources
             )
             for name, role in system.roles.items()
         }
@@ -82,7 +84,7 @@ class Evidence:
         """Return the nodes whose FIFO channels feed a collection, and can count as logs."""
         if not any(node.collection.fifo for node in self.system.nodes.values()):
             return []
-        feeding = (one for place in self.places(id) for one in upstream(place))
+        feeding = (source for place in self.places(id) for source in upstream(place))
         return sorted(set(filter(None, map(only_fifo_sender, feeding))))
 
     def follows_fifo_logs(self, id: str) -> bool:
@@ -90,7 +92,9 @@ class Evidence:
         if not self.fifo_senders(id):
             return False
         ordered = self._with_fifo_logs
-        return all(is_ordered(one) and ordered.prover.function(one) for one in ordered.places(id))
+        return all(
+            is_ordered(place) and ordered.prover.function(place) for place in ordered.places(id)
+        )
 
     def judge(self, id: str, proposed: Word) -> Judgement:
         """Return the word for a collection.
@@ -110,7 +114,7 @@ class Evidence:
         gaps = []
         if proposed == FLAGGED:
             for place in places:
-                if any(one.guard and not one.given for one in upstream(place)):
+                if any(source.guard and not source.given for source in upstream(place)):
                     # A protocol decides the order of its rows.
                     return Judgement(FLAGGED, (), missing("ENDS", place))
         for found in self._attempts(places, proposed):
@@ -142,11 +146,11 @@ class Evidence:
         if places and self.system.nodes[id].plain_values:
             has_its_key = all(map(self.prover.has_no_conflict, self.places(id)))
             found = replace(found, has_its_key=has_its_key)
-        rules = [(one, i, rule.name) for one in places for i, rule in enumerate(one.rules)]
+        rules = [(place, i, rule.name) for place in places for i, rule in enumerate(place.rules)]
         names = frozenset(name for *_, name in rules)
         # Some of the rules may be monotone, even though the collection is not.
         if found.mode is None and len(names) > 1:
-            falling = {name for one, i, name in rules if not self.prover.stands(one, i)}
+            falling = {name for place, i, name in rules if not self.prover.stands(place, i)}
             found = replace(found, rising=names - falling)
         return None if found == Proved() else found
 
@@ -160,9 +164,9 @@ class Evidence:
     def _own_rules(self, id: str) -> list[Place]:
         """Return the places whose rules fill a collection, or [] if a protocol is involved."""
         places = [sent for place in self.places(id) for sent in place.senders or [place]]
-        sources = [one for place in places for one in slice_of(place) if one.arrives]
-        logs = (one for one in sources if one.sequence and one.promise)
-        if any(one.guard and not one.promise for one in (*places, *sources)) or any(logs):
+        sources = [source for place in places for source in slice_of(place) if source.arrives]
+        logs = (source for source in sources if source.sequence and source.promise)
+        if any(place.guard and not place.promise for place in (*places, *sources)) or any(logs):
             return []  # a protocol decides the order of its rows
         # Rows that are handed to a seal cannot be taken back.
         return [] if any(map(self._is_handed_over, places)) else places
@@ -172,23 +176,25 @@ class Evidence:
         places = self._own_rules(id)
         if not places:
             return None
-        sources = [one for place in places for one in slice_of(place) if one.arrives]
+        sources = [source for place in places for source in slice_of(place) if source.arrives]
         proof = every(map(prover.has_no_conflict, places)) and every(map(prover.function, places))
-        if proof and not all(prover.has_no_conflict(rows) for p in sources for rows in p.needs):
+        if proof and not all(
+            prover.has_no_conflict(rows) for source in sources for rows in source.needs
+        ):
             # The rows that the cursor passes may conflict.
             return Proved(NONDET, frozenset(), "cursor")
         kept = proof and every(map(prover.keeps, places))
         passing = any(place.passing for place in places)
         if not (kept if passing or places[0].collection.final else proof):
             return None
-        needs = (one for place in sources for one in upstream(place) if one.arrives)
-        read = frozenset(one.id for one in needs if one.promise or not one.needs)
+        needs = (source for place in sources for source in upstream(place) if source.arrives)
+        read = frozenset(place.id for place in needs if place.promise or not place.needs)
         mode = EVENT if passing else GROW if kept else FLUX
         return Proved(mode, read, ", ".join(sorted(proof.methods)))
 
     def _is_handed_over(self, place: Place) -> bool:
         """Return whether a place belongs to an embedded seal."""
-        return any(one.scope and is_within(place.name, one) for *_, one in place.role.seals)
+        return any(guard.scope and is_within(place.name, guard) for *_, guard in place.role.seals)
 
     def is_replicated(self, id: str) -> bool:
         """Return whether several nodes hold a collection."""
@@ -202,17 +208,17 @@ class Evidence:
 
         That is so if some rule broadcasts the messages that feed it, or if no message feeds it.
         """
-        places = [one for place in self.places(id) for one in slice_of(place)]
+        places = [source for place in self.places(id) for source in slice_of(place)]
         sends = [(to, sent, rule) for to in places for sent in to.senders for rule in sent.rules]
         to_all = (core.to_all(sent.role, rule) == to.role.name for to, sent, rule in sends)
         return self.is_replicated(id) and (not sends or any(to_all))
 
     def is_fed_alike(self, id: str) -> bool:
         """Return whether all nodes of a role get the same messages for a collection."""
-        places = [one for place in self.places(id) for one in slice_of(place)]
-        arriving = (one for one in places if one.collection.kind in ("channel", "input"))
-        return all(self.prover.shared(one) for one in arriving if one.arrives) and not any(
-            mentions(rule, ir.Here) for one in places for rule in one.rules
+        places = [source for place in self.places(id) for source in slice_of(place)]
+        arriving = (place for place in places if place.collection.kind in ("channel", "input"))
+        return all(self.prover.shared(place) for place in arriving if place.arrives) and not any(
+            mentions(rule, ir.Here) for place in places for rule in place.rules
         )
 
     def same(self, id: str) -> Proof:
@@ -244,7 +250,9 @@ class Evidence:
             if place.collection.durable:
                 return True
             stores = [
-                one for one in place.role.places.values() if one.table and place in one.reads()
+                table
+                for table in place.role.places.values()
+                if table.table and place in table.reads()
             ]
             return all(map(self._repeats, place.senders)) and not any(
                 map(self._is_forgotten, stores)
@@ -259,16 +267,17 @@ class Evidence:
 
         After a crash, nobody would send its rows again.
         """
-        lasting = (one for one in upstream(table) if one.table and one.collection.durable)
+        lasting = (place for place in upstream(table) if place.table and place.collection.durable)
         negated = {
-            a.collection
-            for one in upstream(table)
-            for r in one.rules
-            for a in atoms_of(r)
-            if a.negated
+            atom.collection
+            for place in upstream(table)
+            for rule in place.rules
+            for atom in atoms_of(rule)
+            if atom.negated
         }
         return not table.collection.durable and any(
-            one.name in negated and any(p.senders for p in one.reads()) for one in lasting
+            place.name in negated and any(read.senders for read in place.reads())
+            for place in lasting
         )
 
     def _repeats(self, sent: Place) -> bool:
@@ -282,9 +291,9 @@ class Evidence:
                 continue
             for rule in place.rules:
                 answers = [
-                    a
-                    for a in atoms_of(rule)
-                    if a.negated and sent in upstream(role.places[a.collection])
+                    atom
+                    for atom in atoms_of(rule)
+                    if atom.negated and sent in upstream(role.places[atom.collection])
                 ]
                 rest = tuple(literal for literal in rule.body if literal not in answers)
                 shape = core.shape(role, replace(rule, body=rest))
@@ -302,7 +311,12 @@ class Evidence:
 def assumptions(promises: frozenset[Promise]) -> tuple[Assumption, ...]:
     """Return the promises that a proof uses, in the order of the source."""
     found = {Assumption(_text(promise), promise.span) for promise in promises}
-    return tuple(sorted(found, key=lambda one: (one.span.file, one.span.line, one.text)))
+    return tuple(
+        sorted(
+            found,
+            key=lambda assumption: (assumption.span.file, assumption.span.line, assumption.text),
+        )
+    )
 
 
 def _text(promise: Promise) -> str:

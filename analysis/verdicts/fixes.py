@@ -109,10 +109,10 @@ def _join(system: System, unit: Unit) -> Iterator[Fix]:
 def _meeting(system: System, unit: Unit) -> Unit:
     """Return the rule that joins the arriving rows: this rule, or one that feeds it."""
     units = [unit]
-    for one in units:
-        arriving = [use.node for use in one.positives if use.node in system.asynchronous]
+    for candidate in units:
+        arriving = [use.node for use in candidate.positives if use.node in system.asynchronous]
         if len(arriving) > 1:
-            return one
+            return candidate
         passing = (id for id in arriving if not system.nodes[id].persisted)
         units += [maker for id in passing for maker in system.producers[id] if maker not in units]
     return unit
@@ -185,7 +185,7 @@ def _old_values(system: System, unit: Unit) -> Iterator[tuple[Unit, list[ir.Expr
 
     keys = system.nodes[unit.head].keys
     views = filter(is_view, system.upstream((use.node for use in unit.positives), is_view))
-    for rule in (unit, *(one for id in views for one in system.producers[id])):
+    for rule in (unit, *(producer for id in views for producer in system.producers[id])):
         for use in rule.positives:
             if use.node == unit.head:
                 yield rule, [arg for place, arg in enumerate(use.atom.args) if place not in keys]
@@ -218,9 +218,10 @@ def _tests_old_row(system: System, unit: Unit) -> bool:
         if any(isinstance(arg, ir.Const) or _occurrences(arg, rule) > 1 for arg in old):
             return True
         names = frozenset[str]().union(*map(variables_of, old))
-        tests = [one.test for one in rule.conditions if variables_of(one) & names]
+        tests = [condition.test for condition in rule.conditions if variables_of(condition) & names]
         if tests and (
-            _computes_from_old_row(system, unit) or not all(_is_greater(t, rule) for t in tests)
+            _computes_from_old_row(system, unit)
+            or not all(_is_greater(test, rule) for test in tests)
         ):
             return True
     return False
@@ -449,7 +450,10 @@ def _sent_from_table(system: System, unit: Unit, event: Use, store: Unit) -> Ite
     text = f"read {table.collection.name} instead of {_name(system, event.node)}"
     if missing:
         edits += with_lattices(system, unit.head, missing)
-        types = (f"{channel.columns[place].name}={type_text(t)}" for place, t in missing.items())
+        types = (
+            f"{channel.columns[place].name}={type_text(lattice)}"
+            for place, lattice in missing.items()
+        )
         text += f", and declare `{', '.join(types)}` in {channel.collection.name}"
     text += ": a rule that reads only durable tables repeats its rows, also after a crash"
     yield Fix("rewrite", text, edits=tuple(edits))

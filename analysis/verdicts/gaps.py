@@ -95,7 +95,9 @@ def _nearest(gap: Gap, system: System, evidence: Evidence) -> Finding:
         if (shape := core.shape(place.role, rule)) is None or shape.joins
     )
     readers = system.readers[gap.place.id]
-    unit = next(doubtful, None) or next(iter((*(u for _, u in units), *readers, *system.units)))
+    unit = next(doubtful, None) or next(
+        iter((*(other for _, other in units), *readers, *system.units))
+    )
     if gap.fact == "ENDS" and follows_a_log(gap.place):
         return Finding(unit.id, PointKind.LATE_EFFECT, "T14", LATE)
     if unit.op in REMOVING:

@@ -59,7 +59,7 @@ def _violable_rule(inference: Inference, unit: Unit, above: frozenset[int] = fro
     """
     system = inference.system
     growing = [use for use in unit.positives if inference.modes[use.node] is not CONST]
-    aggregates: list[str] = [a.name for _, a in unit.aggregates]
+    aggregates: list[str] = [aggregate.name for _, aggregate in unit.aggregates]
     for use in unit.uses:
         aggregates += _aggregated(system, use.node)
     if aggregates:
@@ -72,7 +72,9 @@ def _violable_rule(inference: Inference, unit: Unit, above: frozenset[int] = fro
             return f"one replica may delete a row of {name} that a row of another replica refers to"
     views = (use.node for use in growing if _is_view(system, use.node))
     rules = (rule for id in views for rule in system.producers[id] if rule.id not in above)
-    return next(filter(None, (_violable_rule(inference, r, above | {r.id}) for r in rules)), "")
+    return next(
+        filter(None, (_violable_rule(inference, other, above | {other.id}) for other in rules)), ""
+    )
 
 
 def _is_view(system: System, id: str) -> bool:
@@ -82,12 +84,12 @@ def _is_view(system: System, id: str) -> bool:
 def _loses_rows(inference: Inference, id: str) -> str:
     """Return the name of a collection that can lose a row, and on which `id` depends; or ""."""
     system = inference.system
-    for one in system.upstream([id], lambda one: _is_view(system, one)):
-        units = system.producers[one]
-        negated = (use for unit in units if _is_view(system, one) for use in unit.negatives)
+    for node_id in system.upstream([id], lambda node_id: _is_view(system, node_id)):
+        units = system.producers[node_id]
+        negated = (use for unit in units if _is_view(system, node_id) for use in unit.negatives)
         shrinks = any(inference.modes[use.node] is not CONST for use in negated)
         if shrinks or any(unit.op in ("<-", "<+-") for unit in units):
-            return system.nodes[one].collection.name
+            return system.nodes[node_id].collection.name
     return ""
 
 

@@ -35,10 +35,10 @@ class Outboxes:
         `table` itself is never returned.  If its rows are sent to other nodes, so are its
         deletions.
         """
-        for one in self.unfolding.alternatives(unit):
-            for use in self._carried(one):
+        for alternative in self.unfolding.alternatives(unit):
+            for use in self._carried(alternative):
                 if use.node != table and not all(
-                    self._has_arrived(one, use, end) for end in self._ends(use)
+                    self._has_arrived(alternative, use, end) for end in self._ends(use)
                 ):
                     return use.node
         return ""
@@ -146,7 +146,7 @@ class Outboxes:
         if system.nodes[answer.node].kind == "channel":
             named.add(0)  # a channel's first column is known: it is this node's address
         effects = system.downstream(
-            [sending.head], lambda u: u.head != answer.node and u.op != "<-"
+            [sending.head], lambda unit: unit.head != answer.node and unit.op != "<-"
         )
         return len(self.dependencies.determined(answer.node, named, Level.NODE)) == len(
             args

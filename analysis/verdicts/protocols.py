@@ -35,7 +35,9 @@ def declaring(inference: Inference, unit: Unit) -> list[ir.Guard]:
 
 def guards(inference: Inference, unit: Unit) -> tuple[str, ...]:
     """Return the `by` texts of the protocols that a rule belongs to, such as "ballot order"."""
-    return tuple(dict.fromkeys(chain.from_iterable(g.by for g in declaring(inference, unit))))
+    return tuple(
+        dict.fromkeys(chain.from_iterable(guard.by for guard in declaring(inference, unit)))
+    )
 
 
 class Protocols:
@@ -52,7 +54,9 @@ class Protocols:
         }
         """The collections that only rules of protocols fill, each with these protocols."""
         doubtful = {id for id in self.promises if inference.modes[id] in (NONDET, PART)}
-        racing = {one.unit.head for one in inference.conclusions if one.findings}
+        racing = {
+            conclusion.unit.head for conclusion in inference.conclusions if conclusion.findings
+        }
         logs = inference.known.lineage.logs
         reached = self.system.downstream(doubtful, lambda unit: unit.head not in logs)
         self.heirs = {id for id in reached - racing if inference.modes[id] is NONDET}
@@ -103,8 +107,12 @@ class Protocols:
     def findings(self, id: str) -> tuple[Finding, ...]:
         """Return the protocol-guarded points of order that affect a collection."""
         behind = self.promises.keys() & self.system.upstream([id], lambda _: True)
-        declared = (one for one in self.inference.conclusions if one.unit.head in behind)
-        return tuple(finding for one in declared for finding in one.findings)
+        declared = (
+            conclusion
+            for conclusion in self.inference.conclusions
+            if conclusion.unit.head in behind
+        )
+        return tuple(finding for conclusion in declared for finding in conclusion.findings)
 
     def judge(self, id: str, expected: Word, found: Judgement | None = None) -> Judgement:
         """Return the verdict `protocol`, or the first gap that no protocol's promise covers.
@@ -116,10 +124,10 @@ class Protocols:
             used, others = self._parts(id, sources)
             if used:
                 proof = every(
-                    self._rest(sources).judge(one, expected if one == id else "protocol").proof
-                    for one in others
+                    self._rest(sources).judge(other, expected if other == id else "protocol").proof
+                    for other in others
                 )
-                promises = chain.from_iterable(self.promises.get(one, ()) for one in used)
+                promises = chain.from_iterable(self.promises.get(used_id, ()) for used_id in used)
                 found = Judgement(
                     "protocol", (), proof and by("promise", *promises, *proof.promises)
                 )
@@ -137,13 +145,20 @@ class Protocols:
         nodes = self.system.nodes
         producers = self.system.producers
         logs = {log for log in self.inference.known.lineage.logs if nodes[log].role}
-        behind = self.system.upstream([id], lambda one: one not in logs)
+        behind = self.system.upstream([id], lambda node_id: node_id not in logs)
         inner = {*sources, *self.promises, *((self.heirs | self._queued) - {id})}
-        units = (u for one in behind if one in inner and one not in logs for u in producers[one])
+        units = (
+            producer
+            for node_id in behind
+            if node_id in inner and node_id not in logs
+            for producer in producers[node_id]
+        )
         read = (use.node for unit in units for use in unit.uses)
-        feeding = (one for one in read if one not in inner and producers[one])
-        others = [one for one in dict.fromkeys((id, *feeding)) if one not in sources]
-        return [one for one in behind if one in sources], others
+        feeding = (source for source in read if source not in inner and producers[source])
+        others = [
+            candidate for candidate in dict.fromkeys((id, *feeding)) if candidate not in sources
+        ]
+        return [node_id for node_id in behind if node_id in sources], others
 
     def _rest(self, sources: frozenset[str]) -> Evidence:
         if sources not in self._cuts:

@@ -34,7 +34,7 @@ def rejections(inference: Inference) -> Mapping[str, tuple[Finding, ...]]:
     """
     found: dict[str, dict[Finding, None]] = {}
     for conclusion in inference.conclusions:
-        races = [f for f in conclusion.findings if f.kind in RACES]
+        races = [finding for finding in conclusion.findings if finding.kind in RACES]
         unit = conclusion.unit
         if races and not guards(inference, unit) and _may_conflict(inference, unit):
             for collection in _missing(inference.system, unit):
@@ -51,7 +51,11 @@ def _may_conflict(inference: Inference, unit: Unit) -> bool:
     head = inference.system.nodes[unit.head]
     if unit.op != "<+-":
         return unit.op != "<-"
-    rivals = [p for p in inference.system.producers[unit.head] if p is not unit and p.op != "<-"]
+    rivals = [
+        producer
+        for producer in inference.system.producers[unit.head]
+        if producer is not unit and producer.op != "<-"
+    ]
     dependencies = inference.known.dependencies
     determined = dependencies.head_determined(unit, frozenset(head.keys), Level.TICK)
     return not determined.issuperset(head.plain_values) or not all(
@@ -81,15 +85,19 @@ def _rejected(system: System, race: Unit) -> Iterator[tuple[Unit, Use]]:
             if system.nodes[use.node].kind in ENTRIES:
                 yield unit, use
                 continue
-            new = [p for p in system.producers[use.node] if p.op == "<=" and p.id not in seen]
+            new = [
+                producer
+                for producer in system.producers[use.node]
+                if producer.op == "<=" and producer.id not in seen
+            ]
             seen.update(producer.id for producer in new)
             queue += new
 
 
-def _may_share(first: Unit, one: Use, second: Unit, other: Use) -> bool:
+def _may_share(first: Unit, use: Use, second: Unit, other: Use) -> bool:
     """Return whether two rules may read the same row: no constant in a column tells them apart."""
-    ours, theirs = _constants(first, one), _constants(second, other)
-    return one.node == other.node and all(
+    ours, theirs = _constants(first, use), _constants(second, other)
+    return use.node == other.node and all(
         ours[place] == theirs[place] for place in ours.keys() & theirs.keys()
     )
 

@@ -101,7 +101,9 @@ class Repetition:
             node.kind == "scratch"
             and not node.persisted
             and bool(units)
-            and all(self._follows(u.node, read | {id}) for unit in units for u in unit.positives)
+            and all(
+                self._follows(use.node, read | {id}) for unit in units for use in unit.positives
+            )
         )
 
 

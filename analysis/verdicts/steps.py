@@ -23,7 +23,7 @@ def proof_steps(theorems: Iterable[Theorem]) -> tuple[ProofStep, ...]:
         step = theorem.step
         assert isinstance(claim, Claim) and step is not None
         if claim not in numbers:
-            claims = [one for one in theorem.premises if one.step is not None]
+            claims = [premise for premise in theorem.premises if premise.step is not None]
             premises = tuple(sorted({*map(numbered, claims)}))
             number = numbers[claim] = alike.setdefault((step, premises), len(steps) + 1)
             if number > len(steps):

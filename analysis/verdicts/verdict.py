@@ -113,7 +113,7 @@ class Judge:
     def report(self) -> Report:
         sinks = [id for id in self.system.sinks if not self.system.is_of_a_wait(id)]
         verdicts = tuple(map(self.verdict, counted("judging", sinks)))
-        flagged = (one for one in verdicts if one.word == FLAGGED)
+        flagged = (verdict for verdict in verdicts if verdict.word == FLAGGED)
         report = Report(
             self.system.name,
             tuple(self.system.roles),
@@ -124,9 +124,13 @@ class Judge:
             self._derivations(),
             tuple(self._final_anyway()),
             self.replicas,
-            self._agreed() if any(one.word == "convergent" for one in verdicts) else frozenset(),
+            self._agreed()
+            if any(verdict.word == "convergent" for verdict in verdicts)
+            else frozenset(),
             notes=tuple(self._notes()),
-            only_unproved=frozenset(one.collection for one in flagged if not self._is_racy(one)),
+            only_unproved=frozenset(
+                verdict.collection for verdict in flagged if not self._is_racy(verdict)
+            ),
         )
         return _renumbered(report)
 
@@ -144,11 +148,14 @@ class Judge:
 
         All replicas learn what such a rule has decided, so they agree.  It still depends on order.
         """
-        ids = (one.collection for one in report.verdicts if one.word == "convergent")
+        ids = (verdict.collection for verdict in report.verdicts if verdict.word == "convergent")
         decided = (id for id in ids if self.inference.modes[id] is NONDET)
-        findings = dict.fromkeys(one for id in decided for one in self.blame.findings(id))
-        own = (one for one in findings if not self._guards(one.unit))
-        return [self._described(f"C{n}", one, self.blame) for n, one in enumerate(own, 1)]
+        findings = dict.fromkeys(finding for id in decided for finding in self.blame.findings(id))
+        own = (finding for finding in findings if not self._guards(finding.unit))
+        return [
+            self._described(f"C{number}", finding, self.blame)
+            for number, finding in enumerate(own, 1)
+        ]
 
     def _is_flagged(self, id: str) -> bool:
         return self.verdict(id).word == FLAGGED
@@ -205,7 +212,7 @@ class Judge:
             findings = (Finding(unit.id, PointKind.UNGUARDED_JOIN, "T5", why),)
         rejections = () if findings else blame.rejections.get(id, ())
         if findings := findings or rejections:
-            guarded = all(self._guards(f.unit) for f in findings)
+            guarded = all(self._guards(finding.unit) for finding in findings)
             return Guess("protocol" if guarded else FLAGGED, findings, blame, bool(rejections))
         if mode is SEQ and self.protocols.keeps_a_log(node):
             return Guess("protocol", (), blame)
@@ -245,7 +252,7 @@ class Judge:
         flags += (self._flag(finding, blame, id, False) for finding in lost)
         mode = self.inference.modes[id]
         if found.word not in (guess.word, "protocol"):
-            rising = EVENT if any(one.passing for one in self.evidence.places(id)) else GROW
+            rising = EVENT if any(place.passing for place in self.evidence.places(id)) else GROW
             mode = rising if found.word == "monotone" else MODES.get(found.word, NONDET)
         label = self._label(id, word, guess, bool(lost)) if self._labelled else ""
         span = node.collection.span
@@ -261,14 +268,15 @@ class Judge:
             )
         if word == "monotone" and self._is_reclaimed(id):
             verdict = replace(verdict, word="eventual", mode=FLUX.word, advice=RECLAIMED)
-            found = found._replace(facts=tuple(one for one in found.facts if one != "KEEPS"))
+            found = found._replace(facts=tuple(fact for fact in found.facts if fact != "KEEPS"))
         return self._with_evidence(verdict, found)
 
     def _is_reclaimed(self, id: str) -> bool:
         node = self.system.nodes[id]
         stated = self.system.program(node.role).assumptions if node.role else ()
         return any(
-            (one.kind, one.collection) == ("reclaimed", node.collection.name) for one in stated
+            (assumption.kind, assumption.collection) == ("reclaimed", node.collection.name)
+            for assumption in stated
         )
 
     def _judged(self, id: str, guess: Guess) -> Judgement:
@@ -292,7 +300,7 @@ class Judge:
 
         They do not if only a key lacks a proof, and none of the points is about a key.
         """
-        is_key = gap.is_about_a_key and not any(one.kind in RACES for one in guess.findings)
+        is_key = gap.is_about_a_key and not any(finding.kind in RACES for finding in guess.findings)
         only_key = is_key and self.evidence.prover.function(gap.place)
         return guess.word == FLAGGED and bool(guess.findings) and not only_key
 
@@ -361,8 +369,8 @@ class Judge:
         """
         system = self.system
         for log in self.inference.known.lineage.logs:
-            reading = [u for u in system.readers[log] if system.sizes[u.role] > 1]
-            picking = [u for u in reading if any(map(_asks_where, u.conditions))]
+            reading = [reader for reader in system.readers[log] if system.sizes[reader.role] > 1]
+            picking = [unit for unit in reading if any(map(_asks_where, unit.conditions))]
             everywhere = {_other_tests(unit) for unit in reading if unit not in picking}
             yield from (unit.head for unit in picking if _other_tests(unit) not in everywhere)
 
@@ -417,16 +425,16 @@ class Judge:
     def _derivations(self) -> tuple[Derivation, ...]:
         return tuple(
             Derivation(
-                c.unit.role,
-                c.unit.rule.name,
-                c.unit.head,
-                c.mode.word,
-                c.unit.rule.span.text or rule_text(c.unit.rule),
-                c.unit.rule.span,
-                c.steps,
+                conclusion.unit.role,
+                conclusion.unit.rule.name,
+                conclusion.unit.head,
+                conclusion.mode.word,
+                conclusion.unit.rule.span.text or rule_text(conclusion.unit.rule),
+                conclusion.unit.rule.span,
+                conclusion.steps,
             )
-            for c in self.inference.conclusions
-            if c.steps
+            for conclusion in self.inference.conclusions
+            if conclusion.steps
         )
 
 
@@ -435,7 +443,7 @@ def _renumbered(report: Report) -> Report:
     ranked = sorted(report.points, key=lambda point: bool(point.guards))
     if ranked == list(report.points):
         return report
-    numbered = {point.id: replace(point, id=f"P{n}") for n, point in enumerate(ranked, 1)}
+    numbered = {point.id: replace(point, id=f"P{number}") for number, point in enumerate(ranked, 1)}
     return replace(report.with_points(numbered), points=tuple(numbered.values()))
 
 
@@ -455,12 +463,14 @@ def _is_explained(inference: Inference) -> bool:
 
 def _with_proofs(inference: Inference, evidence: Evidence) -> Inference:
     """Return the inference without the points of order that are proved to be harmless."""
-    if not any(one.findings for one in inference.conclusions):
+    if not any(conclusion.findings for conclusion in inference.conclusions):
         return inference
-    blamed = (one.unit for one in inference.conclusions if one.mode is NONDET)
+    blamed = (conclusion.unit for conclusion in inference.conclusions if conclusion.mode is NONDET)
     doubted = {use.node for unit in blamed for use in unit.uses}
     # A plain aggregate of one collection changes with its rows.  The solver would search in vain.
-    doubted -= {u.head for u in inference.system.units if u.aggregates and len(u.body) == 1}
+    doubted -= {
+        unit.head for unit in inference.system.units if unit.aggregates and len(unit.body) == 1
+    }
     verbose = _is_explained(inference)
     return infer(inference.system, verbose, inference.known, evidence.proved, doubted)
 
