@@ -33,13 +33,13 @@ def advice(roles: tuple[ir.Role, ...]) -> Mapping[tuple[str, str], str]:
 def _advice(roles: tuple[ir.Role, ...]) -> Mapping[tuple[str, str], str]:
     if any(inserted_paths(role.program) for role in roles):
         return {}
-    deployed = CompiledCluster(ir.Deployment("", roles), {one.name: Externals() for one in roles})
+    deployed = CompiledCluster(ir.Deployment("", roles), {role.name: Externals() for role in roles})
     flow = Flow(deployed.deployment)
-    stream = flow.downstream(one.of for one in marked_columns(flow))
-    ordered = [*dict.fromkeys(one.role for one in ordering_rules(flow, stream))]
+    stream = flow.downstream(column.of for column in marked_columns(flow))
+    ordered = [*dict.fromkeys(unit.role for unit in ordering_rules(flow, stream))]
     waiting = with_watermarks(deployed, ordered=ordered)
     assert waiting is not None
-    found = {one: IN_ORDER for queue in waiting.queues for one in queue.rules}
+    found = {unit: IN_ORDER for queue in waiting.queues for unit in queue.rules}
     found |= {wait.stated: WAITS for wait in waiting.waits}
-    found |= {one: f"{CANNOT}: {why}" for one, why in waiting.hindrances.items()}
-    return {(one.role, one.rule.name): text for one, text in found.items()}
+    found |= {unit: f"{CANNOT}: {why}" for unit, why in waiting.hindrances.items()}
+    return {(unit.role, unit.rule.name): text for unit, text in found.items()}

@@ -80,7 +80,12 @@ def _inserters(target: ir.Deployment) -> Iterator[tuple[Any, ...]]:
 
     def roles_with(module: str) -> tuple[str, ...]:
         source = f"{MODULES}:{module}"
-        return tuple(r.name for r in target.roles for x in r.program.modules if x.source == source)
+        return tuple(
+            role.name
+            for role in target.roles
+            for embedded in role.program.modules
+            if embedded.source == source
+        )
 
     insert = with_rounds if roles_with("Rounds") else with_watermarks
     if ordered := roles_with("InTimeOrder"):
@@ -121,7 +126,7 @@ def _content(deployment: ir.Deployment) -> list[object]:
     programs = [role.program for role in deployment.roles]
     return [
         (
-            {replace(one, doc="") for one in program.collections},
+            {replace(collection, doc="") for collection in program.collections},
             Counter((rule.head, rule.op, rule.args, rule.body) for rule in program.rules),
             {(facts.collection, facts.at, row) for facts in program.facts for row in facts.rows},
         )
@@ -147,7 +152,9 @@ def without_waits(program: ir.Program) -> ir.Program:
     for rule in program.rules:
         if not is_own(rule.head):
             continue
-        read = [one.collection for one in atoms_of(rule) if not is_own(one.collection)]
+        read = [
+            body_atom.collection for body_atom in atoms_of(rule) if not is_own(body_atom.collection)
+        ]
         path, _, name = read[0].partition(".") if read else ("", "", "")
         if name in ("result", "kept") and (opened := inserted.get(f"{path}.{OPEN}")):
             rule = replace(rule, args=opened.args[1:], body=opened.body)
@@ -158,11 +165,15 @@ def without_waits(program: ir.Program) -> ir.Program:
         rules.append(as_stated(program, rule, renamed))
     return replace(
         program,
-        collections=tuple(one for one in program.collections if is_own(one.name)),
+        collections=tuple(
+            collection for collection in program.collections if is_own(collection.name)
+        ),
         rules=tuple(rules),
-        facts=tuple(one for one in program.facts if is_own(one.collection)),
-        assumptions=tuple(one for one in program.assumptions if is_own(one.collection)),
-        modules=tuple(one for one in program.modules if one.path not in paths),
+        facts=tuple(facts for facts in program.facts if is_own(facts.collection)),
+        assumptions=tuple(
+            assumption for assumption in program.assumptions if is_own(assumption.collection)
+        ),
+        modules=tuple(module for module in program.modules if module.path not in paths),
     )
 
 
@@ -173,7 +184,7 @@ def _batch_of(bare: ir.Deployment, waiting: Waiting) -> ir.Deployment:
         programs[wait.stated.role] = _with_results(programs[wait.stated.role], wait, flow)
     for queue in waiting.queues:
         programs[queue.role] = _with_ordered_results(programs[queue.role], queue, flow)
-    views = flow.downstream(waiting.reclaimed, lambda one: flow.kind(flow.head(one)) == "scratch")
+    views = flow.downstream(waiting.reclaimed, lambda unit: flow.kind(flow.head(unit)) == "scratch")
     for role, name in sorted(views):
         stated = (*programs[role].assumptions, ir.Assume("reclaimed", name, ()))
         programs[role] = replace(programs[role], assumptions=stated)
@@ -186,13 +197,14 @@ def _with_results(program: ir.Program, wait: Wait, flow: Flow) -> ir.Program:
     rule = wait.stated.rule
     path = path_of(wait)
     head = flow.declared[flow.head(wait.stated)]
-    keys = [one.key for one in head.columns]
+    keys = [column.key for column in head.columns]
     if mentions(rule, ir.Aggregate) and not any(
-        getattr(a, "name", "") == "index" for a in rule.args
+        getattr(arg, "name", "") == "index" for arg in rule.args
     ):
         keys = [place in group_of(rule.args) for place in range(len(keys))]
     columns = tuple(
-        ir.Column(c.name, c.type, key) for c, key in zip(head.columns, keys, strict=True)
+        ir.Column(column.name, column.type, key)
+        for column, key in zip(head.columns, keys, strict=True)
     )
     opened, final, kept = (f"{path}.{name}" for name in (OPEN, FINAL, "kept"))
     row = cells(head)
@@ -207,7 +219,7 @@ def _with_results(program: ir.Program, wait: Wait, flow: Flow) -> ir.Program:
         replace(rule, name=f"{kept}_1", head=kept, op="<=", args=row, body=taken, origin=ORIGIN),
         replace(rule, args=row, body=(atom(kept, *row),)),
     )
-    others = (one for one in program.rules if one.name != rule.name)
+    others = (other for other in program.rules if other.name != rule.name)
     return replace(
         program,
         collections=(*program.collections, *added),
@@ -238,14 +250,17 @@ def _with_ordered_results(program: ir.Program, queue: Queue, flow: Flow) -> ir.P
 
     def result(name: str, like: ir.Collection) -> ir.Collection:
         added.append(input := ir.Collection(name, "input", like.columns, span=like.span))
-        stated.append(ir.Assume("final", name, (), tuple(one.name for one in held)))
+        stated.append(ir.Assume("final", name, (), tuple(collection.name for collection in held)))
         return input
 
     entries = (flow.local(queue.role, name) for name in queue.entries if name not in queue.timers)
-    held = [stored(f"{ORDER}.held_{flat(x.name)}", x, unkeyed(x.columns)) for x in entries]
-    behind = [one for one in flow.rules if one in queue.rules]
-    replaced = {one.rule.head for one in behind if one.rule.op in ("<-", "<+-")}
-    for name in dict.fromkeys(flow.head(one) for one in behind):
+    held = [
+        stored(f"{ORDER}.held_{flat(entry.name)}", entry, unkeyed(entry.columns))
+        for entry in entries
+    ]
+    behind = [unit for unit in flow.rules if unit in queue.rules]
+    replaced = {unit.rule.head for unit in behind if unit.rule.op in ("<-", "<+-")}
+    for name in dict.fromkeys(flow.head(unit) for unit in behind):
         head = flow.local(queue.role, name)
         if head.kind == "scratch" or name in queue.timers:
             continue
@@ -264,18 +279,24 @@ def _with_ordered_results(program: ir.Program, queue: Queue, flow: Flow) -> ir.P
             copy(head.name, "<=", stored(kept, final, head.columns))
         else:
             copy(head.name, "<~" if head.kind == "channel" else "<=", final)
-    names = {one.rule.name for one in behind}
+    names = {unit.rule.name for unit in behind}
     collections = (
-        replace(one, kind="output", durable=False) if one.name in replaced else one
-        for one in program.collections
+        replace(collection, kind="output", durable=False)
+        if collection.name in replaced
+        else collection
+        for collection in program.collections
     )
     return replace(
         program,
         collections=(*collections, *added),
         rules=(
-            *(x for x in program.rules if x.name not in names and x.head not in replaced),
+            *(
+                rule
+                for rule in program.rules
+                if rule.name not in names and rule.head not in replaced
+            ),
             *rules,
         ),
-        facts=tuple(one for one in program.facts if one.collection not in replaced),
+        facts=tuple(facts for facts in program.facts if facts.collection not in replaced),
         assumptions=(*program.assumptions, *stated),
     )

@@ -38,16 +38,16 @@ def with_checked_keys(
     if waiting.mechanism == "rest":
         deployed = _without_replacing(deployed, waiting)
     flow = Flow(deployed.deployment)
-    ordered = {flow.head(one) for queue in waiting.queues for one in queue.rules}
-    heads = sorted({flow.head(one) for one in waiting.feeding} - ordered)
+    ordered = {flow.head(unit) for queue in waiting.queues for unit in queue.rules}
+    heads = sorted({flow.head(unit) for unit in waiting.feeding} - ordered)
     keyed = [name for name in heads if _can_conflict(flow.declared[name])]
     keyed = [name for name in keyed if not _is_grouped(flow, name)]
     for role, program in flow.programs.items():
         collections = tuple(
-            replace(one, columns=unkeyed(one.columns))
-            if flow.name(role, one.name) in keyed
-            else one
-            for one in program.collections
+            replace(collection, columns=unkeyed(collection.columns))
+            if flow.name(role, collection.name) in keyed
+            else collection
+            for collection in program.collections
         )
         program = replace(program, collections=collections)
         deployed = with_role(deployed, role, program, deployed.externals[role])
@@ -65,27 +65,27 @@ def _without_replacing(deployed: CompiledCluster, waiting: Waiting) -> CompiledC
     """
     flow = Flow(deployed.deployment)
     waits = {wait.stated for wait in waiting.waits}
-    for one in flow.rules:
-        if one.rule.op != "<+-" or one not in waiting.feeding:
+    for unit in flow.rules:
+        if unit.rule.op != "<+-" or unit not in waiting.feeding:
             continue
-        read = [name for name in flow.reads(one) if name in flow.changing]
+        read = [name for name in flow.reads(unit) if name in flow.changing]
         senders = [maker for name in read for maker in flow.makers[name]]
-        is_alone = len(read) == len(senders) == len(flow.makers[flow.head(one)]) == 1
+        is_alone = len(read) == len(senders) == len(flow.makers[flow.head(unit)]) == 1
         if is_alone and not read[0].role and senders[0] in waits:
-            changed = {one.rule.name: [replace(one.rule, op="<=")]}
-            deployed = replace_rules(deployed, one.role, changed)
+            changed = {unit.rule.name: [replace(unit.rule, op="<=")]}
+            deployed = replace_rules(deployed, unit.role, changed)
     return deployed
 
 
 def _can_conflict(collection: ir.Collection) -> bool:
     """Return whether a collection has a key and other columns, but no lattice column."""
     columns = collection.columns
-    return not merges(columns) and 0 < sum(one.key for one in columns) < len(columns)
+    return not merges(columns) and 0 < sum(column.key for column in columns) < len(columns)
 
 
 def _is_grouped(flow: Flow, name: Name) -> bool:
     """Return whether a scratch has one row for each key, because one aggregate derives it."""
-    rule, *others = (one.rule for one in flow.makers[name])
+    rule, *others = (maker.rule for maker in flow.makers[name])
     columns = zip(flow.declared[name].columns, rule.args, strict=True)
     values = [arg for column, arg in columns if not column.key]
     has_one = all(isinstance(arg, ir.Aggregate) and arg.name != "index" for arg in values)
@@ -99,7 +99,9 @@ def _check(splice: Splice, name: Name) -> None:
     rows = ir.Var("rows")
     key = [cell for cell, column in zip(row, declared.columns, strict=True) if column.key]
     columns = tuple(
-        ir.Column(cell.name, c.type) for cell, c in zip(row, declared.columns, strict=True) if c.key
+        ir.Column(cell.name, column.type)
+        for cell, column in zip(row, declared.columns, strict=True)
+        if column.key
     )
     counted, broken = (f"{flat(name.name)}_{suffix}" for suffix in ("rows_per_key", "key_conflict"))
     splice.scratch(name.role, counted, *columns, ir.Column("rows", INT))
@@ -107,5 +109,6 @@ def _check(splice: Splice, name: Name) -> None:
     splice.rule(name.role, counted, [*key, ir.Aggregate("count")], atom(name.name, *row))
     splice.rule(name.role, broken, key, atom(counted, *key, rows), test(rows, ">", ir.Const(1)))
     splice.state(
-        name.role, assumptions=tuple(ir.Assume("ghost", one, ()) for one in (counted, broken))
+        name.role,
+        assumptions=tuple(ir.Assume("ghost", ghost_name, ()) for ghost_name in (counted, broken)),
     )

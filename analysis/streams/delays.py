@@ -34,17 +34,17 @@ class Scale(NamedTuple):
 
 def delay(scales: Sequence[Scale]) -> float:
     """Return how long a result may wait, if its window follows the inputs in these ways."""
-    aheads = [one.ahead for one in scales] or [0.0]
-    return max((one.step for one in scales), default=0.0) + max(aheads) - min(aheads)
+    aheads = [scale.ahead for scale in scales] or [0.0]
+    return max((scale.step for scale in scales), default=0.0) + max(aheads) - min(aheads)
 
 
 def scale_of(rise: Rise, inner: Scale) -> Scale:
     """Return the scale of a function whose argument has the scale `inner`."""
     known: dict[ir.Expr, Scale] = {TIME: inner}
-    for one in rise.choices:
-        match one:
+    for literal in rise.choices:
+        match literal:
             case ir.Each((item,), ir.TupleExpr(items)):
-                if scales := [scale for x in items if (scale := _scale(x, known))]:
+                if scales := [scale for expr in items if (scale := _scale(expr, known))]:
                     known[item] = min(scales, key=lambda scale: scale.ahead)
     return _scale(rise.value, known) or inner
 

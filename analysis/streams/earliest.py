@@ -32,55 +32,63 @@ ORIGIN = "coordination: earliest time"
 def with_earliest_rows(deployed: CompiledCluster, survey: Survey) -> CompiledCluster | None:
     """Rewrite each minimum over a time that keeps a rule from waiting.  Return None if none."""
     flow = survey.flow
-    hindered = {flow.head(one) for one, _ in survey.hindrances()}
+    hindered = {flow.head(unit) for unit, _ in survey.hindrances()}
     splice = Guarded(deployed, flow)
     before = flow.upstream(hindered) & survey.stream
-    for one in flow.rules:
-        if flow.head(one) not in before:
+    for unit in flow.rules:
+        if flow.head(unit) not in before:
             continue
-        if (time := _minimum(flow, one)) is not None and _lacks_a_window(survey, one, time):
-            _rewrite(splice, one, time)
+        if (time := _minimum(flow, unit)) is not None and _lacks_a_window(survey, unit, time):
+            _rewrite(splice, unit, time)
     return None if splice.deployed is deployed else splice.deployed
 
 
-def _minimum(flow: Flow, one: Unit) -> ir.Expr | None:
+def _minimum(flow: Flow, unit: Unit) -> ir.Expr | None:
     """Return the value whose minimum over stored rows decides all aggregates of a rule."""
     found = {
         {"min": arg.value, "argmin": arg.by}.get(arg.name)
-        for arg in one.rule.args
+        for arg in unit.rule.args
         if isinstance(arg, ir.Aggregate)
     }
-    is_plain = not flow.is_prompted(one) and not merges(flow.declared[flow.head(one)].columns)
+    is_plain = not flow.is_prompted(unit) and not merges(flow.declared[flow.head(unit)].columns)
     return found.pop() if is_plain and len(found) == 1 else None
 
 
-def _lacks_a_window(survey: Survey, one: Unit, time: ir.Expr) -> bool:
+def _lacks_a_window(survey: Survey, unit: Unit, time: ir.Expr) -> bool:
     """Return whether the minimum of a rule follows the time, and its groups do not."""
-    groups = (arg for arg in one.rule.args if not isinstance(arg, ir.Aggregate))
-    return survey.follows_time(one, time) and not any(survey.follows_time(one, x) for x in groups)
+    groups = (arg for arg in unit.rule.args if not isinstance(arg, ir.Aggregate))
+    return survey.follows_time(unit, time) and not any(
+        survey.follows_time(unit, expr) for expr in groups
+    )
 
 
-def _rewrite(splice: Guarded, one: Unit, time: ir.Expr) -> None:
-    role = one.role
-    rule = one.rule
-    head = splice.flow.declared[splice.flow.head(one)]
-    every, later, picked = (f"{flat(rule.name)}_{x}" for x in ("all", "later", "picked"))
+def _rewrite(splice: Guarded, unit: Unit, time: ir.Expr) -> None:
+    role = unit.role
+    rule = unit.rule
+    head = splice.flow.declared[splice.flow.head(unit)]
+    every, later, picked = (f"{flat(rule.name)}_{suffix}" for suffix in ("all", "later", "picked"))
     if any(splice.has(role, name) for name in (every, later, picked)):
         return
     span = replace(rule.span, text="")
     own = ir.Var("own")
     other = ir.Var("other")
     args = dict(zip(cells(head), rule.args, strict=True))
-    groups = {x: arg for x, arg in args.items() if not isinstance(arg, ir.Aggregate)}
-    chosen = {x: a for x, a in args.items() if isinstance(a, ir.Aggregate) and a.name == "argmin"}
-    row = [x if x in groups or x in chosen else own for x in args]
-    types = {x: column.type for x, column in zip(args, head.columns, strict=True)}
-    types[own] = splice.flow.type_of(one, time)
+    groups = {variable: arg for variable, arg in args.items() if not isinstance(arg, ir.Aggregate)}
+    chosen = {
+        variable: arg
+        for variable, arg in args.items()
+        if isinstance(arg, ir.Aggregate) and arg.name == "argmin"
+    }
+    row = [variable if variable in groups or variable in chosen else own for variable in args]
+    types = {variable: column.type for variable, column in zip(args, head.columns, strict=True)}
+    types[own] = splice.flow.type_of(unit, time)
 
     def view(
         name: str, columns: Sequence[ir.Var], values: Iterable[ir.HeadArg], *body: ir.Literal
     ) -> ir.Rule:
-        splice.scratch(role, name, *(ir.Column(x.name, types[x]) for x in columns))
+        splice.scratch(
+            role, name, *(ir.Column(variable.name, types[variable]) for variable in columns)
+        )
         return ir.Rule(f"{name}_1", name, tuple(values), "<=", body, ORIGIN, span)
 
     keys = [*groups, own]

@@ -46,10 +46,12 @@ class Rise:
 
         Its other variables get new names from `names`.
         """
-        own = {x for one in self.choices for x in variables_of(one)} - {TIME.name}
+        own = {variable for literal in self.choices for variable in variables_of(literal)} - {
+            TIME.name
+        }
         new: dict[ir.Expr, ir.Expr] = {ir.Var(name): ir.Var(next(names)) for name in sorted(own)}
         new[TIME] = time
-        choices = tuple(transform.literal(one, new.get) for one in self.choices)
+        choices = tuple(transform.literal(literal, new.get) for literal in self.choices)
         return Rise(transform.expr(self.value, new.get), choices, self.is_endless)
 
     def after(self, inner: Rise) -> Rise:
@@ -117,10 +119,10 @@ def _near(
     Such a value is one of several functions of the time, or lies in an interval around it.
     """
     choice = ir.Var("choice")
-    for one in rule.body:
-        match one:
+    for literal in rule.body:
+        match literal:
             case ir.Each((item,), ir.TupleExpr(items)):
-                rises = [_direct(rule, x, time, is_constant) for x in items]
+                rises = [_direct(rule, expr, time, is_constant) for expr in items]
                 values = tuple(rise.value for rise in rises if rise and not rise.choices)
                 if values and len(values) == len(items):
                     yield item, Rise(choice, (ir.Each((choice,), ir.TupleExpr(values)),))
@@ -139,7 +141,7 @@ def _direct(
     rule: ir.Rule, value: ir.Expr, time: ir.Expr, is_constant: Callable[[ir.Atom], bool]
 ) -> Rise | None:
     """Return a value as a function of a time, if the rule's equalities say how it is computed."""
-    equal = [pair for one in rule.body for pair in _equalities(one)]
+    equal = [pair for literal in rule.body for pair in _equalities(literal)]
     known: dict[ir.Expr, ir.Expr] = {}
     for form in _forms(time, equal):
         known[form] = TIME
@@ -167,7 +169,7 @@ def _forms(value: ir.Expr, equal: Sequence[tuple[ir.Expr, ir.Expr]]) -> list[ir.
     forms = [value]
     for form in forms:
         others = (
-            transform.expr(form, {one: other}.get) for one, other in equal if variables_of(one)
+            transform.expr(form, {expr: other}.get) for expr, other in equal if variables_of(expr)
         )
         forms += [new for new in dict.fromkeys(others) if new not in forms][
             : MOST_FORMS - len(forms)
@@ -228,17 +230,22 @@ def _choices(
     """
     choices: list[ir.Literal] = []
     unbound = set(free)
-    for one in rule.body:
-        if is_positive(one) and is_constant(one):
+    for literal in rule.body:
+        if is_positive(literal) and is_constant(literal):
             kept = [
-                x if isinstance(x, ir.Var) and x.name in unbound else ir.Wild() for x in one.args
+                arg if isinstance(arg, ir.Var) and arg.name in unbound else ir.Wild()
+                for arg in literal.args
             ]
-            one = replace(one, args=tuple(kept))
-        elif not (isinstance(one, ir.Each) and isinstance(one.source, ir.Const | ir.TupleExpr)):
+            literal = replace(literal, args=tuple(kept))
+        elif not (
+            isinstance(literal, ir.Each) and isinstance(literal.source, ir.Const | ir.TupleExpr)
+        ):
             continue
-        elif variables_of(one.source) or not all(isinstance(x, ir.Var) for x in one.items):
+        elif variables_of(literal.source) or not all(
+            isinstance(item, ir.Var) for item in literal.items
+        ):
             continue
-        if bound := variables_of(one) & unbound:
-            choices.append(one)
+        if bound := variables_of(literal) & unbound:
+            choices.append(literal)
             unbound -= bound
     return None if unbound else tuple(choices)

@@ -46,33 +46,37 @@ class Flow:
 
     def local(self, role: str, name: Name) -> ir.Collection:
         """Return the declaration that a role has of a collection.  Roles name a channel freely."""
-        return next(x for x in self.programs[role].collections if self.name(role, x.name) == name)
+        return next(
+            collection
+            for collection in self.programs[role].collections
+            if self.name(role, collection.name) == name
+        )
 
-    def head(self, one: Unit) -> Name:
-        return self._names[one.head]
+    def head(self, unit: Unit) -> Name:
+        return self._names[unit.head]
 
-    def reads(self, one: Unit) -> list[Name]:
+    def reads(self, unit: Unit) -> list[Name]:
         """Return the collection of each atom of a rule."""
-        return [self.name(one.role, atom.collection) for atom in atoms_of(one.rule)]
+        return [self.name(unit.role, atom.collection) for atom in atoms_of(unit.rule)]
 
     def kind(self, name: Name) -> ir.Kind:
         return self.declared[name].kind
 
-    def type_of(self, one: Unit, value: ir.Expr) -> ir.Type:
+    def type_of(self, unit: Unit, value: ir.Expr) -> ir.Type:
         """Return the type of an expression in a rule."""
-        checker = self._graph.checkers[one.role]
-        return checker.expr(value, checker.rule(one.rule))
+        checker = self._graph.checkers[unit.role]
+        return checker.expr(value, checker.rule(unit.rule))
 
     def is_event(self, role: str, atom: ir.Atom) -> bool:
         """Return whether the rows that an atom reads last for one tick."""
         return atom.collection in ephemeral_collections(self.programs[role])
 
-    def is_prompted(self, one: Unit) -> bool:
+    def is_prompted(self, unit: Unit) -> bool:
         """Return whether a rule reads an event."""
-        return any(self.is_event(one.role, atom) for atom in atoms_of(one.rule))
+        return any(self.is_event(unit.role, atom) for atom in atoms_of(unit.rule))
 
     def downstream(
-        self, names: Iterable[Name], through: Callable[[Unit], bool] = lambda one: True
+        self, names: Iterable[Name], through: Callable[[Unit], bool] = lambda _: True
     ) -> set[Name]:
         """Return `names`, and all collections that they feed by rules that `through` accepts."""
         found = self._graph.downstream((self.ids[name] for name in names), through)
@@ -92,8 +96,10 @@ class Flow:
             for facts in program.facts
             if facts.at is not None
         )
-        sources = (name for name, one in self.declared.items() if one.kind in SOURCES)
-        staged = (self.head(s) for s in self.rules if s.rule.op != "<=" or is_volatile(s.rule))
+        sources = (name for name, collection in self.declared.items() if collection.kind in SOURCES)
+        staged = (
+            self.head(unit) for unit in self.rules if unit.rule.op != "<=" or is_volatile(unit.rule)
+        )
         return self.downstream([*sources, *staged, *timed])
 
 
@@ -104,4 +110,4 @@ def _name_of(node: Node) -> Name:
 
 def _without_ghost_rules(program: ir.Program) -> ir.Program:
     hidden = ghosts(program)
-    return replace(program, rules=tuple(one for one in program.rules if one.head not in hidden))
+    return replace(program, rules=tuple(rule for rule in program.rules if rule.head not in hidden))

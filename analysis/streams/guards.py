@@ -77,13 +77,15 @@ class Guarded(Splice):
             program = role_of(self.deployed, role).program
             idle = set(copied)
             while needed := idle & {
-                one.collection
+                body_atom.collection
                 for rule in program.rules
                 if rule.head not in idle
-                for one in atoms_of(rule)
+                for body_atom in atoms_of(rule)
             }:
                 idle -= needed
-            never = atom(f"{next(path_of(w) for w in waits if w.stated.role == role)}.never", WILD)
+            never = atom(
+                f"{next(path_of(wait) for wait in waits if wait.stated.role == role)}.never", WILD
+            )
             rules = (rule for rule in program.rules if rule.head in idle)
             changed = {rule.name: [replace(rule, body=(never, *rule.body))] for rule in rules}
             self.deployed = replace_rules(self.deployed, role, changed)
@@ -121,7 +123,9 @@ class _Guards:
         writer = Writer()
         rows = set()
         kept = [(rise, name, True) for name, rise in self._kept.items()]
-        bases = [(one.rise, one.column.of.name, one.rise.is_endless) for one in self._wait.paths]
+        bases = [
+            (path.rise, path.column.of.name, path.rise.is_endless) for path in self._wait.paths
+        ]
         for rise, table, is_endless in (*bases, *kept):
             own = rise.at(ir.Var("time"), choice_names())
             text = " & ".join([writer.expr(own.value), *map(writer.literal, own.choices)])
@@ -134,32 +138,38 @@ class _Guards:
     def _declare_copy(self, key: object, view: Name) -> str:
         declared = self._flow.declared[view]
         stem = f"{self._path}.{COPY}{flat(view.name)}"
-        names = (stem if n == 1 else f"{stem}_copy{n}" for n in count(1))
-        name = self._copies[key] = next(n for n in names if n not in self._copies.values())
+        names = (stem if number == 1 else f"{stem}_copy{number}" for number in count(1))
+        name = self._copies[key] = next(
+            column_name for column_name in names if column_name not in self._copies.values()
+        )
         self._splice.scratch(self._role, name, *declared.columns)
         self._splice.copied.setdefault(self._role, {})[view.name] = None
-        facts = (replace(one, collection=name) for one in self._facts(view))
+        facts = (replace(view_facts, collection=name) for view_facts in self._facts(view))
         self._splice.state(self._role, facts=tuple(facts))
         return name
 
     def _facts(self, view: Name) -> list[ir.Facts]:
-        return [one for one in self._flow.programs[self._role].facts if one.collection == view.name]
+        return [
+            facts
+            for facts in self._flow.programs[self._role].facts
+            if facts.collection == view.name
+        ]
 
     def _add(self, head: str, rule: ir.Rule) -> None:
         self._splice.rule(self._role, head, rule.args, *rule.body, span=rule.span)
 
-    def _at_once(self, head: str, one: Unit, guard: ir.Atom) -> None:
+    def _at_once(self, head: str, unit: Unit, guard: ir.Atom) -> None:
         """Derive `head` by a rule that has a single window.  All its views get the same guard."""
         flow = self._flow
         views = {}
-        for name in flow.reads(one):
+        for name in flow.reads(unit):
             if flow.kind(name) == "scratch" and name in flow.changing:
                 if name not in self._copies:
                     copy = self._declare_copy(name, name)
                     for maker in flow.makers[name]:
                         self._at_once(copy, maker, guard)
                 views[name.name] = self._copies[name]
-        rule = reading(one.rule, views)
+        rule = reading(unit.rule, views)
         self._add(head, replace(rule, body=(guard, *rule.body)))
 
     def _guard(self, head: str, trace: Trace, outer: Rise) -> None:
@@ -178,7 +188,10 @@ class _Guards:
         if not any(map(self._is_guard, trace.reads)):
             names = sorted(variables_of(trace.value))
             binders = _binders(trace, body)
-            typed = [ir.Column(n, self._flow.type_of(trace.stated, ir.Var(n))) for n in names]
+            typed = [
+                ir.Column(column_name, self._flow.type_of(trace.stated, ir.Var(column_name)))
+                for column_name in names
+            ]
             body.insert(0, self._wanted(trace, typed, binders, outer))
         self._add(head, replace(trace.stated.rule, body=(*body, *dict.fromkeys(more))))
 
@@ -230,9 +243,9 @@ class _Guards:
         """
         splice = self._splice
         role = self._role
-        own = [ir.Var(one.name) for one in columns]
-        tables = {one.atom.collection for one in trace.reads if not self._is_view(one)}
-        if not any(is_positive(one) and one.collection in tables for one in binders):
+        own = [ir.Var(column.name) for column in columns]
+        tables = {read.atom.collection for read in trace.reads if not self._is_view(read)}
+        if not any(is_positive(literal) and literal.collection in tables for literal in binders):
             return self._due(trace.value, columns, binders, outer)
         if outer.choices:
             value = trace.value
@@ -244,7 +257,7 @@ class _Guards:
         number = next(self._numbers)
         group = next(unused_variables(trace.stated.rule, "group"))
         times, groups, wanted = (
-            f"{self._path}.{n}_{number}" for n in ("times", "groups", "wanted")
+            f"{self._path}.{suffix}_{number}" for suffix in ("times", "groups", "wanted")
         )
         column = ir.Column(group.name, type_)
         splice.scratch(role, groups, column)
@@ -274,13 +287,15 @@ class _Guards:
         splice = self._splice
         role = self._role
         name = f"{self._path}.due_{next(self._numbers)}"
-        taken = {x for one in (value, *binders) for x in variables_of(one)}
-        first, old, new = (_unused(one, taken) for one in (FIRST, OLD, NEW))
-        windows = rise.at(value, (n for k in count(1) if (n := f"choice_{k}") not in taken))
+        taken = {variable for part in (value, *binders) for variable in variables_of(part)}
+        first, old, new = (_unused(variable, taken) for variable in (FIRST, OLD, NEW))
+        windows = rise.at(
+            value, (n for number in count(1) if (n := f"choice_{number}") not in taken)
+        )
         span = atom(f"{self._path}.span", first, old, new)
         is_closed = test(windows.value, "<", cast(new, self._type))
         is_new = test(first, "or", ir.Binary(">=", windows.value, cast(old, self._type)))
-        own: list[ir.Expr] = [ir.Var(one.name) for one in columns] or [YES]
+        own: list[ir.Expr] = [ir.Var(column.name) for column in columns] or [YES]
         columns = columns or [ir.Column("yes", BOOL)]
         splice.scratch(role, name, *columns)
         if windows.choices:  # the first of the windows must be closed, and the last must be new
@@ -305,8 +320,8 @@ class _Guards:
         if trace is None:
             yield self._wait.window, begun
             return
-        near = (x for x in trace.reads if not (x.atom.negated or x.rise.is_endless))
-        if read := next((one for one in near if self._is_view(one)), None):
+        near = (read for read in trace.reads if not (read.atom.negated or read.rise.is_endless))
+        if read := next((view_read for view_read in near if self._is_view(view_read)), None):
             rise = outer.after(read.rise)
             for maker in read.makers:
                 yield from self.possible_windows(maker, rise)
@@ -315,8 +330,8 @@ class _Guards:
                     yield _applied(rise, ir.Const(row[read.column.place])), begun
             return
         binders = _binders(trace, trace.stated.rule.body)
-        views = {one.atom.collection for one in trace.reads if self._is_view(one)}
-        if any(is_positive(one) and one.collection in views for one in binders):
+        views = {view_read.atom.collection for view_read in trace.reads if self._is_view(view_read)}
+        if any(is_positive(literal) and literal.collection in views for literal in binders):
             raise Untimed(f"the round of {trace.stated.rule.name} is known only afterwards")
         yield _applied(outer, trace.value), binders or begun
 
@@ -336,61 +351,85 @@ def _binders(trace: Trace, body: Sequence[ir.Literal]) -> list[ir.Literal]:
 
     Atoms over rows near the time are preferred, because they have the fewest rows.
     """
-    ranks = {one.position: 2 if one.rise.is_endless else 0 for one in trace.reads}
-    ordered = [body[place] for place in sorted(range(len(body)), key=lambda n: ranks.get(n, 1))]
+    ranks = {read.position: 2 if read.rise.is_endless else 0 for read in trace.reads}
+    ordered = [
+        body[place] for place in sorted(range(len(body)), key=lambda index: ranks.get(index, 1))
+    ]
 
     def binding(name: str, above: frozenset[str]) -> list[ir.Literal] | None:
         ways: list[tuple[ir.Literal, frozenset[str]]] = []
-        for one in ordered:
-            if is_positive(one) and name in ranged(one):
-                return [one]
-            if isinstance(one, ir.Each) and name in ranged(one):
-                ways.append((one, variables_of(one) - ranged(one)))
-            elif isinstance(one, ir.Condition):
-                ways += ((one, variables_of(x)) for n, x in assignments(one.test) if n == name)
+        for binder in ordered:
+            if is_positive(binder) and name in ranged(binder):
+                return [binder]
+            if isinstance(binder, ir.Each) and name in ranged(binder):
+                ways.append((binder, variables_of(binder) - ranged(binder)))
+            elif isinstance(binder, ir.Condition):
+                ways += (
+                    (binder, variables_of(expr))
+                    for assigned, expr in assignments(binder.test)
+                    if assigned == name
+                )
         for way in ways:
             if not way[1].isdisjoint({name, *above}):
                 continue
-            one, needs = way
+            binder, needs = way
             parts = [binding(other, above | {name}) for other in sorted(needs)]
             if None not in parts:
-                return [*(literal for part in parts for literal in part or ()), one]
+                return [*(literal for part in parts for literal in part or ()), binder]
         return None
 
     names = sorted(variables_of(trace.value))
-    found = [*dict.fromkeys(one for name in names for one in binding(name, frozenset()) or ())]
-    used = {ir.Var(x) for one in found if not is_positive(one) for x in variables_of(one)}
+    found = [
+        *dict.fromkeys(literal for name in names for literal in binding(name, frozenset()) or ())
+    ]
+    used = {
+        ir.Var(variable)
+        for literal in found
+        if not is_positive(literal)
+        for variable in variables_of(literal)
+    }
     used |= {*map(ir.Var, names)}
     return [
         replace(
-            one, args=tuple(x if x in used or isinstance(x, ir.Const) else WILD for x in one.args)
+            literal,
+            args=tuple(
+                arg if arg in used or isinstance(arg, ir.Const) else WILD for arg in literal.args
+            ),
         )
-        if is_positive(one)
-        else one
-        for one in found
+        if is_positive(literal)
+        else literal
+        for literal in found
     ]
 
 
 def as_stated(program: ir.Program, rule: ir.Rule, views: dict[str, str]) -> ir.Rule:
     """Return a guarded rule as its author wrote it.  `views` maps copies to their originals."""
     body = reading(rule, views).body
-    own = (x for x in body if not (isinstance(x, ir.Atom) and is_inserted(program, x.collection)))
+    own = (
+        literal
+        for literal in body
+        if not (isinstance(literal, ir.Atom) and is_inserted(program, literal.collection))
+    )
     return replace(rule, body=tuple(own))
 
 
 def originals(program: ir.Program) -> dict[str, str]:
     """Map each copy of a view, and each table with the complete rows of one, to that view."""
-    views = {flat(one.name): one.name for one in program.collections if one.kind == "scratch"}
+    views = {
+        flat(collection.name): collection.name
+        for collection in program.collections
+        if collection.kind == "scratch"
+    }
     found = {}
-    for one_2_ in program.collections:
-        if not is_inserted(program, one_2_.name):
+    for collection in program.collections:
+        if not is_inserted(program, collection.name):
             continue
-        name = one_2_.name
+        name = collection.name
         own = name.partition(".")[2]
-        for one_1_ in (COPY, KEPT):
-            if not own.startswith(one_1_):
+        for prefix in (COPY, KEPT):
+            if not own.startswith(prefix):
                 continue
-            stem = own.removeprefix(one_1_)
+            stem = own.removeprefix(prefix)
             if view := views.get(stem) or views.get(stem.rpartition("_copy")[0]):
                 found[name] = view
     return found

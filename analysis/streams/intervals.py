@@ -54,7 +54,11 @@ def intervals(
                 most[a, b] = min(first + second, most.get((a, b), first + second))
     found |= {pair: ends for pair, ends in _closed(most).items() if pair not in found}
     most = _ordered(rule, type_of) | most
-    return found | {(a, b): Interval(-n, None) for (b, a), n in most.items() if (a, b) not in found}
+    return found | {
+        (a, b): Interval(-distance, None)
+        for (b, a), distance in most.items()
+        if (a, b) not in found
+    }
 
 
 def ordered_columns(rule: ir.Rule, type_of: Callable[[ir.Expr], ir.Type]) -> set[tuple[int, int]]:
@@ -64,10 +68,12 @@ def ordered_columns(rule: ir.Rule, type_of: Callable[[ir.Expr], ir.Type]) -> set
     """
     bounds = intervals(rule, type_of)
     pairs = {pair for pair, ends in bounds.items() if ends.least >= ends.least * 0}
-    plain = {n: arg for n, arg in enumerate(rule.args) if not isinstance(arg, ir.Aggregate)}
+    plain = {
+        position: arg for position, arg in enumerate(rule.args) if not isinstance(arg, ir.Aggregate)
+    }
     values = plain | {
-        n: arg.value
-        for n, arg in enumerate(rule.args)
+        position: arg.value
+        for position, arg in enumerate(rule.args)
         if isinstance(arg, ir.Aggregate) and arg.name in ("min", "max") and arg.value
     }
     return {
@@ -78,12 +84,21 @@ def ordered_columns(rule: ir.Rule, type_of: Callable[[ir.Expr], ir.Type]) -> set
 
 
 def _closed(most: dict[Pair, Any]) -> dict[Pair, Interval]:
-    return {(a, b): Interval(-most[b, a], n) for (a, b), n in most.items() if (b, a) in most}
+    return {
+        (a, b): Interval(-most[b, a], distance)
+        for (a, b), distance in most.items()
+        if (b, a) in most
+    }
 
 
 def _all_comparisons(rule: ir.Rule) -> Iterator[tuple[ir.Expr, ir.Expr, bool]]:
-    tests = (t for one in rule.body if isinstance(one, ir.Condition) for t in conjuncts(one.test))
-    return (one for test in tests for one in _comparisons(test))
+    tests = (
+        conjunct
+        for literal in rule.body
+        if isinstance(literal, ir.Condition)
+        for conjunct in conjuncts(literal.test)
+    )
+    return (comparison for test in tests for comparison in _comparisons(test))
 
 
 def _ordered(rule: ir.Rule, type_of: Callable[[ir.Expr], ir.Type]) -> dict[Pair, Any]:
@@ -122,7 +137,7 @@ def _comparisons(test: ir.Expr) -> Iterator[tuple[ir.Expr, ir.Expr, bool]]:
         case ir.When(ir.Binary("<", inner, other), ir.Unary("-", negated) as then, otherwise) if (
             inner == negated == otherwise and other == then
         ):  # `abs(inner)`
-            yield from ((one, high, "=" not in test.op) for one in (inner, then))
+            yield from ((expr, high, "=" not in test.op) for expr in (inner, then))
         case _:
             yield low, high, "=" not in test.op
 

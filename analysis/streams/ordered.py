@@ -24,14 +24,14 @@ from bloomish.ir.walk import atoms_of, mentions
 def ordering_rules(flow: Flow, stream: Set[Name]) -> list[Unit]:
     """Return the rules that overwrite, delete or look up rows when a row of the stream arrives."""
 
-    def depends_on_order(one: Unit) -> bool:
-        pairs = zip(atoms_of(one.rule), flow.reads(one), strict=True)
+    def depends_on_order(unit: Unit) -> bool:
+        pairs = zip(atoms_of(unit.rule), flow.reads(unit), strict=True)
         changing = [
-            (name, flow.is_event(one.role, a)) for a, name in pairs if name in flow.changing
+            (name, flow.is_event(unit.role, atom)) for atom, name in pairs if name in flow.changing
         ]
         is_prompted = any(is_event and name in stream for name, is_event in changing)
         looks_up = not all(is_event for _, is_event in changing)
-        return is_prompted and (looks_up or one.rule.op in ("<-", "<+-"))
+        return is_prompted and (looks_up or unit.rule.op in ("<-", "<+-"))
 
     return [*filter(depends_on_order, flow.rules)]
 
@@ -48,25 +48,29 @@ class _Region:
         self._flow = flow
         self._stream = stream
         self._role = role
-        self._rules = [one for one in ordering_rules(flow, stream) if one.role == role]
+        self._rules = [unit for unit in ordering_rules(flow, stream) if unit.role == role]
         self._names: dict[Name, None] = {}
 
     def queue(self) -> Queue:
         flow = self._flow
-        for one in self._rules:
-            self._check(one)
-            written = [flow.head(one)] if self._is_overwritten(flow.head(one)) else []
-            for name in (*flow.reads(one), *written):
+        for unit in self._rules:
+            self._check(unit)
+            written = [flow.head(unit)] if self._is_overwritten(flow.head(unit)) else []
+            for name in (*flow.reads(unit), *written):
                 if name in flow.changing and name not in self._names:
                     self._names[name] = None
-                    self._rules += [x for x in self._with(name) if x not in self._rules]
-            if flow.kind(flow.head(one)) == "scratch" and flow.is_prompted(one):
-                self._rules += [x for x in flow.readers[flow.head(one)] if x not in self._rules]
+                    self._rules += [other for other in self._with(name) if other not in self._rules]
+            if flow.kind(flow.head(unit)) == "scratch" and flow.is_prompted(unit):
+                self._rules += [
+                    reader for reader in flow.readers[flow.head(unit)] if reader not in self._rules
+                ]
         entries = [name for name in self._names if flow.kind(name) in SOURCES]
         timers = [name for name in entries if self._is_timer(name)]
         entries.sort(key=lambda name: (name not in timers, self._looks_up(name), name.name))
         rules = (
-            x for x in self._rules if flow.is_prompted(x) or flow.kind(flow.head(x)) != "scratch"
+            unit
+            for unit in self._rules
+            if flow.is_prompted(unit) or flow.kind(flow.head(unit)) != "scratch"
         )
         return Queue(self._role, tuple(entries), frozenset(timers), frozenset(rules))
 
@@ -76,27 +80,29 @@ class _Region:
         if flow.kind(name) in SOURCES:
             if name not in self._stream or merges(flow.declared[name].columns):
                 raise Untimed(f"{name.name} has no time with a watermark")
-            yield from (one for one in flow.readers[name] if one.role == self._role)
+            yield from (reader for reader in flow.readers[name] if reader.role == self._role)
             yield from flow.makers[name] if self._is_timer(name) else ()
         elif flow.kind(name) == "output":
             raise Untimed(f"a rule reads the output {name.name}; derive both from one scratch")
         else:
             yield from flow.makers[name]
         if self._is_overwritten(name):  # what is stored or sent of each state is the same, too
-            views = flow.downstream([name], lambda one: flow.kind(flow.head(one)) == "scratch")
-            readers = (one for view in sorted(views) for one in flow.readers[view])
-            for one in readers:
-                if flow.is_prompted(one):
+            views = flow.downstream([name], lambda unit: flow.kind(flow.head(unit)) == "scratch")
+            readers = (reader for view in sorted(views) for reader in flow.readers[view])
+            for reader in readers:
+                if flow.is_prompted(reader):
                     continue
-                if flow.kind(flow.head(one)) in ("table", "channel") and self._only_joins(one):
-                    yield one
+                if flow.kind(flow.head(reader)) in ("table", "channel") and self._only_joins(
+                    reader
+                ):
+                    yield reader
 
     def _is_overwritten(self, name: Name) -> bool:
         """Return whether the order of the writes to a table decides which rows it has."""
         flow = self._flow
         columns = flow.declared[name].columns
-        has_key = any(one.key for one in columns) and not merges(columns)
-        loses = any(one.rule.op in ("<-", "<+-") for one in flow.makers[name])
+        has_key = any(column.key for column in columns) and not merges(columns)
+        loses = any(maker.rule.op in ("<-", "<+-") for maker in flow.makers[name])
         return flow.kind(name) == "table" and (loses or has_key)
 
     def _is_timer(self, name: Name) -> bool:
@@ -104,62 +110,71 @@ class _Region:
         flow = self._flow
         rules = (*flow.makers[name], *flow.readers[name])
         sends = [
-            one.rule.args[0] == ir.Here() and flow.is_prompted(one) for one in flow.makers[name]
+            maker.rule.args[0] == ir.Here() and flow.is_prompted(maker)
+            for maker in flow.makers[name]
         ]
-        is_local = all(one.role == self._role for one in rules)
+        is_local = all(unit.role == self._role for unit in rules)
         return not name.role and is_local and bool(sends) and all(sends)
 
     def _looks_up(self, entry: Name) -> bool:
         """Return whether the rules for an entry read a table."""
         flow = self._flow
-        events = flow.downstream([entry], lambda one: flow.kind(flow.head(one)) == "scratch")
-        rules = (one for name in events for one in flow.readers[name] if one.role == self._role)
+        events = flow.downstream([entry], lambda unit: flow.kind(flow.head(unit)) == "scratch")
+        rules = (
+            reader for name in events for reader in flow.readers[name] if reader.role == self._role
+        )
         pairs = (
             (atom, name)
-            for one in rules
-            for atom, name in zip(atoms_of(one.rule), flow.reads(one), strict=True)
-            if name != flow.head(one)  # a rule may look at the row that it replaces
+            for unit in rules
+            for atom, name in zip(atoms_of(unit.rule), flow.reads(unit), strict=True)
+            if name != flow.head(unit)  # a rule may look at the row that it replaces
         )
-        return any(x in flow.changing and not flow.is_event(self._role, a) for a, x in pairs)
+        return any(
+            name in flow.changing and not flow.is_event(self._role, atom) for atom, name in pairs
+        )
 
     def _only_joins(self, last: Unit) -> bool:
         """Return whether a rule and its views neither negate nor aggregate what changes."""
         flow = self._flow
         rules = [last]
-        for one in rules:
-            for atom, name in zip(atoms_of(one.rule), flow.reads(one), strict=True):
+        for unit in rules:
+            for atom, name in zip(atoms_of(unit.rule), flow.reads(unit), strict=True):
                 if name in flow.changing:
                     is_merged = merges(flow.declared[name].columns)
-                    if atom.negated or is_merged or mentions(one.rule, ir.Aggregate):
+                    if atom.negated or is_merged or mentions(unit.rule, ir.Aggregate):
                         return False
                     makers = flow.makers[name] if flow.kind(name) == "scratch" else ()
                     rules += [maker for maker in makers if maker not in rules]
         return last.rule.op in ("<=", "<~")
 
-    def _check(self, one: Unit) -> None:
+    def _check(self, unit: Unit) -> None:
         """Raise Untimed if the ticks between two deliveries could change what a rule does."""
         flow = self._flow
-        rule = one.rule
-        head = self._flow.head(one)
+        rule = unit.rule
+        head = self._flow.head(unit)
         if is_volatile(rule):
             raise Untimed(f"{rule.name} asks for the clock or for chance")
         if flow.kind(head) not in ("table", "channel") and rule.op != "<=":
             raise Untimed(f"{rule.name} delays its rows by a tick; write `<=`")
-        if flow.is_prompted(one):
+        if flow.is_prompted(unit):
             return
-        if any(flow.is_event(one.role, atom) for atom in atoms_of(rule)):
+        if any(flow.is_event(unit.role, atom) for atom in atoms_of(rule)):
             raise Untimed(f"{rule.name} acts in each tick without a row")
-        if flow.kind(head) == "scratch" or self._only_joins(one) or self._sets_a_default(one):
+        if flow.kind(head) == "scratch" or self._only_joins(unit) or self._sets_a_default(unit):
             return
         raise Untimed(
             f"{rule.name} changes {rule.head} between two rows; let a row or a timer trigger it"
         )
 
-    def _sets_a_default(self, one: Unit) -> bool:
+    def _sets_a_default(self, unit: Unit) -> bool:
         """Return whether a rule only adds constant rows in the first tick, for missing keys."""
         flow = self._flow
-        head = self._flow.head(one)
-        pairs = zip(atoms_of(one.rule), flow.reads(one), strict=True)
-        others = [x for a, x in pairs if x in flow.changing and not (a.negated and x == head)]
+        head = self._flow.head(unit)
+        pairs = zip(atoms_of(unit.rule), flow.reads(unit), strict=True)
+        others = [
+            name
+            for atom, name in pairs
+            if name in flow.changing and not (atom.negated and name == head)
+        ]
         is_deleted = any(maker.rule.op == "<-" for maker in flow.makers[head])
-        return one.rule.op == "<+" and not others and not is_deleted
+        return unit.rule.op == "<+" and not others and not is_deleted

@@ -41,23 +41,29 @@ def with_rest(deployed: CompiledCluster) -> Waiting:
         raise Untimed("a protocol never comes to rest")
     region = _behind_finals(flow)
     survey = Survey(flow, set(), settled=region)
-    sinks = [one for one in flow.rules if flow.head(one) in region and survey.is_sink(one)]
-    strata = _strata(flow, [one for one in sinks if _needs_all_rows(flow, one)])
+    sinks = [unit for unit in flow.rules if flow.head(unit) in region and survey.is_sink(unit)]
+    strata = _strata(flow, [unit for unit in sinks if _needs_all_rows(flow, unit)])
     if not strata:
         raise Untimed("no rule needs all rows")
-    feeding = flow.upstream(name for one in strata for name in flow.reads(one)) & flow.changing
-    rules = [*dict.fromkeys([*(one for one in flow.rules if flow.head(one) in feeding), *strata])]
+    feeding = flow.upstream(name for unit in strata for name in flow.reads(unit)) & flow.changing
+    rules = [
+        *dict.fromkeys([*(unit for unit in flow.rules if flow.head(unit) in feeding), *strata])
+    ]
     splice = Guarded(deployed, flow)
     barrier = Barrier(splice, survey)
-    for one in rules:
-        barrier.check(one, may_replace=True)
-        if one.rule.op == "<+-" and not flow.is_prompted(one) and one not in strata:
-            raise Untimed(f"{one.rule.name} replaces rows in a cycle")
-    stamps = Stamps(1, {Wait(one, WHOLE): FIRST + n for one, n in strata.items()}, {})
+    for unit in rules:
+        barrier.check(unit, may_replace=True)
+        if unit.rule.op == "<+-" and not flow.is_prompted(unit) and unit not in strata:
+            raise Untimed(f"{unit.rule.name} replaces rows in a cycle")
+    stamps = Stamps(
+        1, {Wait(unit, WHOLE): FIRST + stratum_unit for unit, stratum_unit in strata.items()}, {}
+    )
     ends = barrier.insert("Resting", rules, feeding, stamps, sorted({*stamps.offsets.values()}))
     channels = sorted(name for name in feeding if not name.role)
     for role, program in flow.programs.items():
-        read = {a.collection for one in rules if one.role == role for a in atoms_of(one.rule)}
+        read = {
+            atom.collection for unit in rules if unit.role == role for atom in atoms_of(unit.rule)
+        }
         for channel in program.collections:
             if channel.name not in read:
                 continue
@@ -80,12 +86,12 @@ def with_merging_channels(deployed: CompiledCluster) -> CompiledCluster:
     flow = Flow(deployed.deployment)
     for name in sorted(name for name in _behind_finals(flow) if not name.role):
         *others, last = flow.declared[name].columns
-        lattices = {_merged_into(flow, one, name) for one in flow.readers[name]}
-        is_cyclic = any(_feeds(flow, one, one) for one in flow.makers[name])
-        extremes = [{ir.Lattice(one, (last.type,))} for one in ("Min", "Max")]
-        is_plain = not merges(others) and not any(one.key for one in others)
+        lattices = {_merged_into(flow, reader, name) for reader in flow.readers[name]}
+        is_cyclic = any(_feeds(flow, maker, maker) for maker in flow.makers[name])
+        extremes = [{ir.Lattice(lattice_name, (last.type,))} for lattice_name in ("Min", "Max")]
+        is_plain = not merges(others) and not any(column.key for column in others)
         if is_cyclic and is_plain and lattices in extremes:
-            keys = tuple(replace(one, key=True) for one in others)
+            keys = tuple(replace(column, key=True) for column in others)
             columns = (*keys, ir.Column(last.name, lattices.pop() or last.type))
             deployed = with_channels(deployed, {name.name}, partial(replace, columns=columns))
     return deployed
@@ -105,11 +111,14 @@ def _merged_into(flow: Flow, reader: Unit, channel: Name) -> ir.Type | None:
 
 def _behind_finals(flow: Flow) -> set[Name]:
     """Return the final outputs, and all changing collections that feed them."""
-    return flow.upstream(name for name, one in flow.declared.items() if one.final) & flow.changing
+    return (
+        flow.upstream(name for name, collection in flow.declared.items() if collection.final)
+        & flow.changing
+    )
 
 
-def _feeds(flow: Flow, one: Unit, other: Unit) -> bool:
-    return not flow.downstream([flow.head(one)]).isdisjoint(flow.reads(other))
+def _feeds(flow: Flow, unit: Unit, other: Unit) -> bool:
+    return not flow.downstream([flow.head(unit)]).isdisjoint(flow.reads(other))
 
 
 def _without_delays_in_cycles(deployed: CompiledCluster) -> CompiledCluster:
@@ -120,14 +129,14 @@ def _without_delays_in_cycles(deployed: CompiledCluster) -> CompiledCluster:
     """
     flow = Flow(deployed.deployment)
     region = _behind_finals(flow)
-    for one in flow.rules:
-        is_stored = flow.head(one) in region and flow.kind(flow.head(one)) == "table"
-        if is_stored and one.rule.op == "<+" and not flow.is_prompted(one):
-            if _feeds(flow, one, one):
-                if _may_take_back(flow, one, lattices=False):
-                    raise Untimed(f"{one.rule.name} negates or aggregates in a cycle")
-                changed = {one.rule.name: [replace(one.rule, op="<=")]}
-                deployed = replace_rules(deployed, one.role, changed)
+    for unit in flow.rules:
+        is_stored = flow.head(unit) in region and flow.kind(flow.head(unit)) == "table"
+        if is_stored and unit.rule.op == "<+" and not flow.is_prompted(unit):
+            if _feeds(flow, unit, unit):
+                if _may_take_back(flow, unit, lattices=False):
+                    raise Untimed(f"{unit.rule.name} negates or aggregates in a cycle")
+                changed = {unit.rule.name: [replace(unit.rule, op="<=")]}
+                deployed = replace_rules(deployed, unit.role, changed)
     return deployed
 
 
@@ -141,13 +150,13 @@ def _needs_all_rows(flow: Flow, sink: Unit) -> bool:
 def _may_take_back(flow: Flow, last: Unit, lattices: bool) -> bool:
     """Return whether a rule, or a view that it reads, may lose a row when more rows arrive."""
     rules = [last]
-    for one in rules:
-        for atom, name in zip(atoms_of(one.rule), flow.reads(one), strict=True):
+    for unit in rules:
+        for atom, name in zip(atoms_of(unit.rule), flow.reads(unit), strict=True):
             if name not in flow.changing:
                 continue
             is_replaced = any(maker.rule.op in ("<-", "<+-") for maker in flow.makers[name])
             is_merged = lattices and merges(flow.declared[name].columns)
-            if atom.negated or is_replaced or is_merged or mentions(one.rule, ir.Aggregate):
+            if atom.negated or is_replaced or is_merged or mentions(unit.rule, ir.Aggregate):
                 return True
             if flow.kind(name) == "scratch":
                 rules += [maker for maker in flow.makers[name] if maker not in rules]
@@ -159,5 +168,9 @@ def _strata(flow: Flow, waiting: list[Unit]) -> Mapping[Unit, int]:
     graph = nx.DiGraph()
     graph.add_nodes_from(waiting)
     graph.add_edges_from((a, b) for a in waiting for b in waiting if _feeds(flow, a, b))
-    numbers = {a: n for n, part in enumerate(nx.topological_generations(graph), 1) for a in part}
-    return {one: numbers[one] for one in waiting}
+    numbers = {
+        member: level
+        for level, part in enumerate(nx.topological_generations(graph), 1)
+        for member in part
+    }
+    return {unit: numbers[unit] for unit in waiting}

@@ -71,7 +71,7 @@ def with_rounds(
     stream = flow.downstream(cycle)
     settled = flow.upstream(stream) - stream
     widest = Survey(flow, stream, settled=settled, is_narrow=is_narrow)
-    for seed in sorted(one for one in widest.timed if one.of in cycle):
+    for seed in sorted(column for column in widest.timed if column.of in cycle):
         allowed = _following(widest, seed)
         survey = Survey(flow, stream, settled=settled, allowed=allowed, is_narrow=is_narrow)
         try:
@@ -92,8 +92,10 @@ def _following(survey: Survey, seed: Column) -> set[Column]:
     for column in survey.timed:
         for feeder in survey.feeders(column):
             source = feeder.source
-            sources = [x.column for x in source.paths] if isinstance(source, Wait) else [source]
-            graph.add_edges_from((one, column) for one in sources)
+            sources = (
+                [path.column for path in source.paths] if isinstance(source, Wait) else [source]
+            )
+            graph.add_edges_from((source_name, column) for source_name in sources)
     return {seed, *nx.descendants(graph, seed)}
 
 
@@ -110,32 +112,36 @@ class _Rounds:
         survey = self._survey
         splice = self._splice
         counted = survey.waits()
-        after = [one for one, _ in survey.hindrances() if one in survey.sinks]
-        if not counted or any(flow.head(one) in self._in_cycle for one in after):
+        after = [unit for unit, _ in survey.hindrances() if unit in survey.sinks]
+        if not counted or any(flow.head(unit) in self._in_cycle for unit in after):
             raise Untimed("a rule of the cycle has no round")
-        read = (name for one in (*(w.stated for w in counted), *after) for name in flow.reads(one))
+        read = (
+            name
+            for unit in (*(wait.stated for wait in counted), *after)
+            for name in flow.reads(unit)
+        )
         feeding = flow.upstream(read) & flow.changing
-        rules = [one for one in flow.rules if flow.head(one) in feeding]
+        rules = [unit for unit in flow.rules if flow.head(unit) in feeding]
         barrier = Barrier(splice, survey)
-        for one in (*rules, *after):
-            barrier.check(one)
+        for unit in (*rules, *after):
+            barrier.check(unit)
         before = [
-            one
-            for one in rules
-            if survey.is_sink(one) and one not in survey.sinks
-            if not flow.changing.isdisjoint(flow.reads(one))
+            unit
+            for unit in rules
+            if survey.is_sink(unit) and unit not in survey.sinks
+            if not flow.changing.isdisjoint(flow.reads(unit))
         ]
         stamps = self._stamps(counted)
         early = self._depths(before, feeding - survey.stream)
         late = self._depths(after, set())
-        whole = {Wait(one, WHOLE): FIRST + early[one] for one in before}
-        whole |= {Wait(one, WHOLE): LAST + late[one] for one in after}
+        whole = {Wait(unit, WHOLE): FIRST + early[unit] for unit in before}
+        whole |= {Wait(unit, WHOLE): LAST + late[unit] for unit in after}
         stamps = replace(stamps, offsets={**stamps.offsets, **whole})
         waits = [*stamps.offsets]
         # These stamps are always closed, even without any rows, so that all rows in transit have
         # arrived afterwards.
-        always = [FIRST + n for n in range(1, 2 + max(early.values(), default=0))]
-        always += (LAST + n for n in range(1, 1 + max(late.values(), default=0)))
+        always = [FIRST + level for level in range(1, 2 + max(early.values(), default=0))]
+        always += (LAST + level for level in range(1, 1 + max(late.values(), default=0)))
         ends = barrier.insert("Rounds", rules, feeding, stamps, always)
         channels = sorted(name for name in feeding if not name.role)
         found = finished(splice, survey, waits, channels)
@@ -182,17 +188,23 @@ class _Rounds:
         The rules are `sinks`, and each sending rule that reads a collection in `region`.
         """
         flow = self._flow
-        sends = (one for one in flow.rules if one.rule.op == "<~")
-        steps = [*sinks, *(one for one in sends if not region.isdisjoint(flow.reads(one)))]
+        sends = (unit for unit in flow.rules if unit.rule.op == "<~")
+        steps = [*sinks, *(unit for unit in sends if not region.isdisjoint(flow.reads(unit)))]
         graph = nx.DiGraph()
         graph.add_nodes_from(steps)
-        for one in steps:
-            fed = flow.downstream([flow.head(one)], lambda r: not region or flow.head(r) in region)
-            graph.add_edges_from((one, r) for r in steps if not fed.isdisjoint(flow.reads(r)))
+        for unit in steps:
+            fed = flow.downstream(
+                [flow.head(unit)], lambda step: not region or flow.head(step) in region
+            )
+            graph.add_edges_from(
+                (unit, step) for step in steps if not fed.isdisjoint(flow.reads(step))
+            )
         if not nx.is_directed_acyclic_graph(graph):
             raise Untimed("a rule without a round feeds itself")
         return {
-            one: n for n, part in enumerate(nx.topological_generations(graph), 1) for one in part
+            member: level
+            for level, part in enumerate(nx.topological_generations(graph), 1)
+            for member in part
         }
 
 
@@ -204,28 +216,28 @@ class Barrier:
         self._survey = survey
         self._flow = survey.flow
 
-    def check(self, one: Unit, may_replace: bool = False) -> None:
+    def check(self, unit: Unit, may_replace: bool = False) -> None:
         """Raise Untimed unless a rule derives its rows at once, and takes none back.
 
         With `may_replace`, any rule may replace the rows of a table.
         """
         flow = self._flow
-        rule = one.rule
-        self._survey.check(one)
-        is_stored = flow.kind(flow.head(one)) == "table" and flow.is_prompted(one)
-        may_stage = self._survey.is_sink(one) or (is_stored and (rule.op == "<+" or may_replace))
+        rule = unit.rule
+        self._survey.check(unit)
+        is_stored = flow.kind(flow.head(unit)) == "table" and flow.is_prompted(unit)
+        may_stage = self._survey.is_sink(unit) or (is_stored and (rule.op == "<+" or may_replace))
         if is_volatile(rule) or rule.op == "<-" or (rule.op in ("<+", "<+-") and not may_stage):
             raise Untimed(f"{rule.name} delays or deletes rows")
-        if rule.op == "<+-" and one not in self._survey.sinks and not may_replace:
+        if rule.op == "<+-" and unit not in self._survey.sinks and not may_replace:
             raise Untimed(f"{rule.name} replaces rows")
-        for name in flow.reads(one):
+        for name in flow.reads(unit):
             from_outside = flow.kind(name) == "channel" and not flow.makers[name]
             if from_outside or flow.kind(name) in ("periodic", "output"):
                 raise Untimed(f"{rule.name} reads {name}, which never ends")
         if (
             rule.op == "<~"
-            and flow.is_prompted(one)
-            and not self._survey.stream.isdisjoint(flow.reads(one))
+            and flow.is_prompted(unit)
+            and not self._survey.stream.isdisjoint(flow.reads(unit))
         ):
             raise Untimed(f"{rule.name} passes rows on without storing them")
 
@@ -243,16 +255,18 @@ class Barrier:
         """
         splice = self._splice
         waiting = (wait.stated for wait in stamps.offsets)
-        roles = [*dict.fromkeys(one.role for one in (*rules, *waiting))]
+        roles = [*dict.fromkeys(unit.role for unit in (*rules, *waiting))]
         inputs = sorted(name for name in feeding if self._flow.kind(name) == "input")
         for role in roles:
             splice.embed(role, PATH, module)
             splice.list_nodes(role, f"{PATH}.peers", roles)
-            splice.state(role, facts=(ir.Facts(f"{PATH}.always", tuple((n,) for n in always)),))
-        ends = [self._begin(role, [one for one in inputs if one.role == role]) for role in roles]
+            splice.state(
+                role, facts=(ir.Facts(f"{PATH}.always", tuple((level,) for level in always)),)
+            )
+        ends = [self._begin(role, [name for name in inputs if name.role == role]) for role in roles]
         for wait in stamps.offsets:
             self._wait(wait, stamps)
-        return [one for one in ends if one]
+        return [end for end in ends if end]
 
     def _begin(self, role: str, inputs: Sequence[Name]) -> Name | None:
         """Let a node begin when its inputs have ended.  Return the input that says so, if any."""
@@ -261,7 +275,14 @@ class Barrier:
             splice.rule(role, f"{PATH}.may_begin", [YES], atom(f"{PATH}.peers", WILD))
             return None
         stated = self._flow.programs[role].assumptions
-        end = next((one.collection for one in stated if one.kind == "ends" and not one.key), "")
+        end = next(
+            (
+                assumption.collection
+                for assumption in stated
+                if assumption.kind == "ends" and not assumption.key
+            ),
+            "",
+        )
         if not end:
             end = END
             splice.declare(role, ir.Collection(end, "input", (ir.Column("yes", ir.Plain("bool")),)))

@@ -117,16 +117,18 @@ def any_row(name: str, like: ir.Collection) -> ir.Atom:
 
 def cells(collection: ir.Collection, stem: str = "cell") -> tuple[ir.Var, ...]:
     """Return a variable for each column."""
-    return tuple(ir.Var(f"{stem}_{n}") for n in range(1, len(collection.columns) + 1))
+    return tuple(ir.Var(f"{stem}_{number}") for number in range(1, len(collection.columns) + 1))
 
 
 def merges(columns: Iterable[ir.Column]) -> bool:
-    return any(isinstance(one.type, ir.Lattice) for one in columns)
+    return any(isinstance(column.type, ir.Lattice) for column in columns)
 
 
 def unkeyed(columns: Sequence[ir.Column]) -> tuple[ir.Column, ...]:
     """Return `columns` without their key.  The key stays if lattice values are merged by it."""
-    return tuple(ir.Column(one.name, one.type, one.key and merges(columns)) for one in columns)
+    return tuple(
+        ir.Column(column.name, column.type, column.key and merges(columns)) for column in columns
+    )
 
 
 class Splice(ABC):
@@ -154,7 +156,9 @@ class Splice(ABC):
 
     def _claim(self, role: str, path: str) -> None:
         """Raise BloomishError if the user's program has a module under an inserted path."""
-        if path and any(path_in(one.name) == path for one in self.flow.programs[role].collections):
+        if path and any(
+            path_in(collection.name) == path for collection in self.flow.programs[role].collections
+        ):
             raise BloomishError(
                 f"the role {role} has a module `{path}`, and its stream needs that name",
                 cure="rename the module",
@@ -165,11 +169,16 @@ class Splice(ABC):
         source = f"{MODULES}:{module}"
         self._claim(role, path)
         known = role_of(self.deployed, role).program.modules
-        if not any((one.path, one.source) == (path, source) for one in known):
+        if not any(
+            (known_module.path, known_module.source) == (path, source) for known_module in known
+        ):
             self.deployed = embed(self.deployed, role, path, source, {}, ORIGIN)
 
     def has(self, role: str, collection: str) -> bool:
-        return any(c.name == collection for c in role_of(self.deployed, role).program.collections)
+        return any(
+            declaration.name == collection
+            for declaration in role_of(self.deployed, role).program.collections
+        )
 
     def declare(self, role: str, collection: ir.Collection) -> None:
         self._claim(role, path_in(collection.name))
@@ -225,7 +234,7 @@ class Splice(ABC):
                 times[source] = ir.Var(f"time_{len(times) + 1}")
                 body.append(replace(source, args=(*source.args[:-1], times[source])))
             function = rise.at(cast(times[source], type_), names)
-            body += (self.choice(role, path_in(head), one) for one in function.choices)
+            body += (self.choice(role, path_in(head), literal) for literal in function.choices)
             values.append(function.value)
         if len(values) > 1:
             body.append(ir.Each((ir.Var("bound"),), ir.TupleExpr(tuple(values))))
@@ -241,9 +250,13 @@ class Splice(ABC):
             return literal
         declared = self.flow.declared[self.flow.name(role, literal.collection)]
         used = [place for place, arg in enumerate(literal.args) if arg != WILD]
-        facts = (one for one in self.flow.programs[role].facts if one.collection == declared.name)
+        facts = (
+            table_facts
+            for table_facts in self.flow.programs[role].facts
+            if table_facts.collection == declared.name
+        )
         types = [declared.columns[place].type for place in used]
-        if any(one.rows for one in facts) or not NEUTRAL.keys() >= {*types}:
+        if any(table_facts.rows for table_facts in facts) or not NEUTRAL.keys() >= {*types}:
             return literal
         name = f"{path}.{CHOICES}{flat(declared.name)}_{'_'.join(map(str, used))}"
         if not self.has(role, name):
@@ -251,11 +264,19 @@ class Splice(ABC):
             own = [row[place] for place in used]
             nothing = any_row(declared.name, declared)
             self.scratch(
-                role, name, *(ir.Column(x.name, t) for x, t in zip(own, types, strict=True))
+                role,
+                name,
+                *(
+                    ir.Column(variable.name, type_)
+                    for variable, type_ in zip(own, types, strict=True)
+                ),
             )
             self.rule(role, name, own, atom(declared.name, *row))
             self.rule(
-                role, name, [ir.Const(NEUTRAL[t]) for t in types], replace(nothing, negated=True)
+                role,
+                name,
+                [ir.Const(NEUTRAL[type_]) for type_ in types],
+                replace(nothing, negated=True),
             )
         return atom(name, *(literal.args[place] for place in used))
 
@@ -339,8 +360,10 @@ class Splice(ABC):
             self.rule(role, f"{path}.times", [*times.values()], timed)
             timed = atom(f"{path}.times", *times.values())
             self.scratch(role, f"{path}.last", *columns, *own)
-            choices = [one for rise in rises for one in rise.choices]
-            greatest = [ir.Aggregate("max", r.value) if choices else r.value for r in rises]
+            choices = [literal for rise in rises for literal in rise.choices]
+            greatest = [
+                ir.Aggregate("max", rise.value) if choices else rise.value for rise in rises
+            ]
             self.rule(role, f"{path}.last", [*greatest, *times.values()], timed, *choices)
             bucket = atom(f"{path}.last", *lasts, *times.values())
             self.rule(
@@ -369,10 +392,12 @@ class Splice(ABC):
         """
         flow = self.flow
         name = f"{reclaiming(table.name)}.constant"
-        standing = [one for one in flow.makers[table] if flow.changing.isdisjoint(flow.reads(one))]
+        standing = [
+            maker for maker in flow.makers[table] if flow.changing.isdisjoint(flow.reads(maker))
+        ]
         columns = flow.declared[table].columns
-        for one_1_ in standing:
-            rule = one_1_.rule
+        for unit in standing:
+            rule = unit.rule
             self.scratch(table.role, name, *(replace(columns[at], key=False) for at in times))
             self.rule(table.role, name, [rule.args[at] for at in times], *rule.body)
         return [atom(name, *times.values(), negated=True)] if standing else []
@@ -392,22 +417,32 @@ def finished(
     splice.rest_views(waits)
     for table, ways in reclaimed.items():
         splice.reclaim(table, ways)
-    last = [*(wait.stated for wait in waits), *(x for q in survey.queues.values() for x in q.rules)]
-    feeding = flow.upstream(name for one in last for name in flow.reads(one)) & flow.changing
-    heads = {flow.head(one) for one in last}
+    last = [
+        *(wait.stated for wait in waits),
+        *(unit for queue in survey.queues.values() for unit in queue.rules),
+    ]
+    feeding = flow.upstream(name for unit in last for name in flow.reads(unit)) & flow.changing
+    heads = {flow.head(unit) for unit in last}
     splice.make_durable(sorted(name for name in feeding | heads if flow.kind(name) == "table"))
     leaving = {name.name for name in heads if flow.kind(name) == "channel"}
-    deployed = with_channels(splice.deployed, leaving, lambda one: replace(one, durable=True))
+    deployed = with_channels(
+        splice.deployed, leaving, lambda collection: replace(collection, durable=True)
+    )
     tables = sorted(name for name in survey.stream if flow.kind(name) == "table")
     state = {
-        flow.head(x) for q in survey.queues.values() for x in q.rules if x.rule.op in ("<-", "<+-")
+        flow.head(unit)
+        for queue in survey.queues.values()
+        for unit in queue.rules
+        if unit.rule.op in ("<-", "<+-")
     }
     state -= {column.of for column in survey.timed}  # such a table has a row for each window
     tables = [name for name in tables if name not in state]
-    finals = sorted(x for x in heads if flow.declared[x].final and not flow.declared[x].sink)
-    others = (one for name in tables for one in survey.other_readers(name, waits))
+    finals = sorted(
+        name for name in heads if flow.declared[name].final and not flow.declared[name].sink
+    )
+    others = (unit for name in tables for unit in survey.other_readers(name, waits))
     results = flow.downstream(heads) - feeding
-    read = (flow.head(one) for one in others if not flow.is_prompted(one))
+    read = (flow.head(unit) for unit in others if not flow.is_prompted(unit))
     read = (name for name in read if name not in results and not flow.declared[name].final)
     return Waiting(
         with_fifo(deployed, {name.name for name in channels}),
@@ -415,6 +450,6 @@ def finished(
         channels,
         [*reclaimed],
         [name for name in (*tables, *splice.kept_views, *finals) if name not in reclaimed],
-        {one for name in feeding for one in flow.makers[name]},
+        {maker for name in feeding for maker in flow.makers[name]},
         live_views=[*dict.fromkeys(name for name in read if flow.kind(name) == "output")],
     )

@@ -174,8 +174,8 @@ class Survey:
         is_narrow: bool = False,
         queues: Sequence[Queue] = (),
     ) -> None:
-        self.queues = {one.role: one for one in queues}
-        self._ordered = {rule for one in queues for rule in one.rules}
+        self.queues = {queue.role: queue for queue in queues}
+        self._ordered = {rule for queue in queues for rule in queue.rules}
         self.flow = flow
         self.stream = stream
         self._settled = settled
@@ -202,37 +202,37 @@ class Survey:
     @cached_property
     def sinks(self) -> list[Unit]:
         """The rules that read a stream's stored rows, and whose results cannot be taken back."""
-        rules = (one for one in self.flow.rules if one not in self._ordered)
-        return [one for one in rules if self.is_sink(one) and self._reads_stream(one)]
+        rules = (unit for unit in self.flow.rules if unit not in self._ordered)
+        return [unit for unit in rules if self.is_sink(unit) and self._reads_stream(unit)]
 
-    def is_sink(self, one: Unit) -> bool:
+    def is_sink(self, unit: Unit) -> bool:
         """Return whether a rule turns state into rows that cannot be taken back."""
-        head = self.flow.declared[self.flow.head(one)]
+        head = self.flow.declared[self.flow.head(unit)]
         lasts = head.kind in ("table", "channel") or head.final
-        return lasts and one.rule.op != "<-" and not self.flow.is_prompted(one)
+        return lasts and unit.rule.op != "<-" and not self.flow.is_prompted(unit)
 
-    def wait(self, one: Unit) -> Wait:
+    def wait(self, unit: Unit) -> Wait:
         """Return how a sink waits.  Raise Untimed if it has no window.
 
         Every window is right.  The best one lets rows be deleted, and closes first.
         """
-        rule = one.rule
+        rule = unit.rule
         reasons = []
         found = []
         candidates = [arg for arg in rule.args if not isinstance(arg, ir.Aggregate)]
         if not mentions(rule, ir.Aggregate):
             candidates += (arg for atom in atoms_of(rule) if not atom.negated for arg in atom.args)
-        self.check(one)
+        self.check(unit)
         for window in dict.fromkeys(candidates):
-            if not mentions(window, ir.Wild) and is_time(self.flow.type_of(one, window)):
+            if not mentions(window, ir.Wild) and is_time(self.flow.type_of(unit, window)):
                 try:
-                    found.append(Wait(one, window, self._trace(one, window, ())))
+                    found.append(Wait(unit, window, self._trace(unit, window, ())))
                 except Untimed as why:
                     reasons.append(why)
         if found:
             return found[0] if self._is_narrow or len(found) == 1 else min(found, key=self._cost)
         best = _most_telling(reasons) or NoTime(f"{NO_TIME}the head of {rule.name}")
-        if best.dullness and (advice := self._dropped_time(one, set())):
+        if best.dullness and (advice := self._dropped_time(unit, set())):
             raise NoTime(advice)
         if isinstance(best, NoTime) and not isinstance(best, NoTimeWithAdvice):
             raise NoTimeWithAdvice(f"{best}. {KEEP_TIME} {rule.head}. {AT_THE_END}")
@@ -245,25 +245,31 @@ class Survey:
             if view in seen or view not in self.stream or flow.kind(view) != "scratch":
                 continue
             seen.add(view)
-            for one in flow.makers[view]:
-                if advice := self._dropped_time(one, seen):
+            for maker in flow.makers[view]:
+                if advice := self._dropped_time(maker, seen):
                     return advice
-                values = [arg for arg in one.rule.args if not isinstance(arg, ir.Aggregate)]
-                read = (arg for atom in atoms_of(one.rule) if not atom.negated for arg in atom.args)
-                times = [x for x in read if isinstance(x, ir.Var) and self.follows_time(one, x)]
-                if times and not any(self.follows_time(one, value) for value in values):
+                values = [arg for arg in maker.rule.args if not isinstance(arg, ir.Aggregate)]
+                read = (
+                    arg for atom in atoms_of(maker.rule) if not atom.negated for arg in atom.args
+                )
+                times = [
+                    expr
+                    for expr in read
+                    if isinstance(expr, ir.Var) and self.follows_time(maker, expr)
+                ]
+                if times and not any(self.follows_time(maker, value) for value in values):
                     return (
                         f"{NO_TIME}{view.name}, so rows of any later time may change it. Give "
-                        f"{view.name} a column for `{times[0].name}` of {one.rule.name}, or for a "
-                        f"window of it. In {reader.rule.name}, join on that column, too"
+                        f"{view.name} a column for `{times[0].name}` of {maker.rule.name}, or for "
+                        f"a window of it. In {reader.rule.name}, join on that column, too"
                     )
         return ""
 
-    def follows_time(self, one: Unit, value: ir.Expr) -> bool:
+    def follows_time(self, unit: Unit, value: ir.Expr) -> bool:
         """Return whether a bound on the times to come is a bound on a value in a rule."""
         try:
-            return is_time(self.flow.type_of(one, value)) and bool(
-                self._trace(one, value, ()).paths
+            return is_time(self.flow.type_of(unit, value)) and bool(
+                self._trace(unit, value, ()).paths
             )
         except Untimed:
             return False
@@ -286,27 +292,27 @@ class Survey:
         if self.flow.kind(column.of) != "input" and column not in above:
             with suppress(Untimed):
                 sources = [
-                    self._scale(Path(one.source, one.rise), (*above, column))
-                    for one in self.feeders(column, by_window=False)
-                    if isinstance(one.source, Column)
+                    self._scale(Path(feeder.source, feeder.rise), (*above, column))
+                    for feeder in self.feeders(column, by_window=False)
+                    if isinstance(feeder.source, Column)
                 ]
         return scale_of(path.rise, max(sources, key=attrgetter("step"), default=Scale()))
 
     def hindrances(self) -> Iterator[tuple[Unit, str]]:
         """Yield each rule that would need to wait and cannot, with the reason."""
-        for one in self.flow.rules:
+        for unit in self.flow.rules:
             try:
-                if one in self.sinks:
-                    self.wait(one)
-                elif self._reads_stream(one) and mentions(one.rule, ir.Aggregate):
-                    self.check(one)
+                if unit in self.sinks:
+                    self.wait(unit)
+                elif self._reads_stream(unit) and mentions(unit.rule, ir.Aggregate):
+                    self.check(unit)
             except Untimed as why:
-                yield one, str(why)
+                yield unit, str(why)
 
     def waits(self) -> list[Wait]:
         """Return the sinks that can wait."""
-        hindered = {one for one, _ in self.hindrances()}
-        return [self.wait(one) for one in self.sinks if one not in hindered]
+        hindered = {unit for unit, _ in self.hindrances()}
+        return [self.wait(unit) for unit in self.sinks if unit not in hindered]
 
     # -- timed columns
 
@@ -322,27 +328,29 @@ class Survey:
         declared = flow.declared[column.of]
         if declared.kind == "channel" and not flow.makers[column.of]:
             raise Untimed(f"{column.of} comes from outside the cluster, without a watermark")
-        for one in flow.makers[column.of]:
-            rule = one.rule
-            is_sink = one in self.sinks
+        for maker in flow.makers[column.of]:
+            rule = maker.rule
+            is_sink = maker in self.sinks
             # A rule replaces only rows of its own window if that window is part of the key.
             stays_in_window = declared.columns[column.place].key and (
-                is_sink or one in self._ordered
+                is_sink or maker in self._ordered
             )
             replaces = rule.op == "<+-" and not stays_in_window
             if rule.op == "<-" or replaces:
                 raise Untimed(
                     f"{rule.name} deletes or replaces rows of {declared.name}, so {LOOK_UP}"
                 )
-            value = self._head_value(one, column)
+            value = self._head_value(maker, column)
             if is_sink and by_window:
-                wait = self.wait(one)
-                if (rise := self._rise(one, value, wait.window)) is None:
-                    raise self._mixing(one, value, "its window")
-                found.append(Feeder(one.role, wait, rise))
+                wait = self.wait(maker)
+                if (rise := self._rise(maker, value, wait.window)) is None:
+                    raise self._mixing(maker, value, "its window")
+                found.append(Feeder(maker.role, wait, rise))
             else:
-                found += (Feeder(one.role, *path) for path in self._trace(one, value, ()).paths)
-        silent = {one.role for one in flow.makers[column.of]} - {one.role for one in found}
+                found += (Feeder(maker.role, *path) for path in self._trace(maker, value, ()).paths)
+        silent = {maker.role for maker in flow.makers[column.of]} - {
+            feeder.role for feeder in found
+        }
         if silent and self._has_watermarks and declared.kind == "channel":
             raise Untimed(f"{min(silent)} sends on {column.of}, and has no watermark")
         return found
@@ -359,38 +367,38 @@ class Survey:
                 lost.append(column)
         return lost
 
-    def _reads_stream(self, one: Unit) -> bool:
-        return not self.stream.isdisjoint(self.flow.reads(one))
+    def _reads_stream(self, unit: Unit) -> bool:
+        return not self.stream.isdisjoint(self.flow.reads(unit))
 
-    def _head_value(self, one: Unit, column: Column) -> ir.Expr:
+    def _head_value(self, unit: Unit, column: Column) -> ir.Expr:
         """Return the expression that a rule puts into a column, if it may be a time."""
-        value = one.rule.args[column.place]
+        value = unit.rule.args[column.place]
         declared = self.flow.declared[column.of]
         own = declared.columns[column.place]
-        if isinstance(value, ir.Aggregate) or self.flow.type_of(one, value) != own.type:
+        if isinstance(value, ir.Aggregate) or self.flow.type_of(unit, value) != own.type:
             raise NoTime(f"{NO_TIME}{own.name} of {declared.name}")
         return value
 
-    def _trace(self, one: Unit, value: ir.Expr, above: tuple[Column, ...]) -> Trace:
+    def _trace(self, unit: Unit, value: ir.Expr, above: tuple[Column, ...]) -> Trace:
         """Return how a value in a rule follows from timed columns.
 
         `above` has the columns that the recursion has already visited.
         """
-        self.check(one)
-        for rank in one.rule.args:
+        self.check(unit)
+        for rank in unit.rule.args:
             if not isinstance(rank, ir.Aggregate):
                 continue
             groups = rank.by.items if isinstance(rank.by, ir.TupleExpr) else (rank.by,)
-            if rank.name == "index" and value not in groups and self._reads_stream(one):
+            if rank.name == "index" and value not in groups and self._reads_stream(unit):
                 raise Untimed(
-                    f"{one.rule.name} ranks the rows of all windows; give `index` a `per`"
+                    f"{unit.rule.name} ranks the rows of all windows; give `index` a `per`"
                 )
         reads = []
         paths = list[Path]()
         faults = list[tuple[ir.Atom, Untimed]]()
-        for position, atom in self._stream_atoms(one):
+        for position, atom in self._stream_atoms(unit):
             try:
-                column, rise, makers, below = self._through(one, value, atom, above)
+                column, rise, makers, below = self._through(unit, value, atom, above)
             except Untimed as why:
                 faults.append((atom, why))
                 continue
@@ -400,50 +408,50 @@ class Survey:
             for base, inner in below:
                 outer = rise.bounded if is_kept and base not in above else rise
                 paths.append(Path(base, outer.after(inner)))
-        is_ordered = one in self._ordered
+        is_ordered = unit in self._ordered
         if is_ordered and not (reads or faults):
-            raise NoTime(f"{NO_TIME}{one.rule.name}, which no row triggers")
+            raise NoTime(f"{NO_TIME}{unit.rule.name}, which no row triggers")
         if not is_ordered or not reads:
             for atom, fault in faults:
                 if reads and fault.dullness:
                     raise Untimed(
-                        f"in {one.rule.name}, it mixes windows: rows of {atom.collection} of any "
+                        f"in {unit.rule.name}, it mixes windows: rows of {atom.collection} of any "
                         f"later time may change the result for `{expr_text(value)}`. Give "
                         f"{atom.collection} a column for the time, if it has none. Read it with "
                         f"`{expr_text(value)}` there, or with a time that a condition keeps from "
                         "being later"
                     )
                 raise fault
-        return Trace(one, value, tuple(reads), tuple(dict.fromkeys(paths)))
+        return Trace(unit, value, tuple(reads), tuple(dict.fromkeys(paths)))
 
-    def _stream_atoms(self, one: Unit) -> Iterator[tuple[int, ir.Atom]]:
+    def _stream_atoms(self, unit: Unit) -> Iterator[tuple[int, ir.Atom]]:
         """Yield the atoms whose rows have times.  Behind a queue, only the delivered row counts."""
         flow = self.flow
-        for position, atom in enumerate(one.rule.body):
-            if isinstance(atom, ir.Atom) and flow.name(one.role, atom.collection) in self.stream:
-                is_delivered = not atom.negated and flow.is_event(one.role, atom)
-                if is_delivered or one not in self._ordered:
+        for position, atom in enumerate(unit.rule.body):
+            if isinstance(atom, ir.Atom) and flow.name(unit.role, atom.collection) in self.stream:
+                is_delivered = not atom.negated and flow.is_event(unit.role, atom)
+                if is_delivered or unit not in self._ordered:
                     yield position, atom
 
     def _through(
-        self, one: Unit, value: ir.Expr, atom: ir.Atom, above: tuple[Column, ...]
+        self, unit: Unit, value: ir.Expr, atom: ir.Atom, above: tuple[Column, ...]
     ) -> tuple[Column, Rise, tuple[Trace, ...], list[Path]]:
         """Return the column of an atom that a value follows, the function, and `_paths` of it."""
         reasons = []
         rises = []
-        name = self.flow.name(one.role, atom.collection)
-        queue = self.queues.get(one.role)
+        name = self.flow.name(unit.role, atom.collection)
+        queue = self.queues.get(unit.role)
         for place, column in enumerate(self.flow.declared[name].columns):
             if queue and (queue.times.get(name, place) != place or name in queue.early):
                 continue
-            if is_time(column.type) and (rise := self._rise(one, value, atom.args[place])):
+            if is_time(column.type) and (rise := self._rise(unit, value, atom.args[place])):
                 rises.append((Column(name, place), rise))
         for timed, rise in sorted(rises, key=lambda pair: pair[1].is_endless):
             try:
                 return timed, rise, *self._paths(timed, above)
             except Untimed as why:
                 reasons.append(why)
-        raise _most_telling(reasons) or self._mixing(one, value, f"a time in {atom.collection}")
+        raise _most_telling(reasons) or self._mixing(unit, value, f"a time in {atom.collection}")
 
     def _paths(
         self, column: Column, above: tuple[Column, ...]
@@ -460,54 +468,59 @@ class Survey:
         if kind != "scratch":
             raise Untimed(f"a rule reads the {kind} {name}; derive both from one scratch")
         makers = []
-        for one in self.flow.makers[column.of]:
-            if one.rule.op != "<=":
-                raise Untimed(f"{one.rule.name} delays its rows by a tick; write `<=`")
-            makers.append(self._trace(one, self._head_value(one, column), (*above, column)))
+        for maker in self.flow.makers[column.of]:
+            if maker.rule.op != "<=":
+                raise Untimed(f"{maker.rule.name} delays its rows by a tick; write `<=`")
+            makers.append(self._trace(maker, self._head_value(maker, column), (*above, column)))
         paths = [path for maker in makers for path in maker.paths]
         if any(path.column == column and path.rise != Rise() for path in paths):
             raise Untimed(f"the recursion of {name} leads from one window into another")
         return tuple(makers), [path for path in paths if path.column != column]
 
-    def _find_rise(self, one: Unit, value: ir.Expr, time: ir.Expr) -> Rise | None:
+    def _find_rise(self, unit: Unit, value: ir.Expr, time: ir.Expr) -> Rise | None:
         def is_constant(atom: ir.Atom) -> bool:
-            return self.flow.name(one.role, atom.collection) not in self.flow.changing
+            return self.flow.name(unit.role, atom.collection) not in self.flow.changing
 
-        type_of = partial(self.flow.type_of, one)
-        implied = () if self._is_narrow else self._implied(one)
-        rule = replace(one.rule, body=(*one.rule.body, *implied))
+        type_of = partial(self.flow.type_of, unit)
+        implied = () if self._is_narrow else self._implied(unit)
+        rule = replace(unit.rule, body=(*unit.rule.body, *implied))
         return rise_of(rule, value, time, is_constant, type_of, self._is_narrow)
 
-    def _find_implied(self, one: Unit) -> list[ir.Condition]:
+    def _find_implied(self, unit: Unit) -> list[ir.Condition]:
         """Return the order of two times that a rule reads from a view, if the view ensures it."""
         flow = self.flow
         found = []
-        for atom, name in zip(atoms_of(one.rule), flow.reads(one), strict=True):
-            has_facts = any(x.collection == name.name for x in flow.programs[one.role].facts)
+        for atom, name in zip(atoms_of(unit.rule), flow.reads(unit), strict=True):
+            has_facts = any(
+                facts.collection == name.name for facts in flow.programs[unit.role].facts
+            )
             if atom.negated or has_facts or name not in self.stream or flow.kind(name) != "scratch":
                 continue
-            orders = [ordered_columns(x.rule, partial(flow.type_of, x)) for x in flow.makers[name]]
+            orders = [
+                ordered_columns(maker.rule, partial(flow.type_of, maker))
+                for maker in flow.makers[name]
+            ]
             for low, high in sorted(set.intersection(*orders)):
                 if isinstance(atom.args[low], ir.Var) and isinstance(atom.args[high], ir.Var):
                     found.append(ir.Condition(ir.Binary("<=", atom.args[low], atom.args[high])))
         return found
 
-    def _mixing(self, one: Unit, value: ir.Expr, time: str) -> Untimed:
+    def _mixing(self, unit: Unit, value: ir.Expr, time: str) -> Untimed:
         return MixesWindows(
-            f"it mixes windows: in {one.rule.name}, `{expr_text(value)}` is not computed from "
+            f"it mixes windows: in {unit.rule.name}, `{expr_text(value)}` is not computed from "
             f"{time} by +, -, * and // with constants"
             + (". Write that arithmetic in place of the call" if mentions(value, ir.Call) else "")
         )
 
-    def check(self, one: Unit) -> None:
+    def check(self, unit: Unit) -> None:
         """Raise Untimed if the rows of a rule depend on when other rows arrive."""
         flow = self.flow
-        rule = one.rule
-        if one in self._ordered:
+        rule = unit.rule
+        if unit in self._ordered:
             return
         if is_volatile(rule):
             raise Untimed(f"{rule.name} asks for the clock or for chance")
-        pairs = zip(atoms_of(rule), flow.reads(one), strict=True)
+        pairs = zip(atoms_of(rule), flow.reads(unit), strict=True)
         changing = [(atom, name) for atom, name in pairs if name in flow.changing]
         for atom, name in changing:
             if name not in self.stream and name not in self._settled:
@@ -516,7 +529,7 @@ class Survey:
                     "it a const. Or give its input a time, insert it where the watermark is, and "
                     f"{LOOK_UP}"
                 )
-        events = [atom for atom, _ in changing if flow.is_event(one.role, atom)]
+        events = [atom for atom, _ in changing if flow.is_event(unit.role, atom)]
         if events and (len(changing) > 1 or events[0].negated or mentions(rule, ir.Aggregate)):
             raise Untimed(
                 f"{rule.name} sees only the rows of {events[0].collection} that come in one tick; "
@@ -530,12 +543,12 @@ class Survey:
         flow = self.flow
         windowed = {wait.stated for wait in waits if wait.paths}
 
-        def is_view(one: Unit) -> bool:
-            return flow.kind(flow.head(one)) == "scratch"
+        def is_view(unit: Unit) -> bool:
+            return flow.kind(flow.head(unit)) == "scratch"
 
         views = sorted(flow.downstream([table], is_view))
-        readers = dict.fromkeys(one for name in views for one in flow.readers[name])
-        return [one for one in readers if not is_view(one) and one not in windowed]
+        readers = dict.fromkeys(reader for name in views for reader in flow.readers[name])
+        return [reader for reader in readers if not is_view(reader) and reader not in windowed]
 
     def reclaimed(self, waits: Sequence[Wait]) -> dict[Name, list[tuple[Wait, Path]]]:
         """Map each table that only these `waits` need, for a while, to its paths to them."""

@@ -50,20 +50,23 @@ def with_times(queue: Queue, survey: Survey) -> Queue:
     flow = survey.flow
     times = dict[Name, int]()
     for name in queue.entries:
-        if timed := sorted(one for one in survey.timed if one.of == name):
-            times[name] = min(timed, key=lambda one: survey.scale(one).step).place
+        if timed := sorted(column for column in survey.timed if column.of == name):
+            times[name] = min(timed, key=lambda column: survey.scale(column).step).place
         elif name not in queue.timers:
             raise Untimed(f"{name.name} has no time with a watermark: {survey.why_not(name)}")
     arriving = [Column(name, place) for name, place in times.items() if name not in queue.timers]
-    columns = [flow.declared[one.of].columns[one.place] for one in arriving]
-    units = {(c.type, survey.scale(one).unit) for c, one in zip(columns, arriving, strict=True)}
+    columns = [flow.declared[column.of].columns[column.place] for column in arriving]
+    units = {
+        (column.type, survey.scale(time_column).unit)
+        for column, time_column in zip(columns, arriving, strict=True)
+    }
     if len(units) != 1:
-        names = " and ".join(one.of.name for one in arriving)
+        names = " and ".join(column.of.name for column in arriving)
         raise Untimed(f"the times of {names} have different units")
     for name in queue.entries:
         if name not in times:
             times[name] = _named_time(flow.declared[name], columns[0])
-    early = (x for x in queue.timers if not _is_later(survey, Column(x, times[x])))
+    early = (name for name in queue.timers if not _is_later(survey, Column(name, times[name])))
     return replace(queue, times=times, early=frozenset(early))
 
 
@@ -85,7 +88,7 @@ def _is_later(survey: Survey, timer: Column) -> bool:
                 return is_ahead and moves_on(Rise(inner))
         return rise.value == TIME
 
-    return timer in survey.timed and all(moves_on(one.rise) for one in survey.feeders(timer))
+    return timer in survey.timed and all(moves_on(feeder.rise) for feeder in survey.feeders(timer))
 
 
 def insert_queue(splice: Splice, queue: Queue) -> None:
@@ -110,15 +113,20 @@ def insert_queue(splice: Splice, queue: Queue) -> None:
         command = ir.TupleExpr((row[queue.times[name]], ir.Const(rank), label, *row[first:]))
         key = row[keys[declared.name]] if keys else ir.Const(0)
         splice.rule(role, f"{ORDER}.submit", [key, command], atom(source, *row))
-        values = [ir.Field(COMMAND, n, c.type) for n, c in enumerate(declared.columns[first:], 3)]
+        values = [
+            ir.Field(COMMAND, position, column.type)
+            for position, column in enumerate(declared.columns[first:], 3)
+        ]
         splice.scratch(role, delivered, *unkeyed(declared.columns))
         is_its_own = test(ir.Field(COMMAND, 2, STR), "==", label)
         body = atom(f"{ORDER}.deliver", WILD, COMMAND), is_its_own
         splice.rule(role, delivered, values if name.role else [ir.Here(), *values], *body)
-    finals = {x.rule.head: flow.declared[flow.head(x)] for x in flow.rules if x in queue.rules}
-    finals = {name: one for name, one in finals.items() if one.final}
+    finals = {
+        unit.rule.head: flow.declared[flow.head(unit)] for unit in flow.rules if unit in queue.rules
+    }
+    finals = {name: collection for name, collection in finals.items() if collection.final}
     heads |= {name: SHOWN + flat(name) for name in finals}
-    behind = {one.rule.name for one in queue.rules}
+    behind = {unit.rule.name for unit in queue.rules}
     changed = {}
     for rule in role_of(splice.deployed, role).program.rules:
         if rule.name in behind:
@@ -140,28 +148,28 @@ def keys_of(flow: Flow, queue: Queue) -> Mapping[str, int]:
     """
     program = flow.programs[queue.role]
     role = queue.role
-    read: Set[Name] = {name for one in queue.rules for name in flow.reads(one)}
+    read: Set[Name] = {name for unit in queue.rules for name in flow.reads(unit)}
     while more := {
         name
         for view in read
         if flow.kind(view) == "scratch"
-        for one in flow.makers[view]
-        for name in flow.reads(one)
+        for maker in flow.makers[view]
+        for name in flow.reads(maker)
     }.difference(read):
         read |= more
-    views = (one for name in read if flow.kind(name) == "scratch" for one in flow.makers[name])
-    names = {one.rule.name for one in (*queue.rules, *views)}
+    views = (maker for name in read if flow.kind(name) == "scratch" for maker in flow.makers[name])
+    names = {unit.rule.name for unit in (*queue.rules, *views)}
 
-    def is_only_filled(one: ir.Collection) -> bool:
-        name = flow.name(role, one.name)
+    def is_only_filled(collection: ir.Collection) -> bool:
+        name = flow.name(role, collection.name)
         only_adds = all(maker.rule.op in ("<=", "<+") for maker in flow.makers[name])
-        has_key = any(column.key for column in one.columns)
-        return one.kind == "table" and name not in read and only_adds and not has_key
+        has_key = any(column.key for column in collection.columns)
+        return collection.kind == "table" and name not in read and only_adds and not has_key
 
-    def simplified(one: ir.Collection) -> ir.Collection:
-        if one.kind == "scratch" and flow.name(role, one.name) not in flow.changing:
-            return replace(one, kind="const")
-        return replace(one, kind="output") if is_only_filled(one) else one
+    def simplified(collection: ir.Collection) -> ir.Collection:
+        if collection.kind == "scratch" and flow.name(role, collection.name) not in flow.changing:
+            return replace(collection, kind="const")
+        return replace(collection, kind="output") if is_only_filled(collection) else collection
 
     behind = replace(
         program,
@@ -173,21 +181,25 @@ def keys_of(flow: Flow, queue: Queue) -> Mapping[str, int]:
 
 def without_queue(program: ir.Program) -> ir.Program:
     """Return a program whose rules read and derive the user's collections again."""
-    own = {flat(one.name): one for one in program.collections}
+    own = {flat(collection.name): collection for collection in program.collections}
 
     def named(prefix: str) -> dict[str, ir.Collection]:
-        names = (one.name for one in program.collections if one.name.startswith(prefix))
+        names = (
+            collection.name
+            for collection in program.collections
+            if collection.name.startswith(prefix)
+        )
         return {name: own[name.removeprefix(prefix)] for name in names}
 
-    reads = {name: one.name for name, one in named(NEXT).items()}
+    reads = {name: collection.name for name, collection in named(NEXT).items()}
     heads = named(LATER) | named(SHOWN)
     rules = []
-    for rule_1_ in program.rules:
-        rule = reading(rule_1_, reads)
+    for original in program.rules:
+        rule = reading(original, reads)
         if head := heads.get(rule.head):
             op: ir.Operator = "<~" if head.kind == "channel" else "<="
             rules.append(replace(rule, head=head.name, op=op))
-        elif not any(one.collection in heads for one in atoms_of(rule)):
+        elif not any(body_atom.collection in heads for body_atom in atoms_of(rule)):
             rules.append(rule)
-    guards = tuple(one for one in program.guards if one.scope != ORDER)
+    guards = tuple(guard for guard in program.guards if guard.scope != ORDER)
     return replace(program, rules=tuple(rules), guards=guards)

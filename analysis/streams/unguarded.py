@@ -38,7 +38,9 @@ class Unguarded(Splice):
         columns = unkeyed(head.columns)
         type_ = self.flow.type_of(wait.stated, wait.window)
         names = (f"window{'_' * length}" for length in count())
-        column = ir.Column(next(n for n in names if all(n != c.name for c in columns)), type_)
+        column = ir.Column(
+            next(name for name in names if all(name != other.name for other in columns)), type_
+        )
         self.embed(role, path, "Closing")
         self.scratch(role, f"{path}.closed", column)
         self.rule(role, f"{path}.closed", [cast(window, type_)], atom(f"{path}.due", window))
@@ -69,7 +71,7 @@ class Unguarded(Splice):
 
 def _only_joins(rule: ir.Rule, window: ir.Expr) -> bool:
     """Return whether a rule computes no value, not even its window, and so cannot fail."""
-    atoms = [one for one in rule.body if isinstance(one, ir.Atom)]
-    values = [*rule.args, *(value for one in atoms for value in one.args)]
+    atoms = [literal for literal in rule.body if isinstance(literal, ir.Atom)]
+    values = [*rule.args, *(value for other in atoms for value in other.args)]
     are_plain = all(isinstance(value, ir.Var | ir.Const | ir.Wild) for value in values)
     return isinstance(window, ir.Var) and are_plain and len(atoms) == len(rule.body)

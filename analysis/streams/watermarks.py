@@ -41,10 +41,10 @@ CIRCLE = "its rows come back to it over a channel, so no watermark can pass"
 def marked_columns(flow: Flow) -> dict[Column, Column]:
     """Map the time column of each input that has a watermark to the column of that watermark."""
     return {
-        Column(Name(role, input), place): Column(Name(role, one.input), one.place)
+        Column(Name(role, input), place): Column(Name(role, watermark.input), watermark.place)
         for role, program in flow.programs.items()
-        for one in watermarks(program)
-        for input, place in one.covered.items()
+        for watermark in watermarks(program)
+        for input, place in watermark.covered.items()
     }
 
 
@@ -54,11 +54,11 @@ def survey_of(flow: Flow, marked: Iterable[Column], is_narrow: bool = False) -> 
     A later stage may need a rule's first window, and not its shortest.  Then the survey is narrow.
     """
     marked = set(marked)
-    stream = flow.downstream(one.of for one in marked)
+    stream = flow.downstream(column.of for column in marked)
     survey = Survey(flow, stream, marked, is_narrow=is_narrow)
-    if not is_narrow and (hindered := {one for one, _ in survey.hindrances()}):
+    if not is_narrow and (hindered := {unit for unit, _ in survey.hindrances()}):
         narrow = Survey(flow, stream, marked, is_narrow=True)
-        return narrow if {one for one, _ in narrow.hindrances()} < hindered else survey
+        return narrow if {unit for unit, _ in narrow.hindrances()} < hindered else survey
     return survey
 
 
@@ -100,7 +100,7 @@ class _NoQueue(Exception):
 def _with_queues(flow: Flow, roles: Sequence[str]) -> Survey:
     """Return the survey of a stream in which some roles have a queue.  May raise _NoQueue."""
     marked = {*marked_columns(flow)}
-    stream = flow.downstream(one.of for one in marked)
+    stream = flow.downstream(column.of for column in marked)
 
     def of_role(role: str, find: Callable[[], Queue]) -> Queue:
         try:
@@ -111,7 +111,7 @@ def _with_queues(flow: Flow, roles: Sequence[str]) -> Survey:
     queues = [of_role(role, partial(queue_of, flow, stream, role)) for role in roles]
     # The first survey finds the time column of each entry.  The second knows these columns.
     first = Survey(flow, stream, marked, queues=queues)
-    timed = [of_role(one.role, partial(with_times, one, first)) for one in queues]
+    timed = [of_role(queue.role, partial(with_times, queue, first)) for queue in queues]
     survey = Survey(flow, stream, marked, queues=timed)
     for queue in timed:
         for column in _arriving(queue):
@@ -142,17 +142,19 @@ class _Watermarks:
         queues = [*self._survey.queues.values()]
         needs = self._needs()
         circles = [part for part in nx.strongly_connected_components(needs) if len(part) > 1]
-        circling = {one for part in circles for one in part} | {*nx.nodes_with_selfloops(needs)}
+        circling = {member for part in circles for member in part} | {
+            *nx.nodes_with_selfloops(needs)
+        }
 
-        def is_stuck(one: Wait | Queue) -> bool:
-            return not circling.isdisjoint({one, *nx.descendants(needs, one)})
+        def is_stuck(waiter: Wait | Queue) -> bool:
+            return not circling.isdisjoint({waiter, *nx.descendants(needs, waiter)})
 
         for queue in filter(is_stuck, queues):
             raise _NoQueue(queue.role, CIRCLE)
         hindrances |= {wait.stated: CIRCLE for wait in filter(is_stuck, waits)}
         waits = [wait for wait in waits if not is_stuck(wait)]
-        below = {one for last in (*waits, *queues) for one in nx.descendants(needs, last)}
-        columns = sorted(one for one in below if isinstance(one, Column))
+        below = {needed for last in (*waits, *queues) for needed in nx.descendants(needs, last)}
+        columns = sorted(needed for needed in below if isinstance(needed, Column))
         for column in columns:
             if column in self._marked:
                 self._refuse_late(column)
@@ -164,8 +166,10 @@ class _Watermarks:
         for wait in waits:
             splice.wait(wait)
             self._bound(wait.stated.role, f"{path_of(wait)}.given", self._feeders(wait))
-        channels = dict.fromkeys(one.of for one in columns if not one.of.role)
-        ends = dict.fromkeys(self._marked[one].of for one in columns if one in self._marked)
+        channels = dict.fromkeys(column.of for column in columns if not column.of.role)
+        ends = dict.fromkeys(
+            self._marked[column].of for column in columns if column in self._marked
+        )
         found = finished(splice, self._survey, waits, [*channels])
         found.hindrances = hindrances
         found.ends = [*ends]
@@ -198,10 +202,10 @@ class _Watermarks:
         bounds: list[Column | Wait | Queue] = [*self._survey.waits(), *self._survey.queues.values()]
         needs = nx.DiGraph()
         needs.add_nodes_from(bounds)
-        for one in bounds:
-            for feeder in self._feeders(one):
+        for bound in bounds:
+            for feeder in self._feeders(bound):
                 bounds += [feeder.source] * (feeder.source not in needs)
-                needs.add_edge(one, feeder.source)
+                needs.add_edge(bound, feeder.source)
         return needs
 
     def _type(self, of: Column | Wait | Queue) -> ir.Type:
@@ -229,7 +233,8 @@ class _Watermarks:
 
     def _bound(self, role: str, head: str, feeders: Iterable[Feeder]) -> None:
         bounds: Iterator[tuple[ir.Atom, ir.Type, Rise]] = (
-            (self._known(one.source), self._type(one.source), one.rise) for one in feeders
+            (self._known(feeder.source), self._type(feeder.source), feeder.rise)
+            for feeder in feeders
         )
         self._splice.least(role, head, [*bounds])
 
@@ -257,12 +262,14 @@ class _Watermarks:
         """
         flow = self._flow
         role = feeders[0].role
-        senders = (one for one in flow.makers[column.of] if one.role == role)
-        read = {name for one in senders for name in flow.reads(one) if name in self._survey.stream}
-        sources = [one.source for one in feeders if isinstance(one.source, Column)]
-        if len(sources) < len(feeders) or not read <= {one.of for one in self._marked}:
+        senders = (maker for maker in flow.makers[column.of] if maker.role == role)
+        read = {
+            name for unit in senders for name in flow.reads(unit) if name in self._survey.stream
+        }
+        sources = [feeder.source for feeder in feeders if isinstance(feeder.source, Column)]
+        if len(sources) < len(feeders) or not read <= {marked.of for marked in self._marked}:
             return None
-        paths = {self._path(one) for one in sources}
+        paths = {self._path(source) for source in sources}
         return atom(f"{paths.pop()}.greatest", WILD) if len(paths) == 1 else None
 
     def _mark(self, column: Column) -> None:
@@ -270,14 +277,14 @@ class _Watermarks:
         splice = self._splice
         path = self._path(column)
         feeders = self._feeders(column)
-        producers = [*dict.fromkeys(one.role for one in feeders)]
-        consumers = [*dict.fromkeys(one.role for one in self._flow.readers[column.of])]
+        producers = [*dict.fromkeys(feeder.role for feeder in feeders)]
+        consumers = [*dict.fromkeys(reader.role for reader in self._flow.readers[column.of])]
         for role in producers:
             splice.embed(role, path, "Marking")
             splice.list_nodes(role, f"{path}.consumers", consumers)
-            own = [one for one in feeders if one.role == role]
+            own = [feeder for feeder in feeders if feeder.role == role]
             if given := self._given_at_once(column, own):
-                bounds = [(given, self._type(one.source), one.rise) for one in own]
+                bounds = [(given, self._type(feeder.source), feeder.rise) for feeder in own]
                 splice.least(role, f"{path}.least", bounds)
             else:
                 self._bound(role, f"{path}.least", own)
