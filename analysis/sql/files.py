@@ -18,7 +18,7 @@ def is_sql(target: str) -> bool:
     path = Path(target)
     if target == "-" or (suffix(path) == ".sql" and not path.is_dir()):
         return True
-    return path.is_dir() and any(suffix(one) == ".sql" for one in path.rglob("*"))
+    return path.is_dir() and any(suffix(file) == ".sql" for file in path.rglob("*"))
 
 
 def texts(targets: Sequence[str]) -> list[tuple[str, str]]:
@@ -45,9 +45,9 @@ def _files_in(folder: Path) -> list[Path]:
     """
     from bloomish.readers.sql.dbt.layout import PROJECT, Layout, absolute
 
-    inside = [one for one in folder.rglob("*") if one.is_file()]
-    roots = [absolute(one.parent) for one in inside if one.name == PROJECT]
-    roots += [one for one in absolute(folder).parents if (one / PROJECT).is_file()][:1]
+    inside = [path for path in folder.rglob("*") if path.is_file()]
+    roots = [absolute(path.parent) for path in inside if path.name == PROJECT]
+    roots += [parent for parent in absolute(folder).parents if (parent / PROJECT).is_file()][:1]
     others: set[Path] = set()
     models: set[Path] = set()
     for root in sorted(roots):
@@ -55,7 +55,7 @@ def _files_in(folder: Path) -> list[Path]:
             layout = Layout(root)
             others |= {*layout.without_models()} - {absolute(folder), *absolute(folder).parents}
             models |= {*layout.models()}
-    names = {one.name.lower() for one in inside}
+    names = {path.name.lower() for path in inside}
 
     def is_wanted(file: Path) -> bool:
         if absolute(file) in models:
@@ -69,5 +69,5 @@ def _files_in(folder: Path) -> list[Path]:
 
 def _in_order(file: Path) -> tuple[bool, list[str]]:
     """Return a key by which `V2` comes before `V10`, and repeatable migrations come last."""
-    padded = (re.sub(r"\d+", lambda found: found[0].zfill(20), one) for one in file.parts)
-    return file.name.startswith("R__"), [one.replace("__", " ") for one in padded]
+    padded = (re.sub(r"\d+", lambda found: found[0].zfill(20), part) for part in file.parts)
+    return file.name.startswith("R__"), [part.replace("__", " ") for part in padded]

@@ -44,18 +44,22 @@ def incremental(
         return found, Write("refresh", (Clause(kind, what, span, fix),))
     key = _key(storage.key, found, tree, builder)
     tests = [without_test(row, target, builder) for row in found.rows]
-    removed = {x for row in found.rows for x in row.body} - {
-        x for row, _ in tests for x in row.body
+    removed = {literal for row in found.rows for literal in row.body} - {
+        literal for row, _ in tests for literal in row.body
     }
-    reads = sum(one.name.lower() == model.name for one in tree.find_all(exp.Table))
-    reads_stored = reads > len({one.collection for one in removed if isinstance(one, ir.Atom)})
+    reads = sum(table.name.lower() == model.name for table in tree.find_all(exp.Table))
+    reads_stored = reads > len(
+        {literal.collection for literal in removed if isinstance(literal, ir.Atom)}
+    )
     if storage.strategy == "append":
         rows, write = checked(found, Upsert(tree, (), "key race", "append"), target, span, builder)
         write = _appended(write, model, span, all(denied for _, denied in tests), reads_stored)
     else:
         # A dbt test may say that the table's key is unique. That also holds for the query's rows
         # only if the query returns all rows in each run.
-        unique = not reads and any({*one} <= {*key} for one in model.keys.get(model.name, ()))
+        unique = not reads and any(
+            {*model_key} <= {*key} for model_key in model.keys.get(model.name, ())
+        )
         rivals = "overwrite" if storage.strategy == "merge" and not unique else ""
         made = Upsert(tree, key, rivals, "replace" if key else "refresh")
         rows, write = checked(found, made, target, span, builder)
@@ -73,7 +77,7 @@ def _key(
     names: list[str] = []
     for text in written:
         try:
-            names += [one.name.lower() for one in parse_one(f"({text})").find_all(exp.Column)]
+            names += [column.name.lower() for column in parse_one(f"({text})").find_all(exp.Column)]
         except SqlglotError:
             names.append(text.strip('`"[]').lower())
     if OTHERS not in found.names:

@@ -88,39 +88,43 @@ class Project:
         self._incremental: dict[int, Model] = {}
         """Maps the `id()` of a statement to the incremental dbt model whose table it fills."""
         models = [script.model for script in scripts if script.model]
-        self._keys = {name: keys for one in models for name, keys in one.keys.items() if keys}
-        self._models = {one.name for one in models}
-        self._sources = {name for one in models for name in one.sources}
-        statements = [one for script in scripts for one in script.statements]
+        self._keys = {name: keys for model in models for name, keys in model.keys.items() if keys}
+        self._models = {model.name for model in models}
+        self._sources = {name for model in models for name in model.sources}
+        statements = [statement for script in scripts for statement in script.statements]
         for script in scripts:
             self._define(script)
         for script in scripts:
             self._deletions |= refreshes(script.statements)
         self._refreshing = {*map(id, self._deletions.values())}
-        for one in statements:
-            self._announce(one)
+        for statement in statements:
+            self._announce(statement)
         self._views = dict(self.schema.views)
         """The views that are not translated yet."""
         names = {id(statement): name for name, statement in self._views.items()}
-        for one in statements:
-            if id(one) in names:
-                self._with_its_views(names[id(one)])
-            elif not declares(one) and id(one) not in self.schema.replaced:
-                self._guarded("", one, self._statement)
+        for statement in statements:
+            if id(statement) in names:
+                self._with_its_views(names[id(statement)])
+            elif not declares(statement) and id(statement) not in self.schema.replaced:
+                self._guarded("", statement, self._statement)
 
     def _define(self, script: Script) -> None:
         """Add the definitions of a script. The only query of a file is a model with its name."""
-        queries = [one for one in script.statements if isinstance(one.tree, exp.Query)]
+        queries = [
+            statement for statement in script.statements if isinstance(statement.tree, exp.Query)
+        ]
         model = script.model
         name = model.name if model else PurePath(script.places.filename).stem.lower()
-        for one in script.statements:
-            is_model = len(queries) == 1 and one is queries[0] and bool(model or self._several)
+        for statement in script.statements:
+            is_model = (
+                len(queries) == 1 and statement is queries[0] and bool(model or self._several)
+            )
             if is_model and model is not None and model.storage.strategy:
-                self._incremental[id(one)] = model
+                self._incremental[id(statement)] = model
                 self._filled.add(name)
                 self.schema.names.add(name)
             else:
-                self.schema.apply(one, name if is_model and not declares(one) else "")
+                self.schema.apply(statement, name if is_model and not declares(statement) else "")
 
     def _announce(self, statement: Statement) -> None:
         """Note which table a statement fills or changes."""
@@ -169,7 +173,7 @@ class Project:
     def _target(self, name: str, node: exp.Expr, builder: Builder) -> str:
         """Return the collection for the target table `name`, or "" if the table has none."""
         body = self.find(name, node, builder).rows[0].body
-        return next((one.collection for one in body if isinstance(one, ir.Atom)), "")
+        return next((literal.collection for literal in body if isinstance(literal, ir.Atom)), "")
 
     # -------------------------------------------------------------- statements
 
@@ -186,13 +190,13 @@ class Project:
             elif name in self._views:
                 statement = self._views.pop(name)
                 pending.append((name, statement))
-                pending += [(one, None) for one in self._read(statement)[::-1]]
+                pending += [(read_name, None) for read_name in self._read(statement)[::-1]]
 
     def _read(self, statement: Statement) -> list[str]:
         """Return the tables and views that a statement names."""
         tree = statement.tree
         tree = tree.expression or tree if isinstance(tree, exp.Create) else tree
-        names = (plain_name(one) for one in tree.find_all(exp.Table, bfs=False))
+        names = (plain_name(table_node) for table_node in tree.find_all(exp.Table, bfs=False))
         return [*dict.fromkeys(map(self._meant, names))]
 
     def _guarded(self, name: str, statement: Statement, judge: Callable[[Statement], None]) -> None:
@@ -272,7 +276,9 @@ class Project:
         target = self._target(name, tree.this, builder)
         found = query(made.query, None, builder)
         if isinstance(tree, exp.Insert) and OTHERS not in found.names:
-            declared = [one.name for one in table.columns if one.name != OTHERS] if table else ()
+            declared = (
+                [column.name for column in table.columns if column.name != OTHERS] if table else ()
+            )
             found = found.named(filled_columns(tree) or declared)
         if table is not None and table.continuous:
             # A continuous table also loses the rows that the query takes back.
@@ -303,6 +309,6 @@ class Project:
             # The verdicts of the table's readers will list what they assume about it.
             if item.gaps and item.target:
                 self.assumed.setdefault(self._meant(item.name), item.span)
-            known = (one for one in self._read(statement) if one in self._relations)
+            known = (name for name in self._read(statement) if name in self._relations)
             shown = item.shown and item.span.file not in self._unasked
             self.items.append(replace(item, reads=tuple(sorted(known)), shown=shown))

@@ -105,7 +105,7 @@ class Reasons:
         )
         evidence = Evidence(system, system.sizes) if asked else None
         found = {id: evidence.mode(id) for id in asked if evidence}
-        return {id: one for id, one in found.items() if one and one.mode is GROW}
+        return {id: proof for id, proof in found.items() if proof and proof.mode is GROW}
 
     def mode(self, collection: str) -> Mode:
         """Return the mode of a collection."""
@@ -120,7 +120,7 @@ class Reasons:
             if name not in found:
                 found.add(name)
                 pending += self._sources(name)
-                pending += [one.collection for one in self._fillers.get(name, ())]
+                pending += [filler.collection for filler in self._fillers.get(name, ())]
         made = self.project.collections
         return tuple(name for name in self.project.assumed if made.get(name) in found)
 
@@ -131,18 +131,18 @@ class Reasons:
             found = self._written(item, item.write, found)
         order = [*DEPENDS, *TAKES_BACK]
         worst: dict[tuple[ir.Span, str], Clause] = {}
-        for one in sorted(found, key=lambda one: order.index(one.kind)):
-            worst.setdefault((one.span, one.kind if one.span == item.span else ""), one)
+        for clause in sorted(found, key=lambda clause: order.index(clause.kind)):
+            worst.setdefault((clause.span, clause.kind if clause.span == item.span else ""), clause)
         return tuple(worst.values())
 
     def _written(self, item: Item, write: Write, found: list[Clause]) -> list[Clause]:
         """Return the reasons of a statement that stores the rows of its query."""
-        kinds = {one.kind for one in found}
+        kinds = {clause.kind for clause in found}
         taken = kinds & TAKES_BACK.keys() - {"merge"}
         if write.how == "replace":
             if not kinds & {"late", "clock"}:  # the next run replaces each row that has a key
                 lost = self._why(write.keys, item.target) if write.keys else []
-                taken = {one.kind for one in lost} & TAKES_BACK.keys() - write.keeps_keys
+                taken = {clause.kind for clause in lost} & TAKES_BACK.keys() - write.keeps_keys
             else:  # only rows that arrive late change the aggregates
                 taken -= {"aggregate"}
         if write.how == "once" and self.mode(item.collection) is not CONST:
@@ -150,17 +150,17 @@ class Reasons:
             fix = "make it a view, which follows its query"
             found.append(Clause("moment", what, item.span, fix))
         elif taken and write.how != "refresh":
-            if write.how != "replace" or "repeat" not in [one.kind for one in write.clauses]:
+            if write.how != "replace" or "repeat" not in [clause.kind for clause in write.clauses]:
                 what = f"{item.name} keeps rows that the query would not give any more"
                 found.append(Clause("latch", what, item.span))
         found += write.clauses
-        if write.otherwise is not None and not any(one.kind in DEPENDS for one in found):
+        if write.otherwise is not None and not any(clause.kind in DEPENDS for clause in found):
             found.append(write.otherwise)
         fixes = {**_REPLACING.get(write.how, {}), **write.fixes}
-        for place, one in enumerate(found):
-            own = one.span.file == item.span.file and one.span.text in item.span.text
-            if own and one.kind in fixes and one not in write.clauses:
-                found[place] = replace(one, fix=fixes[one.kind])
+        for place, clause in enumerate(found):
+            own = clause.span.file == item.span.file and clause.span.text in item.span.text
+            if own and clause.kind in fixes and clause not in write.clauses:
+                found[place] = replace(clause, fix=fixes[clause.kind])
         return found
 
     # ------------------------------------------------------------------- rules
@@ -192,7 +192,7 @@ class Reasons:
             if name != target:
                 for item in self._fillers.get(name, ()):
                     known = self.found.get(id(item), ())
-                    found += [one for one in known if whole or one.kind in DEPENDS]
+                    found += [clause for clause in known if whole or clause.kind in DEPENDS]
         return found
 
     def _moves(self, unit: Unit, use: Use) -> bool:
@@ -214,7 +214,7 @@ class Reasons:
         Return None if the real cause is a table that loses the tested rows.
         """
         result = variables_of(use.atom.args[-1])
-        tests = [one for one in unit.conditions if variables_of(one) & result]
+        tests = [condition for condition in unit.conditions if variables_of(condition) & result]
         shows = any(variables_of(arg) & result for arg in unit.rule.args)
         if clause.kind not in ("aggregate", "subquery") or not tests or shows:
             return clause
@@ -222,8 +222,11 @@ class Reasons:
         if target and target in self._sources(use.atom.collection):
             what = f"only rows with {span.text} are added, so rows that arrive late are lost"
             return Clause("late", what, span, self._instead(unit, target))
-        below = (self.builder.clauses.get(one) for one in self._sources(use.atom.collection))
-        if any(one is not None and one.kind == "changing table" for one in below):
+        below = (self.builder.clauses.get(source) for source in self._sources(use.atom.collection))
+        if any(
+            lower_clause is not None and lower_clause.kind == "changing table"
+            for lower_clause in below
+        ):
             return None
         return Clause("threshold", f"{span.text} can turn false again", span)
 

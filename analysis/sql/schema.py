@@ -36,7 +36,11 @@ class Names:
     def alike(self, name: str) -> set[str]:
         """Return the names that end in this one, or that this one ends in."""
         same = self._by_last[name.split(".")[-1]]
-        return {one for one in same if f".{one}".endswith(f".{name}") or name.endswith(f".{one}")}
+        return {
+            other_name
+            for other_name in same
+            if f".{other_name}".endswith(f".{name}") or name.endswith(f".{other_name}")
+        }
 
     def meant(self, name: str) -> str:
         """Return the known name that a name stands for, or the name itself."""
@@ -72,7 +76,7 @@ class Schema:
         if name or not found:
             self._note_readers(tree, name if model or tree.args.get("kind") == "VIEW" else "")
         if statement.table is not None:
-            self._create(statement.table, any(one.key == "EXISTS" for one in found[:8]))
+            self._create(statement.table, any(word.key == "EXISTS" for word in found[:8]))
         elif name:
             self._define(name, statement)
         elif (altered := changed(found)) is not None:
@@ -144,17 +148,19 @@ class Schema:
         self.names.add(new)
 
     def _note_readers(self, tree: exp.Expr, view: str) -> None:
-        own = {one.alias.lower() for one in tree.find_all(exp.CTE)}
+        own = {cte.alias.lower() for cte in tree.find_all(exp.CTE)}
         for node in (tree.expression if isinstance(tree, exp.Create) else tree).find_all(exp.Table):
             if isinstance(node.this, exp.Identifier) and (name := plain_name(node)) not in own:
                 self._readers[name.split(".")[-1]].append((node, view))
 
     def _uses(self, name: str) -> list[tuple[exp.Table, str]]:
         found = self._readers[name.split(".")[-1]]
-        return [one for one in found if self.names.meant(plain_name(one[0])) == name]
+        return [
+            candidate for candidate in found if self.names.meant(plain_name(candidate[0])) == name
+        ]
 
     def _drop(self, found: Words) -> None:
-        names = [named(one)[0] for one in items(without(found[1:], *IF))]
+        names = [named(item)[0] for item in items(without(found[1:], *IF))]
         if after(found, "INDEX") is not None:
             on = position(found, "ON")
             tables = [self.names.meant(named(found[on + 1 :])[0])] if on else [*self.tables]
@@ -204,14 +210,14 @@ class Schema:
         have this name are dropped.
         """
         keys = self.tables[table].keys
-        if not guess or any(one.name == name for one in keys) or _NO_KEY.search(name):
+        if not guess or any(key.name == name for key in keys) or _NO_KEY.search(name):
             self._keep_keys(table, lambda key: key.name != name)
             return
-        unnamed = [one for one in keys if not one.name]
+        unnamed = [key for key in keys if not key.name]
         primary = re.search(r"^pk|pkey|^primary$", name) is not None
         fitting = [
-            one for one in unnamed
-            if one.primary == primary and (primary or one.columns[0] in name)
+            key for key in unnamed
+            if key.primary == primary and (primary or key.columns[0] in name)
         ]  # fmt: skip
         self._keep_keys(table, lambda key: key not in (fitting or unnamed))
 
@@ -221,21 +227,32 @@ class Schema:
         Earlier statements that read the column keep it.
         """
         table = self.tables[name]
-        column = next((one for one in table.columns if one.name == old), None)
+        column = next((other for other in table.columns if other.name == old), None)
         if column is None or old == new:
             return
         mentioned = (
-            x for node, _ in self._uses(name) for x in node.root().find_all(exp.Identifier)
+            identifier
+            for node, _ in self._uses(name)
+            for identifier in node.root().find_all(exp.Identifier)
         )
-        stays = any(one.name.lower() == old for one in mentioned)
-        columns = [replace(one, name=new) if one is column else one for one in table.columns]
-        columns = [one for one in columns if one.name] + [column] * stays
+        stays = any(identifier.name.lower() == old for identifier in mentioned)
+        columns = [
+            replace(other, name=new) if other is column else other for other in table.columns
+        ]
+        columns = [other for other in columns if other.name] + [column] * stays
         keys = [
-            replace(key, columns=tuple(new if one == old else one for one in key.columns))
+            replace(
+                key,
+                columns=tuple(
+                    new if column_name == old else column_name for column_name in key.columns
+                ),
+            )
             for key in table.keys
         ]
-        keys = [one for one in keys if "" not in one.columns]
+        keys = [key for key in keys if "" not in key.columns]
         keys += [
-            replace(x, primary=False) for x in table.keys if stays and new and old in x.columns
+            replace(key, primary=False)
+            for key in table.keys
+            if stays and new and old in key.columns
         ]
         self.tables[name] = replace(table, columns=tuple(columns), keys=tuple(keys))

@@ -21,11 +21,11 @@ def sql_text(report: SqlReport, explain: bool = False) -> str:
 
     `explain` shows all clauses, and not only the worst ones.
     """
-    return "".join(visible(one).replace("\n", "\\n") + "\n" for one in _lines(report, explain))
+    return "".join(visible(line).replace("\n", "\\n") + "\n" for line in _lines(report, explain))
 
 
 def _lines(report: SqlReport, explain: bool) -> Iterator[str]:
-    wide = min(max((len(_label(one)) for one in report.verdicts), default=0), WIDEST_NAME)
+    wide = min(max((len(_label(verdict)) for verdict in report.verdicts), default=0), WIDEST_NAME)
     files: dict[str, list[SqlVerdict]] = {}
     named: dict[str, list[SqlVerdict]] = {}
     for verdict in sorted(report.verdicts, key=_start):
@@ -33,38 +33,45 @@ def _lines(report: SqlReport, explain: bool) -> Iterator[str]:
         named.setdefault(verdict.name, []).append(verdict)
     for verdict in report.verdicts:
         yield f"{_label(verdict):<{wide}}  {said(verdict)}"
-        own = [one for one in verdict.reasons if _is_own(one, verdict, files)]
+        own = [clause for clause in verdict.reasons if _is_own(clause, verdict, files)]
         most = len(own) if explain else MOST_REASONS
         for reason in (*verdict.gaps, *own[:most]):
             yield from _reason(reason)
         if own[most:]:
             yield f"    and {len(own) - most} more (--explain shows them)"
-        read = [one for name in verdict.reads for one in named.get(name, ()) if one is not verdict]
-        yield from _from_elsewhere([one for one in verdict.reasons if one not in own], read)
+        read = [
+            source
+            for name in verdict.reads
+            for source in named.get(name, ())
+            if source is not verdict
+        ]
+        yield from _from_elsewhere(
+            [clause for clause in verdict.reasons if clause not in own], read
+        )
     if not report.verdicts:
         yield "nothing was checked: there is no view, query or statement that fills a table"
     for why in ("dropped", "disabled"):
-        if names := ", ".join(name for name, one in report.left_out if one == why):
+        if names := ", ".join(name for name, reason in report.left_out if reason == why):
             yield f"{why}, so not checked: {names}"
     if report.assumed:
         names = ", ".join(name for name, _ in report.assumed)
         yield f"not known, so taken for tables that only gain rows: {names}"
     if report.functions:
         yield f"not known, so taken for functions that do not change: {', '.join(report.functions)}"
-    if any(one.verdict == "retracting" for one in report.verdicts):
+    if any(verdict.verdict == "retracting" for verdict in report.verdicts):
         yield "rows that may be taken back are fine to show, but do not act on them for good"
     counts = {
         "need coordination": "needs coordination",
         "may take rows back": "retracting",
         "not analysed": "not analysed",
     }
-    found = [one.verdict for one in report.verdicts]
+    found = [verdict.verdict for verdict in report.verdicts]
     parts = [f"{found.count(kind)} {words}" for words, kind in counts.items() if kind in found]
     yield ", ".join([f"{len(found)} checked", *parts])
 
 
-def _start(one: SqlVerdict | Clause) -> tuple[int, int]:
-    return one.span.line, one.span.column
+def _start(located: SqlVerdict | Clause) -> tuple[int, int]:
+    return located.span.line, located.span.column
 
 
 def _is_own(reason: Clause, verdict: SqlVerdict, files: Mapping[str, list[SqlVerdict]]) -> bool:
@@ -80,8 +87,8 @@ def _from_elsewhere(reasons: Sequence[Clause], others: Sequence[SqlVerdict]) -> 
     for reason in reasons:
         if reason.kind == "changing table":
             yield f"    {_place(reason.span)}: {reason.what}"
-    views = [one for one in others if one.what not in ("update", "delete")]
-    flagged = {one.name: one for one in views if one.verdict != "append-only"}
+    views = [verdict for verdict in others if verdict.what not in ("update", "delete")]
+    flagged = {verdict.name: verdict for verdict in views if verdict.verdict != "append-only"}
     if reasons:
         for name, other in flagged.items():
             yield f"    reads {name}, which {said(other)}"
@@ -127,7 +134,7 @@ def _place(span: Span) -> str:
     if os.path.isabs(file):
         relative = os.path.relpath(file)
         file = file if relative.startswith(os.pardir) else relative
-    return ":".join(str(one) for one in (file, span.line, span.column) if one)
+    return ":".join(str(part) for part in (file, span.line, span.column) if part)
 
 
 def _short(text: str, most: int = 100) -> str:

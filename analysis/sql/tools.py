@@ -26,9 +26,11 @@ def sql_json(report: SqlReport) -> str:
     """Return one JSON object, ending with a newline."""
     data = {
         "version": VERSION,
-        "needs_coordination": any(one.verdict == "needs coordination" for one in report.verdicts),
+        "needs_coordination": any(
+            verdict.verdict == "needs coordination" for verdict in report.verdicts
+        ),
         "status": report.status,
-        "verdicts": [asdict(one) | {"says": said(one)} for one in report.verdicts],
+        "verdicts": [asdict(verdict) | {"says": said(verdict)} for verdict in report.verdicts],
         "functions": report.functions,
         "left_out": [{"name": name, "why": why} for name, why in report.left_out],
         "assumed": [{"name": name, "span": asdict(span)} for name, span in report.assumed],
@@ -43,12 +45,12 @@ def sql_sarif(report: SqlReport) -> str:
     clause that could not be analysed is an error.
     """
     results = [
-        _result(verdict, one)
+        _result(verdict, clause)
         for verdict in report.verdicts
-        for one in (*verdict.gaps, *verdict.reasons)
+        for clause in (*verdict.gaps, *verdict.reasons)
     ]
     rules = [{"id": _id(kind), "shortDescription": {"text": text}} for kind, text in KINDS.items()]
-    whole = log(rules, results, {one.name: one.verdict for one in report.verdicts})
+    whole = log(rules, results, {verdict.name: verdict.verdict for verdict in report.verdicts})
     return json.dumps(whole, indent=2, ensure_ascii=False) + "\n"
 
 

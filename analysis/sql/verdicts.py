@@ -67,7 +67,7 @@ class SqlReport:
         It is 1 if coordination is needed, 2 if some statement is not analysed, 3 if there is
         nothing to judge, and otherwise 0.
         """
-        found = {one.verdict for one in self.verdicts}
+        found = {verdict.verdict for verdict in self.verdicts}
         if not found and all(why != "ignored" for _, why in self.left_out):
             return 3
         return 2 if "not analysed" in found else int("needs coordination" in found)
@@ -105,12 +105,21 @@ def check_sql_texts(texts: Iterable[tuple[str, str]], dialect: str = "") -> SqlR
     assumed = tuple(project.assumed.items())
     functions = tuple(project.builder.functions)
     left_out += [(name, "dropped") for name in project.dropped]
-    ignored = (one for script in scripts for one in script.statements if one.said == "ignore")
-    left_out += [(f"{one.span.file}:{one.span.line}", "ignored") for one in ignored]
+    ignored = (
+        statement
+        for script in scripts
+        for statement in script.statements
+        if statement.said == "ignore"
+    )
+    left_out += [
+        (f"{statement.span.file}:{statement.span.line}", "ignored") for statement in ignored
+    ]
     judged = (*verdicts, *unread)
     dialects = {script.places.filename: script.dialect for script in scripts}
     tables = tuple(
-        one for one in project.tables.values() if one.span.line and one.name not in project.assumed
+        table
+        for table in project.tables.values()
+        if table.span.line and table.name not in project.assumed
     )
     return SqlReport(judged, assumed, functions, tuple(left_out), dialects, tables)
 
@@ -118,11 +127,11 @@ def check_sql_texts(texts: Iterable[tuple[str, str]], dialect: str = "") -> SqlR
 def _one_query(script: Script) -> Script:
     """Return `script` unchanged. Raise an error if it is a dbt model but not exactly one query."""
     if script.model is not None and (script.model.in_project or script.model.storage.strategy):
-        for one in script.statements:
-            if one.error is not None and one.said != "ignore":
-                raise one.error
-        checked = [one for one in script.statements if one.said != "ignore"]
-        queries = sum(isinstance(one.tree, exp.Query) for one in checked)
+        for statement in script.statements:
+            if statement.error is not None and statement.said != "ignore":
+                raise statement.error
+        checked = [statement for statement in script.statements if statement.said != "ignore"]
+        queries = sum(isinstance(statement.tree, exp.Query) for statement in checked)
         if queries != 1 and (checked or not script.statements):
             raise refusal(Span(script.places.filename, 1), "this model is not one SELECT")
     return script
@@ -131,7 +140,7 @@ def _one_query(script: Script) -> Script:
 def _verdict(item: Item, reasons: Reasons) -> SqlVerdict:
     found = reasons.found[id(item)]
     verdict: Verdict = "retracting" if found else "append-only"
-    if any(one.kind in DEPENDS for one in found):
+    if any(clause.kind in DEPENDS for clause in found):
         verdict = "needs coordination"
     if item.gaps:
         verdict = "not analysed"

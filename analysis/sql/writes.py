@@ -85,9 +85,13 @@ def fill_parameters(tree: exp.Insert) -> None:
         query = exp.Select(expressions=query.expressions[0].expressions)
     if not parameters or not isinstance(query, exp.Select):
         return
-    for number, one in enumerate(parameters):
-        one.replace(exp.column(f"p{number}", table=CALLS.name, quoted=True))
-    others = [exp.Join(this=one.this, kind="CROSS") for one in [query.args.get("from_")] if one]
+    for number, parameter in enumerate(parameters):
+        parameter.replace(exp.column(f"p{number}", table=CALLS.name, quoted=True))
+    others = [
+        exp.Join(this=from_clause.this, kind="CROSS")
+        for from_clause in [query.args.get("from_")]
+        if from_clause
+    ]
     query.set("joins", [*others, *(query.args.get("joins") or ())])
     tree.set("expression", query.from_(exp.to_table(CALLS.name)))
 
@@ -98,7 +102,9 @@ def _merge(tree: exp.Merge) -> Upsert:
     def is_own(node: exp.Expr) -> bool:
         return isinstance(node, exp.Column) and node.table.lower() == target
 
-    columns = {column_name(one): exp.column(one.name) for one in tree.args.get("using_cond") or ()}
+    columns = {
+        column_name(using): exp.column(using.name) for using in tree.args.get("using_cond") or ()
+    }
     for test in (tree.args.get("on") or exp.null()).find_all(exp.EQ):
         for own, other in ((test.this, test.expression), (test.expression, test.this)):
             if is_own(own):
@@ -115,17 +121,19 @@ def _merge(tree: exp.Merge) -> Upsert:
                 whole = True
             case exp.Update():
                 where = then.args.get("where")
-                updates += [x for x in then.iter_expressions() if x is not where] or [exp.Star()]
+                updates += [child for child in then.iter_expressions() if child is not where] or [
+                    exp.Star()
+                ]
                 newer |= any(map(_compares_versions, (when.args.get("condition"), where)))
             case exp.Var(name="DELETE"):
                 mirrors |= bool(when.args.get("source"))
                 removes |= not when.args.get("source")
-    for one in updates:
-        if isinstance(one, exp.Star):
+    for expr in updates:
+        if isinstance(expr, exp.Star):
             whole = True
-        elif not any(map(is_own, one.expression.find_all(exp.Column))):
-            columns.setdefault(column_name(one.this), one.expression)
-    shown = [exp.alias_(one.copy(), name, quoted=True) for name, one in columns.items()]
+        elif not any(map(is_own, expr.expression.find_all(exp.Column))):
+            columns.setdefault(column_name(expr.this), expr.expression)
+    shown = [exp.alias_(column.copy(), name, quoted=True) for name, column in columns.items()]
     stars = [exp.Star()] if whole or not shown else []
     query = exp.Select(expressions=[*shown, *stars]).from_(tree.args["using"].copy())
     query.set("with_", tree.args.get("with_"))
@@ -136,7 +144,7 @@ def _merge(tree: exp.Merge) -> Upsert:
 def _compares_versions(node: exp.Expr | None) -> bool:
     """Return whether a condition asks if one column is greater than another of the same name."""
     tests = node.find_all(exp.GT, exp.GTE, exp.LT, exp.LTE) if node is not None else ()
-    pairs = ((one.this, one.expression) for one in tests)
+    pairs = ((test.this, test.expression) for test in tests)
     return any(isinstance(a, exp.Column) and a.name == b.name != "" for a, b in pairs)
 
 
@@ -181,9 +189,9 @@ def checked(
                 kind = "overwrite" if kind == "removal" else kind
                 clauses.append(Clause(kind, what.format(names), span, fix))
     named = ""
-    if how != "append" and all(one.values for one in keys):
+    if how != "append" and all(key_row.values for key_row in keys):
         named = builder.part("keys")
-        columns = tuple(f"k{n}" for n in range(len(keys[0].values)))
+        columns = tuple(f"k{position}" for position in range(len(keys[0].values)))
         builder.stored(SqlRelation(columns, tuple(keys)), named)
     said = (tuple(dict.fromkeys(clauses)), named, tuple(dict.fromkeys(assumes)))
     return replace(found, rows=tuple(rows)), Write(how, *said, frozenset(keeps))
@@ -191,9 +199,13 @@ def checked(
 
 def _tests_partners(query: exp.Expr) -> bool:
     """Return whether a query may be an anti-join, which keeps only the rows without a partner."""
-    tests = (x for one in query.find_all(exp.Where) for x in one.find_all(exp.Is, exp.Coalesce))
-    asks = any(not isinstance(one.parent, exp.Not) and not one.args.get("negate") for one in tests)
-    return any(one.kind == "ANTI" or (asks and one.side) for one in query.find_all(exp.Join))
+    tests = (
+        test for where in query.find_all(exp.Where) for test in where.find_all(exp.Is, exp.Coalesce)
+    )
+    asks = any(
+        not isinstance(test.parent, exp.Not) and not test.args.get("negate") for test in tests
+    )
+    return any(join.kind == "ANTI" or (asks and join.side) for join in query.find_all(exp.Join))
 
 
 def _picks_keys(row: Row, key: Sequence[ir.Expr], builder: Builder) -> bool:
@@ -201,12 +213,12 @@ def _picks_keys(row: Row, key: Sequence[ir.Expr], builder: Builder) -> bool:
 
     The harmless case is that it only picks one row for each key.
     """
-    tests = [one for one in row.body if isinstance(one, ir.Condition)]
+    tests = [literal for literal in row.body if isinstance(literal, ir.Condition)]
     deciding = frozenset().union(*map(variables_of, (*tests, *key)))
     for atom in row.body:
         if isinstance(atom, ir.Atom) and variables_of(atom.args[-1]) & deciding:
             if (size := builder.partitions.get(atom.collection)) is not None:
-                others = (one for one in row.body if one is not atom)
+                others = (literal for literal in row.body if literal is not atom)
                 if not all(map(determined(atom.args[:size], others, builder.keys), key)):
                     return True
     return False
@@ -238,7 +250,7 @@ def _rivalry(
     updates: Sequence[exp.Expr], key: tuple[str, ...], replaces: bool, newer: bool = False
 ) -> tuple[str, How]:
     """Return what a statement does with a second row for a key, and how it fills its table."""
-    effects = {_effect(one, key) for one in updates}
+    effects = {_effect(expr, key) for expr in updates}
     if newer or effects == {"merge"}:
         return "merge", "replace"
     if "repeat" in effects:
@@ -255,7 +267,7 @@ def _effect(update: exp.Expr, key: tuple[str, ...]) -> str:
         return "overwrite"
     changed = column_name(update.this)
     new = update.expression.unnest()
-    reads_itself = any(column_name(one) == changed for one in new.find_all(exp.Column))
+    reads_itself = any(column_name(column) == changed for column in new.find_all(exp.Column))
     if changed in key or (reads_itself and isinstance(new, _RISING)):
         return "merge"
     return "repeat" if reads_itself and isinstance(new, exp.Add | exp.Sub) else "overwrite"
@@ -264,7 +276,7 @@ def _effect(update: exp.Expr, key: tuple[str, ...]) -> str:
 def _decides(key: Sequence[ir.Expr], row: Row, builder: Builder) -> bool:
     """Return whether `key` determines all values of `row`, so that equal keys mean equal rows."""
     covers = determined(key, row.body, builder.keys)
-    return all(covers(one.expr) for one in row.values)
+    return all(covers(value.expr) for value in row.values)
 
 
 def without_test(row: Row, target: str, builder: Builder) -> tuple[Row, list[ir.Expr]]:
@@ -283,8 +295,14 @@ def without_test(row: Row, target: str, builder: Builder) -> tuple[Row, list[ir.
     denied: list[ir.Expr] = []
     for literal in row.body:
         if isinstance(literal, ir.Atom) and literal.negated:
-            read = [x for rule in builder.rules_of.get(literal.collection, ()) for x in rule.body]
-            if any(isinstance(one, ir.Atom) for one in read) and all(map(is_whole_table, read)):
+            read = [
+                body_literal
+                for rule in builder.rules_of.get(literal.collection, ())
+                for body_literal in rule.body
+            ]
+            if any(isinstance(body_literal, ir.Atom) for body_literal in read) and all(
+                map(is_whole_table, read)
+            ):
                 denied += literal.args
                 continue
         kept.append(literal)
@@ -293,8 +311,14 @@ def without_test(row: Row, target: str, builder: Builder) -> tuple[Row, list[ir.
 
 def _undeclared(row: Row, builder: Builder) -> bool:
     """Return whether a row comes from a table without a known key."""
-    read = [one.collection for one in row.body if isinstance(one, ir.Atom) and not one.negated]
-    return sum(not builder.keys.get(one) for one in read) > len(builder.beliefs.intersection(read))
+    read = [
+        literal.collection
+        for literal in row.body
+        if isinstance(literal, ir.Atom) and not literal.negated
+    ]
+    return sum(not builder.keys.get(read_name) for read_name in read) > len(
+        builder.beliefs.intersection(read)
+    )
 
 
 def refreshes(statements: Sequence[Statement]) -> dict[int, exp.Expr]:
@@ -304,8 +328,8 @@ def refreshes(statements: Sequence[Statement]) -> dict[int, exp.Expr]:
     """
     found: dict[int, exp.Expr] = {}
     deleted: dict[str, exp.Expr] = {}
-    for one_1_ in statements:
-        tree = one_1_.tree
+    for statement in statements:
+        tree = statement.tree
         if isinstance(tree, exp.Delete | exp.TruncateTable):
             deleted[changed_table(tree)] = tree
         elif isinstance(tree, exp.Insert) and plain_name(tree.this) in deleted:
