@@ -12,8 +12,8 @@ def bounded(rule: ir.Rule) -> str:
     """Return the table if a rule's body is only `table(..., n) & (n < 0)`, for all keys; or ""."""
     match rule.body:
         case (ir.Atom(name, args, False), ir.Condition(ir.Binary("<", ir.Var() as n, ir.Const(0)))):
-            named = [one for one in args if one != ir.Wild()]
-            is_plain = all(isinstance(one, ir.Var) for one in (*named, *rule.args))
+            named = [arg for arg in args if arg != ir.Wild()]
+            is_plain = all(isinstance(arg, ir.Var) for arg in (*named, *rule.args))
             if is_plain and len(set(named)) == len(named) and args[-1] == n:
                 return name
     return ""
@@ -25,10 +25,10 @@ def bounds_of(service: Written, counters: Iterable[str]) -> dict[str, frozenset[
         name: frozenset(map(bounded, service.views.get(name, ()))) for name in service.invariants
     }
     allowed = frozenset(counters)
-    return {name: some for name, some in found.items() if some and some <= allowed}
+    return {name: callers for name, callers in found.items() if callers and callers <= allowed}
 
 
 def asked_for(service: Written) -> frozenset[str]:
     """Return the counters that have `escrow=True`, and a lower bound."""
-    asked = (name for name, one in service.counters.items() if one.escrow)
+    asked = (name for name, counter in service.counters.items() if counter.escrow)
     return frozenset[str]().union(*bounds_of(service, asked).values())

@@ -55,7 +55,10 @@ def one_for(theory: Theory, clause: Clause, key: list[Term]) -> tuple[Term, list
     own = clause.terms(range(len(key)))
     row = [value.term for value in clause.row]
     name = "choice", clause.condition, *own
-    choices = [(x, theory.unknown((name, x), key, x.sort)) for x in clause.variables]
+    choices = [
+        (variable, theory.unknown((name, variable), key, variable.sort))
+        for variable in clause.variables
+    ]
     has = theory.define(key, let(choices, and_(clause.condition, all_equal(own, key))))
     if choices and theory.first_time(name):
         theory.assume(forall(clause.variables, implies(clause.condition, has(*own))))

@@ -80,7 +80,9 @@ class Writes:
 
     def _at(self, clauses: Iterable[Clause]) -> Function:
         key = self.machine.key(self.name)
-        return self.machine.theory.define(key, or_(*(c.some(self._key(c), key) for c in clauses)))
+        return self.machine.theory.define(
+            key, or_(*(clause.some(self._key(clause), key) for clause in clauses))
+        )
 
     @cached_property
     def does(self) -> dict[Write, Function]:
@@ -107,7 +109,7 @@ class Writes:
         places = [*range(self.size), *([] if value is None else [place])]
         given = [*key, *([] if value is None else [value])]
         clauses = map(self._clause, self.setting.get(place, ()))
-        return or_(*(one.some(one.terms(places), given) for one in clauses))
+        return or_(*(clause.some(clause.terms(places), given) for clause in clauses))
 
     def _columns(self, table: Table) -> Mapping[int, Function]:
         """Return each column after the key as a function of the key."""
@@ -116,7 +118,7 @@ class Writes:
         theory = self.machine.theory
         rows = self.machine.encoder.rows(self.collection, table.relation)
         key = self._key(rows)
-        sorts = [x.sort for x in key]
+        sorts = [term.sort for term in key]
         columns = {place: theory.function(sorts, rows.row[place].term.sort) for place in self.rest}
         chosen = table.relation.has(*key, *(column(*key) for column in columns.values()))
         theory.assume(forall(rows.variables, implies(rows.condition, chosen)))
@@ -167,7 +169,7 @@ class Writes:
         for clause in self.clauses("add"):
             # If a rule adds the same amount in two states, both states share one function.
             name = "amount", clause.condition, *(value.term for value in clause.row)
-            amount = theory.function((x.sort for x in key), "Int", name)
+            amount = theory.function((term.sort for term in key), "Int", name)
             if theory.first_time(name):
                 agrees = equal(amount(*self._key(clause)), clause.row[-1].term)
                 theory.assume(forall(clause.variables, implies(clause.condition, agrees)))
@@ -185,16 +187,22 @@ class Writes:
             rules = [change.rule for change in self.changes if change.kind == kind]
             yield machine.clash(rules, self.state, self.size, places)
         for place, changes in self.setting.items():
-            yield machine.clash([one.rule for one in changes], self.state, self.size, [place])
+            yield machine.clash([change.rule for change in changes], self.state, self.size, [place])
         if inserts := [
-            c for c in self.changes if c.kind != "drop" and machine.footprints.compares(c)
+            change
+            for change in self.changes
+            if change.kind != "drop" and machine.footprints.compares(change)
         ]:
             old = machine.encoder.rows(
                 self.collection, machine.table(self.name, self.state).relation
             )
-            gone = self._at(self._clause(c) for c in self.changes if c.rule.op != "<+")
+            gone = self._at(
+                self._clause(change) for change in self.changes if change.rule.op != "<+"
+            )
             stays = old.where(not_(gone(*self._key(old))))
-            yield from (machine.differ(self._clause(c), stays, self.size, plain) for c in inserts)
+            yield from (
+                machine.differ(self._clause(change), stays, self.size, plain) for change in inserts
+            )
 
     def after(self) -> Table:
         """Return the table after the call.
@@ -239,14 +247,18 @@ class Writes:
         clauses = [*map(self._clause, self.changes)]
         earlier = machine.table(self.name, self.state).changed
         is_plain = not self.setting and not machine.written.merges(self.name)
-        if earlier is None or not is_plain or any(one.variables for one in clauses):
+        if earlier is None or not is_plain or any(clause.variables for clause in clauses):
             return None
         keys = [*map(self._key, clauses)]
         if self.name in machine.written.counters:
             return [*earlier, *keys]
         columns = machine.table(self.name, State()).columns.values()
         old = ([*key, *(column(*key) for column in columns)] for key in keys)
-        return [*earlier, *old, *([cell.term for cell in one.row] for one in self.clauses("put"))]
+        return [
+            *earlier,
+            *old,
+            *([cell.term for cell in clause.row] for clause in self.clauses("put")),
+        ]
 
     def same(self, other: Writes) -> Iterator[Term]:
         """Yield the formulas that a call writes the same in two states: `self` and `other`."""
@@ -255,12 +267,14 @@ class Writes:
         for kind in self.does:
             mine, theirs = self.clauses(kind), other.clauses(kind)
             if kind in ("put", "merge") and mine != theirs:
-                relations = (machine.encoder.union(self.collection, c) for c in (mine, theirs))
+                relations = (
+                    machine.encoder.union(self.collection, side) for side in (mine, theirs)
+                )
                 yield machine.same(self.collection, *relations)
             elif kind == "set" and mine != theirs:
                 for place in self.setting:
                     value = machine.theory.variable(machine.encoder.sorts(self.collection)[place])
-                    both = (one.sets(place, key, value) for one in (self, other))
+                    both = (writes.sets(place, key, value) for writes in (self, other))
                     yield forall([*key, value], equal(*both))
             elif mine != theirs:
                 yield forall(key, equal(self.does[kind](*key), other.does[kind](*key)))
@@ -270,14 +284,16 @@ class Writes:
         """Yield a formula for each way in which `other` may write the same key differently."""
         key = self.machine.key(self.name)
         for kind, does in self.does.items():
-            others = (one for one in other.does if one != kind)
+            others = (other_kind for other_kind in other.does if other_kind != kind)
             yield exists(key, and_(does(*key), other.doing(others, key)))
         for mine in self.clauses("put"):
             for theirs in other.clauses("put"):
                 yield self.machine.differ(mine, theirs, self.size, self.rest)
         for place, changes in self.setting.items():
-            for one, two in product(changes, other.setting.get(place, ())):
-                yield self.machine.differ(self._clause(one), other._clause(two), self.size, [place])
+            for change, two in product(changes, other.setting.get(place, ())):
+                yield self.machine.differ(
+                    self._clause(change), other._clause(two), self.size, [place]
+                )
 
 
 class Outcome:
@@ -298,7 +314,12 @@ class Outcome:
     @cached_property
     def after(self) -> State:
         """The state after the call, if it succeeds."""
-        return State({**self._before.written, **{n: one.after() for n, one in self.writes.items()}})
+        return State(
+            {
+                **self._before.written,
+                **{table: writes.after() for table, writes in self.writes.items()},
+            }
+        )
 
     def succeeds(self) -> Term:
         """Return the formula that the call succeeds.
@@ -317,15 +338,17 @@ class Outcome:
         due = TRUE
         if machine.written.operations[name].kind == "timer":
             read.append(part(name, DUE))
-            due = machine.relation(part(name, DUE), state).has(*(v.term for v in self.call.args))
+            due = machine.relation(part(name, DUE), state).has(
+                *(value.term for value in self.call.args)
+            )
         invariants = self.footprint.invariants
         return [
             due,
             not_(machine.some(part(name, REFUSE), state)),
             not_(machine.failing(rules, state)),
             not_(self._demanded(read, state)),
-            *(not_(conflict) for one in self.writes.values() for conflict in one.conflicts()),
-            *(machine.legal([one], self.after) for one in invariants),
+            *(not_(conflict) for writes in self.writes.values() for conflict in writes.conflicts()),
+            *(machine.legal([invariant], self.after) for invariant in invariants),
             not_(self._demanded(invariants, self.after)) if invariants else TRUE,
         ]
 
@@ -338,7 +361,12 @@ class Outcome:
         machine = self.machine
         below = frozenset[str]().union(*map(machine.footprints.below, read))
         below -= {*self.footprint.invariants} if state is self.after else set()
-        rules = [r for name, some in machine.written.views.items() if name in below for r in some]
+        rules = [
+            rule
+            for name, view_rules in machine.written.views.items()
+            if name in below
+            for rule in view_rules
+        ]
         return and_(machine.failing(rules, state), machine.theory.constant("Bool"))
 
     def same(self, other: Outcome) -> Term:
@@ -346,7 +374,7 @@ class Outcome:
         machine = self.machine
         name = part(self.call.operation, ANSWER)
         alike = [
-            one for table, mine in self.writes.items() for one in mine.same(other.writes[table])
+            term for table, mine in self.writes.items() for term in mine.same(other.writes[table])
         ]
         if name in machine.written.collections:
             answers = (machine.relation(name, state) for state in (self.state, other.state))
@@ -356,4 +384,6 @@ class Outcome:
     def races(self, other: Outcome) -> Term:
         """Return the formula that the row of some key depends on the order of the two calls."""
         shared = (table for table in self.writes if table in other.writes)
-        return or_(*(one for t in shared for one in self.writes[t].races(other.writes[t])))
+        return or_(
+            *(term for table in shared for term in self.writes[table].races(other.writes[table]))
+        )

@@ -35,7 +35,9 @@ def cause_of(footprints: Footprints, question: PairQuestion, refusal: str | None
     condition, reader, writer = question.canonical()
     mine, theirs = footprints.of(reader), footprints.of(writer)
     changed = theirs.changes.keys() - {*mine.stale}
-    writing = [one for table in mine.changes if table in changed for one in mine.changes[table]]
+    writing = [
+        change for table in mine.changes if table in changed for change in mine.changes[table]
+    ]
     invariants = [
         name
         for name in mine.invariants
@@ -43,22 +45,27 @@ def cause_of(footprints: Footprints, question: PairQuestion, refusal: str | None
         if refusal in (None, name)
     ]
     below = footprints.tables(invariants)
-    checked = [one.rule for table in mine.changes if table in below for one in mine.changes[table]]
+    checked = [
+        change.rule for table in mine.changes if table in below for change in mine.changes[table]
+    ]
     if condition == "commuting" or refusal in mine.changes:
-        rules = [one.rule for one in writing if refusal in (None, "", one.table)]
+        rules = [change.rule for change in writing if refusal in (None, "", change.table)]
     elif refusal in invariants:
         rules = checked
     else:
         rules = [
             rule for rule in footprints.rules_of(reader) if _tables(footprints, rule) & changed
         ]
-        rules += (one.rule for one in writing if footprints.compares(one))
+        rules += (change.rule for change in writing if footprints.compares(change))
         rules = [rule for rule in rules if _explains(rule, reader, refusal)] or rules
         rules += checked
-    read = [*invariants, *(one.collection for rule in rules for one in atoms_of(rule))]
-    tables = footprints.tables(read) | {one.table for one in writing if one.rule in rules}
+    read = [*invariants, *(atom.collection for rule in rules for atom in atoms_of(rule))]
+    tables = footprints.tables(read) | {change.table for change in writing if change.rule in rules}
     writes = [
-        one.rule for table in theirs.changes if table in tables for one in theirs.changes[table]
+        change.rule
+        for table in theirs.changes
+        if table in tables
+        for change in theirs.changes[table]
     ]
     shown = {rule.span: rule for rule in (*rules[:SHOWN], *writes[:SHOWN])}
     unknown = _unknown(footprints, [*rules, *writes, *footprints.written.rules_below(read)])
@@ -76,14 +83,14 @@ def _explains(rule: ir.Rule, operation: str, refusal: str | None) -> bool:
 
 
 def _tables(footprints: Footprints, rule: ir.Rule) -> frozenset[str]:
-    return footprints.tables(one.collection for one in atoms_of(rule))
+    return footprints.tables(atom.collection for atom in atoms_of(rule))
 
 
 def _unknown(footprints: Footprints, rules: list[ir.Rule]) -> tuple[str, ...]:
     """Return the parts of some rules that a proof treats as unknown."""
     found = [f"the recursion of {rule.head}" for rule in rules if rule.head in footprints.recursive]
-    for rule_1_ in rules:
-        for node in walk(rule_1_):
+    for rule in rules:
+        for node in walk(rule):
             match node:
                 case ir.Call(name):
                     found.append(f"the function `{name}`")

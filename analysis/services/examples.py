@@ -50,7 +50,7 @@ def names() -> Iterator[str]:
     """Yield short strings in ascending order: "a" to "z", then "zaa" to "zzz"."""
     letters = "abcdefghijklmnopqrstuvwxyz"
     yield from letters
-    yield from (f"z{one}{two}" for one in letters for two in letters)
+    yield from (f"z{letter}{two}" for letter in letters for two in letters)
 
 
 class Small:
@@ -69,7 +69,9 @@ class Small:
         collections = machine.written.collections
 
         def row(name: str, values: Any) -> Reader:
-            cells = [*map(self._value, values, (c.type for c in collections[name].columns))]
+            cells = [
+                *map(self._value, values, (column.type for column in collections[name].columns))
+            ]
             return lambda: tuple(cell() for cell in cells)
 
         self._slots = {
@@ -95,7 +97,9 @@ class Small:
         self._other = other
         if (found := model(theory, goal, rlimit)) is None:
             return None
-        self._found = [Fraction(0) if one is None else one for one in found.values(self._terms)]
+        self._found = [
+            Fraction(0) if number is None else number for number in found.values(self._terms)
+        ]
         constants = {Fraction(place): text for place, text in enumerate(theory.texts())}
         unused = (name for name in names() if name not in constants.values())
         numbers = sorted({self._found[place] for place in self._texts} - constants.keys())
@@ -127,8 +131,8 @@ class Small:
                 return self._optional(value, type_.of)
             return lambda: self._other(type_)
         if isinstance(type_, ir.Plain) and type_.choices:
-            choices = (values.constant(one, type_).term for one in type_.choices)
-            self.machine.theory.assume(or_(*(equal(value.term, one) for one in choices)))
+            choices = (values.constant(choice, type_).term for choice in type_.choices)
+            self.machine.theory.assume(or_(*(equal(value.term, term) for term in choices)))
         if is_chain(type_):
             bottom = self._term(value.bottom)
             inner = self._value(value, plain)
@@ -147,7 +151,10 @@ class Small:
             text = self._text(value.term)
             return (lambda: text().encode()) if plain == BYTES else text
         if isinstance(plain, ir.TupleOf) and is_ordered(plain):
-            items = [self._value(values.item(value, i), one) for i, one in enumerate(plain.items)]
+            items = [
+                self._value(values.item(value, i), item_type)
+                for i, item_type in enumerate(plain.items)
+            ]
             return lambda: tuple(item() for item in items)
         if inside := parts(plain, "SetUnion") or parts(plain, "MapUnion"):
             return self._elements(value, inside)
@@ -180,7 +187,7 @@ class Small:
             (
                 self._term(has(key)),
                 self._value(Value(key, carrier(sort)), sort),
-                *(self._value(values.entry(whole, key), one) for one in inside[1:]),
+                *(self._value(values.entry(whole, key), type_) for type_ in inside[1:]),
             )
             for key in keys
         ]

@@ -26,7 +26,7 @@ class Witness:
 
     def __str__(self) -> str:
         tables = groupby(self.state, lambda row: row.partition("(")[0])
-        rows = [row for _, some in tables for row in islice(some, SHOWN_ROWS)]
+        rows = [row for _, row_texts in tables for row in islice(row_texts, SHOWN_ROWS)]
         more = len(self.state) - len(rows)
         state = ", ".join(rows) + f" and {more} more" * bool(more)
         return f"with {state or 'no rows'}: {self.story}"

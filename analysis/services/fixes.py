@@ -48,7 +48,7 @@ class Fixes:
                 steps = ["remove `ordered=True`"] * operation.ordered
                 steps += dict.fromkeys(fix for _, _, fix in prover.stamps.faults(name))
                 steps += (*changes, *_late_text(name, marks))
-                has_clauses = any(";" in one for one in steps[:-1])
+                has_clauses = any(";" in step for step in steps[:-1])
                 cost = self._cost(prover.with_late(marks)) if changes or marks else ""
                 cost += self._delayed_access(name) * (name in marks)
                 if steps:
@@ -58,7 +58,7 @@ class Fixes:
     def _delayed_access(self, name: str) -> str:
         """Return the sentences that warn of `late=True` if an operation changes permissions."""
         granting = unbounded_permissions(self.written)
-        tables = ", ".join(one for one in granting if writes(self.written, name, one))
+        tables = ", ".join(granter for granter in granting if writes(self.written, name, granter))
         return (
             f". `late=True` also delays a revocation, because {tables} grants access. If you "
             f"declare {tables} stale, this operation stays ordered"
@@ -67,7 +67,11 @@ class Fixes:
     def _cost(self, changed: Prover) -> str:
         """Return the end of a sentence that names the operations which a fix would make ordered."""
         prover = Prover(changed.written) if changed.without else changed
-        lost = (one for one in sorted(self.early) if decision(prover, one).word == "ordered")
+        lost = (
+            early_name
+            for early_name in sorted(self.early)
+            if decision(prover, early_name).word == "ordered"
+        )
         names = ", ".join(lost)
         return f", and {names} would be ordered" if names else ""
 
@@ -100,8 +104,10 @@ class Fixes:
             return replace(program, service=replace(program.service or service, stale=stale))
 
         tables.intersection_update(stale_reads(Written(declared(tables)), name))
-        writers = [one for one in self.prover.calls if tables & footprints.of(one).changes.keys()]
-        others = (one for one in writers if any(self.prover.obstacles(name, among=[one])))
+        writers = [
+            call for call in self.prover.calls if tables & footprints.of(call).changes.keys()
+        ]
+        others = (writer for writer in writers if any(self.prover.obstacles(name, among=[writer])))
         tables &= {table for other in others for table in footprints.of(other).changes}
         if not tables:
             return None
@@ -122,7 +128,7 @@ class Fixes:
             return {}
         # "independent" is checked last.  So if it is the first obstacle, the other conditions hold.
         if first.question.condition == "independent":
-            others = [one.question.other for one in prover.obstacles(name)]
+            others = [obstacle.question.other for obstacle in prover.obstacles(name)]
             return None if name in others else dict.fromkeys(others, False)
         return None if operation.late or any(prover.obstacles(name, late=True)) else {name: True}
 
@@ -141,33 +147,33 @@ class Fixes:
                 f"of its own, but {COST}"
             )
 
-    def advice(self, one: Explanation) -> str:
+    def advice(self, explanation: Explanation) -> str:
         """Return what to do about an ordered operation that has no fix."""
-        if tables := ", ".join(stale_writes(self.written, one.operation.name)):
+        if tables := ", ".join(stale_writes(self.written, explanation.operation.name)):
             return f"keep it ordered; the log must see each change of {tables} to bound its age"
-        involved = (one.operation.name, one.other or one.operation.name)
+        involved = (explanation.operation.name, explanation.other or explanation.operation.name)
         for name in filter(self.prover.never_succeeds, involved):
             return f"correct the rules of {name} so that a call can succeed, or remove it"
         advice = "keep it ordered; `late=True`, a stale table and escrow do not free it"
-        if one.witness:
+        if explanation.witness:
             impossible = ". If these rows cannot occur, state that as an invariant"
-            return advice + impossible * bool(one.witness.state)
-        if not one.operation.ordered:
-            for part, prover in self._smaller(one):
-                if prover.is_free(one.operation.name):
+            return advice + impossible * bool(explanation.witness.state)
+        if not explanation.operation.ordered:
+            for part, prover in self._smaller(explanation):
+                if prover.is_free(explanation.operation.name):
                     return f"{advice}. It would be free without {part}"
         return advice
 
-    def _smaller(self, one: Explanation) -> Iterator[tuple[str, Prover]]:
+    def _smaller(self, explanation: Explanation) -> Iterator[tuple[str, Prover]]:
         """Yield each invariant and rule of a conflict, with a prover for the service without it."""
         written = self.written
         without = self.prover.without
-        name = one.operation.name
-        for invariant in one.invariants:
+        name = explanation.operation.name
+        for invariant in explanation.invariants:
             yield f"the invariant {invariant}", Prover(written, without | {invariant})
         own = written.rules_of(name)
-        for gone in one.rules:
-            if gone.name not in one.operation.rules:
+        for gone in explanation.rules:
+            if gone.name not in explanation.operation.rules:
                 continue
             kept = [rule for rule in own if rule.span != gone.span]
             # Without writes, making the operation free gains nothing.
@@ -177,12 +183,12 @@ class Fixes:
 
     def notes(self, name: str) -> Iterator[str]:
         """Yield why `escrow=True` has no effect on a counter that an operation lowers."""
-        asked = {one.name for one in self.written.counters.values() if one.escrow}
-        for one in self.prover.lowers(name, asked - asked_for(self.written)):
-            columns = "_, " * self.written.key_size(one)
+        asked = {counter.name for counter in self.written.counters.values() if counter.escrow}
+        for lowered in self.prover.lowers(name, asked - asked_for(self.written)):
+            columns = "_, " * self.written.key_size(lowered)
             yield (
-                f"`escrow=True` has no effect on {one}: it needs an invariant that only says "
-                f"`{one}({columns}n) & (n < 0)`"
+                f"`escrow=True` has no effect on {lowered}: it needs an invariant that only says "
+                f"`{lowered}({columns}n) & (n < 0)`"
             )
 
 
@@ -195,7 +201,11 @@ def _late_text(name: str, marks: dict[str, bool]) -> list[str]:
 def _with_rules(service: Written, name: str, rules: list[ir.Rule]) -> ir.Program:
     """Return a service in which an operation has other rules."""
     old, new = service.operations[name], {rule.name: rule for rule in rules}
-    kept = {r.name: r for r in service.program.rules if r.name in new or r.name not in old.rules}
+    kept = {
+        rule.name: rule
+        for rule in service.program.rules
+        if rule.name in new or rule.name not in old.rules
+    }
     operations = service.operations | {name: replace(old, rules=tuple(new))}
     return replace(
         service.program,
@@ -209,7 +219,9 @@ def with_sets(service: Written, name: str) -> tuple[ir.Program, str] | None:
 
     Return the new service and the text of this fix, or None.
     """
-    rules = {rule.name: one for rule in service.rules_of(name) if (one := _as_set(service, rule))}
+    rules = {
+        rule.name: other for rule in service.rules_of(name) if (other := _as_set(service, rule))
+    }
     if not rules:
         return None
     refusals = [of_missing_row(rule, name) for rule in rules.values()]

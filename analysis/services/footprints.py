@@ -72,12 +72,14 @@ class Footprints:
             name
             for group in map(set, strata(written.program))
             for name in group
-            if any(a.collection in group for rule in self.rules[name] for a in atoms_of(rule))
+            if any(atom.collection in group for rule in self.rules[name] for atom in atoms_of(rule))
         }
         drops = (
-            ir.Collection(part(name, "drop"), "scratch", c.columns[: written.key_size(name)])
-            for name, c in written.collections.items()
-            if c.kind == "table"
+            ir.Collection(
+                part(name, "drop"), "scratch", collection.columns[: written.key_size(name)]
+            )
+            for name, collection in written.collections.items()
+            if collection.kind == "table"
         )
         self.program = replace(written.program, collections=(*written.program.collections, *drops))
         """The service, with the heads of its blind drops."""
@@ -89,7 +91,7 @@ class Footprints:
         """Return `collection` and every collection that it is derived from."""
         queue = [collection]
         for name in queue:
-            found = {a.collection for rule in self.rules[name] for a in atoms_of(rule)}
+            found = {atom.collection for rule in self.rules[name] for atom in atoms_of(rule)}
             queue += found.difference(queue)
         return frozenset(queue)
 
@@ -106,8 +108,10 @@ class Footprints:
         includes their rows.
         """
         calls = [self.of(name) for name in operations]
-        tables = frozenset(table for one in calls for table in (*one.reads, *one.changes))
-        tables = tables.union(*(one.stale for one in calls if stale))
+        tables = frozenset(
+            table for footprint in calls for table in (*footprint.reads, *footprint.changes)
+        )
+        tables = tables.union(*(footprint.stale for footprint in calls if stale))
         while True:
             found = tuple(name for name in self.invariants if self.may_have_rows(name, tables))
             if self.tables(found) <= tables:
@@ -120,12 +124,15 @@ class Footprints:
         These are the tables that the invariants negate, such as the target of a foreign key.
         """
         return self.tables(
-            one.collection
+            atom.collection
             for name in invariants
             for rule in self.rules[name]
-            if all(self.may_have_rows(a.collection, tables) for a in filter(is_positive, rule.body))
-            for one in atoms_of(rule)
-            if one.negated
+            if all(
+                self.may_have_rows(body_atom.collection, tables)
+                for body_atom in filter(is_positive, rule.body)
+            )
+            for atom in atoms_of(rule)
+            if atom.negated
         )
 
     def may_have_rows(self, collection: str, tables: frozenset[str]) -> bool:
@@ -134,7 +141,10 @@ class Footprints:
         if kind == "table":
             return collection in tables
         return (kind == "const" or collection in self.recursive) or any(
-            all(self.may_have_rows(a.collection, tables) for a in filter(is_positive, rule.body))
+            all(
+                self.may_have_rows(atom.collection, tables)
+                for atom in filter(is_positive, rule.body)
+            )
             for rule in self.rules[collection]
         )
 
@@ -193,8 +203,8 @@ class Footprints:
         if self.written.operations[operation].kind == "timer":
             signs |= self._both([part(operation, DUE)])
         invariants = [name for name in self.invariants if not self.below(name).isdisjoint(changes)]
-        for name_1_ in invariants:
-            for rule in self.rules[name_1_]:
+        for invariant in invariants:
+            for rule in self.rules[invariant]:
                 signs |= self._signs_in(rule)
         return Footprint(
             changes,
@@ -223,7 +233,9 @@ class Footprints:
     def rules_of(self, operation: str) -> list[ir.Rule]:
         """Return the rules of an operation, with its blind drops as they run."""
         changes = self.of(operation).changes.values()
-        running = {change.rule.name: change.rule for some in changes for change in some}
+        running = {
+            change.rule.name: change.rule for table_changes in changes for change in table_changes
+        }
         return [running.get(rule.name, rule) for rule in self.written.rules_of(operation)]
 
     def compares(self, change: Change) -> bool:
@@ -233,7 +245,7 @@ class Footprints:
         """
         if change.kind == "drop":
             return not change.blind
-        plain = any(not isinstance(c.type, ir.Lattice) for c in self.values(change.table))
+        plain = any(not isinstance(column.type, ir.Lattice) for column in self.values(change.table))
         return change.kind != "add" and change.rule.op == "<+" and plain and not change.minted
 
     def _both(self, collections: Iterable[str]) -> Signs:
@@ -266,7 +278,10 @@ class Footprints:
         changing = [isinstance(column.type, ir.Lattice) for column in columns]
         if atom.collection in self.written.counters:
             changing[-1] = True
-        return any(c and arg != ir.Wild() for c, arg in zip(changing, atom.args, strict=True))
+        return any(
+            is_changing and arg != ir.Wild()
+            for is_changing, arg in zip(changing, atom.args, strict=True)
+        )
 
     def _is_plain(self, scratch: str) -> bool:
         """Return whether a scratch only joins, filters and copies rows, which never fails."""
@@ -274,8 +289,15 @@ class Footprints:
         rules = self.rules[scratch]
         read = [collections[atom.collection] for rule in rules for atom in atoms_of(rule)]
         return (
-            not any(c.key or isinstance(c.type, ir.Lattice) for c in collections[scratch].columns)
-            and not any(c.type == ir.Plain("Any") for one in read for c in one.columns)
+            not any(
+                column.key or isinstance(column.type, ir.Lattice)
+                for column in collections[scratch].columns
+            )
+            and not any(
+                column.type == ir.Plain("Any")
+                for collection in read
+                for column in collection.columns
+            )
             and all(
                 isinstance(node, (ir.Var, ir.Wild, ir.Const))
                 or (isinstance(node, ir.Binary) and node.op in COMPARISONS)

@@ -65,7 +65,7 @@ class Known:
         written = self._footprints.written
         operation = written.operations[name]
         rules = written.rules_of(name)
-        parts = (one for one in written.collections if one.startswith(f"{name}."))
+        parts = (candidate for candidate in written.collections if candidate.startswith(f"{name}."))
         read = (atom.collection for rule in rules for atom in atoms_of(rule))
         names = (name, *parts, *read, *(rule.head for rule in rules))
         nameless = tuple(replace(rule, name="", origin="") for rule in rules)

@@ -54,13 +54,21 @@ def _meaning(service: Compiled) -> Iterator[str]:
     yield from map(collection_text, program.collections)
     yield from map(rule_text, program.rules)
     yield from (f"{facts.collection} {value_text(facts.rows)}" for facts in program.facts)
-    yield from (f"{o.name} {o.kind} {o.late} {o.ordered}" for o in program.service.operations)
-    yield from (f"{one.name} {one.escrow}" for one in program.service.counters)
+    yield from (
+        f"{operation.name} {operation.kind} {operation.late} {operation.ordered}"
+        for operation in program.service.operations
+    )
+    yield from (f"{counter.name} {counter.escrow}" for counter in program.service.counters)
     yield from (f"{table} stale" for table, _ in program.service.stale)
-    code: list[Any] = [service.externals.functions.get(one.name) for one in program.functions]
-    for one in (*code, *(service.externals.lattices.get(one.name) for one in program.lattices)):
+    code: list[Any] = [
+        service.externals.functions.get(function.name) for function in program.functions
+    ]
+    for external in (
+        *code,
+        *(service.externals.lattices.get(lattice.name) for lattice in program.lattices),
+    ):
         try:
-            yield " ".join(inspect.getsource(one).split())
+            yield " ".join(inspect.getsource(external).split())
         except (OSError, TypeError):
             yield ""  # No proof looks into a function, so the classes hold whatever its source is.
 
@@ -84,15 +92,15 @@ def locked(service: Compiled) -> tuple[dict[str, Decision], str] | None:
         )
         return None
     assert program.service is not None
-    calls = [one for one in program.service.operations if one.kind != "query"]
+    calls = [operation for operation in program.service.operations if operation.kind != "query"]
     decisions = _decisions(entry)
-    if decisions.keys() != {one.name for one in calls} or any(
-        decisions[one.name].word != "ordered"
-        for one in calls
-        if one.ordered or one.kind != "operation"
+    if decisions.keys() != {operation.name for operation in calls} or any(
+        decisions[operation.name].word != "ordered"
+        for operation in calls
+        if operation.ordered or operation.kind != "operation"
     ):
         raise _refused(file, f"is damaged: its operations are not those of {program.name}")
-    return {one.name: decisions[one.name] for one in calls}, str(file)
+    return {operation.name: decisions[operation.name] for operation in calls}, str(file)
 
 
 def _was_misjudged(service: Written) -> bool:
@@ -137,7 +145,10 @@ def entry_of(service: Compiled, decisions: Mapping[str, Decision]) -> dict[str, 
         "digest": digest_of(service),
         "prover": PROVER,
         "z3": solver_version(),
-        "operations": {op: {"class": d.word, "reason": d.reason} for op, d in decisions.items()},
+        "operations": {
+            op: {"class": decision.word, "reason": decision.reason}
+            for op, decision in decisions.items()
+        },
     }
 
 
@@ -168,9 +179,10 @@ def _decisions(entry: Mapping[str, Any]) -> dict[str, Decision]:
     if not isinstance(operations, dict):
         return {}
     return {
-        name: Decision(one["class"], str(one.get("reason", "")))
-        for name, one in operations.items()
-        if isinstance(one, dict) and one.get("class") in ("free", "escrow", "ordered", "commit")
+        name: Decision(decision["class"], str(decision.get("reason", "")))
+        for name, decision in operations.items()
+        if isinstance(decision, dict)
+        and decision.get("class") in ("free", "escrow", "ordered", "commit")
     }
 
 

@@ -16,8 +16,8 @@ from bloomish.ir.text import expr_text
 def decisions_of(service: Written) -> dict[str, Decision]:
     """Return the class of each operation, timer and task."""
     keys = Partitioning(service)
-    calls = (one for one in service.operations.values() if one.kind != "query")
-    return {one.name: _decision(service, keys, one.name) for one in calls}
+    calls = (operation for operation in service.operations.values() if operation.kind != "query")
+    return {operation.name: _decision(service, keys, operation.name) for operation in calls}
 
 
 def explained(service: Written) -> Explained:
@@ -50,13 +50,13 @@ def _decision(service: Written, keys: Partitioning, name: str) -> Decision:
 def _warnings(service: Written, keys: Partitioning, name: str) -> Iterator[str]:
     reach = keys.reach[name]
     if UNSPLIT in reach.keys:
-        tables = {one.table for one in accesses(service, name)}.difference(keys.split)
+        tables = {access.table for access in accesses(service, name)}.difference(keys.split)
         yield (
             f"the tables that do not begin with `{keys.by}` share one key in group 0, which each "
             f"call takes for {', '.join(sorted(tables))}; such calls run one after the other"
         )
-    carried = (one for one in reach.rows if not one.bounded and one.key != reach.anchor)
-    for table, key in dict.fromkeys((one.table, one.key) for one in carried if reach.several):
+    carried = (rows for rows in reach.rows if not rows.bounded and rows.key != reach.anchor)
+    for table, key in dict.fromkeys((rows.table, rows.key) for rows in carried if reach.several):
         yield (
             f"a commit may carry all rows of {table} under {_text(service, name, key)} to another "
             "group, and fails if that is more than 1 MiB"
@@ -66,7 +66,7 @@ def _warnings(service: Written, keys: Partitioning, name: str) -> Iterator[str]:
 def _text(service: Written, name: str, key: Origin) -> str:
     """Return a key in the words of the declaration, such as `each(lines)[1]`."""
     parameters = service.collections[name].columns
-    sources = {one.items[0]: one.source for one in key.ranging}
+    sources = {range_.items[0]: range_.source for range_ in key.ranging}
 
     def text(value: ir.Expr) -> str:
         match value:

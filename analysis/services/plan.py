@@ -47,11 +47,19 @@ class Plan:
 
     @property
     def free(self) -> frozenset[str]:
-        return frozenset(name for name, one in self.decisions.items() if one.word == "free")
+        return frozenset(
+            name
+            for name, operation_decision in self.decisions.items()
+            if operation_decision.word == "free"
+        )
 
     @property
     def escrow(self) -> frozenset[str]:
-        return frozenset(name for name, one in self.decisions.items() if one.word == "escrow")
+        return frozenset(
+            name
+            for name, operation_decision in self.decisions.items()
+            if operation_decision.word == "escrow"
+        )
 
 
 def free_operations(service: Compiled) -> frozenset[str]:
@@ -81,7 +89,7 @@ def proved_plan(service: Compiled, prover: Prover | None = None) -> Plan:
         return {name: decision(proving, name) for name in counted("classing", proving.calls)}
 
     known = remembered_data(f"plan {digest_of(service)} {solver_version()}", decisions)
-    return Plan({name: Decision(*one) for name, one in known.items()})
+    return Plan({name: Decision(*stored) for name, stored in known.items()})
 
 
 def _is_partitioned(service: Compiled) -> bool:

@@ -107,7 +107,9 @@ class Prover:
         Then no proof exists, and the search for one can be left out."""
         self.footprints = Footprints(written, without)
         self.stamps = Stamps(self.footprints)
-        self.calls = [name for name, one in written.operations.items() if one.kind != "query"]
+        self.calls = [
+            name for name, operation in written.operations.items() if operation.kind != "query"
+        ]
         self._checker = _Checker(self.footprints.program)
         self._results: dict[PairQuestion, str] = {}
         self._first_try = cache(self._recalled_try)
@@ -116,7 +118,9 @@ class Prover:
         self._refuting: dict[PairQuestion, tuple[Prover, frozenset[str] | None]] = {}
         """Maps each refuted question to the prover that found the counterexample, and to the only
         tables that had rows in it."""
-        self._writers = Counter(t for name in self.calls for t in self.footprints.of(name).changes)
+        self._writers = Counter(
+            table for name in self.calls for table in self.footprints.of(name).changes
+        )
         self._raises = cache(self._never_lowers)
         self._tolerates = cache(self._survives_growth)
         self.never_succeeds = cache(self._never_succeeds)
@@ -136,7 +140,10 @@ class Prover:
         The two provers share their cached answers, because no answer depends on the marks.
         """
         service = self.written.service
-        marked = (replace(one, late=marks.get(one.name, one.late)) for one in service.operations)
+        marked = (
+            replace(operation, late=marks.get(operation.name, operation.late))
+            for operation in service.operations
+        )
         program = replace(self.written.program, service=replace(service, operations=tuple(marked)))
         other = Prover(Written(program), self.without)
         other._results = self._results
@@ -154,7 +161,7 @@ class Prover:
     def lowers(self, name: str, counters: Iterable[str]) -> list[str]:
         """Return those of `counters` that a call of the operation `name` may lower."""
         written = self.footprints.of(name).changes.keys() & counters
-        return [one for one in sorted(written) if not self._raises(name, one)]
+        return [table for table in sorted(written) if not self._raises(name, table)]
 
     def is_free(self, name: str, late: bool | None = None) -> bool:
         """Return whether an operation meets all conditions.  `late` overrides its own mark."""
@@ -176,15 +183,23 @@ class Prover:
         others = sorted(among or self.calls, key=lambda other: other != name)
         conditions: list[Condition] = ["stable"]
         conditions += () if name in marked else ("commuting", "harmless")
-        questions = [PairQuestion(one, name, other) for one in conditions for other in others]
+        questions = [
+            PairQuestion(condition, name, other) for condition in conditions for other in others
+        ]
         questions += (
             PairQuestion("independent", name, other) for other in others if other in marked
         )
-        commuting = (one for one in questions if one.condition == "commuting")
-        doubtful = (one for one in commuting if not self.footprints.commute(*one[1:]))
-        races = (one for one in islice(doubtful, RACES) if self._races(one.canonical()))
+        commuting = (question for question in questions if question.condition == "commuting")
+        doubtful = (
+            question for question in commuting if not self.footprints.commute(*question[1:])
+        )
+        races = (
+            question for question in islice(doubtful, RACES) if self._races(question.canonical())
+        )
         likely = islice(self._likeliest_first(questions), REPLAYS)
-        shortcuts = chain((one for one in likely if self.is_refuted(one.canonical())), races)
+        shortcuts = chain(
+            (question for question in likely if self.is_refuted(question.canonical())), races
+        )
         shortcut = None
         for question in questions:
             # Look for a counterexample before a long search for a proof, because one obstacle
@@ -201,16 +216,16 @@ class Prover:
 
     def _likeliest_first(self, questions: Iterable[PairQuestion]) -> Iterator[PairQuestion]:
         """Yield the questions that need the solver, first those in which a call may be refused."""
-        needed = (one for one in questions if not self._is_easy(one.canonical()))
-        pairs = (one for one in needed if one.condition != "independent")
-        yield from sorted(pairs, key=lambda one: not self._may_refuse(one.canonical()))
+        needed = (question for question in questions if not self._is_easy(question.canonical()))
+        pairs = (question for question in needed if question.condition != "independent")
+        yield from sorted(pairs, key=lambda question: not self._may_refuse(question.canonical()))
 
     def _may_refuse(self, question: PairQuestion) -> bool:
         """Return whether one call changes a table that a `refuse` rule of the other call reads."""
         footprints = self.footprints
         condition, f, g = question
         rules = footprints.rules.get(part(f, REFUSE), ()) if condition == "stable" else ()
-        read = footprints.tables(one.collection for rule in rules for one in atoms_of(rule))
+        read = footprints.tables(atom.collection for rule in rules for atom in atoms_of(rule))
         return not read.difference(footprints.of(f).stale).isdisjoint(footprints.of(g).changes)
 
     def _is_easy(self, question: PairQuestion) -> bool:
@@ -289,7 +304,7 @@ class Prover:
     def _sums(self, invariant: str) -> bool:
         rules = self.written.rules_below([invariant])
         aggregates = (arg for rule in rules for arg in rule.args if isinstance(arg, ir.Aggregate))
-        return any(one.name in ("count", "sum", "avg") for one in aggregates)
+        return any(aggregate.name in ("count", "sum", "avg") for aggregate in aggregates)
 
     def _ask(self, question: PairQuestion) -> str:
         result, has_totals = self._first_try(question)
@@ -399,7 +414,7 @@ class Prover:
         footprints = self.footprints
         names = question[1:]
         rules = [rule for name in names for rule in footprints.rules_of(name)]
-        tables = footprints.tables(one.collection for rule in rules for one in atoms_of(rule))
+        tables = footprints.tables(atom.collection for rule in rules for atom in atoms_of(rule))
         tables = tables.union(*(footprints.of(name).changes for name in names))
         all_tables = footprints.tables(invariants := footprints.constraining(*names, stale=True))
         while (more := tables | footprints.required_by(invariants, tables)) != tables:
@@ -433,7 +448,10 @@ class Prover:
         calls = [machine.call(name) for name in question[1:]]
         f, g = (Outcome(machine, call, start) for call in calls)
         invariants = self.footprints.constraining(*question[1:], stale=machine.rows > 0)
-        given = [*(machine.legal([one], start) for one in invariants), *g.requirements()]
+        given = [
+            *(machine.legal([invariant], start) for invariant in invariants),
+            *g.requirements(),
+        ]
         if question.condition == "commuting":
             return [*given, *f.requirements()], [(not_(f.races(g)), TRUE)]
         later = Outcome(machine, calls[0], g.after)

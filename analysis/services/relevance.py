@@ -46,7 +46,7 @@ def growing(theory: Theory, given: Sequence[Term], claim: Term) -> Iterator[Theo
 
     known |= functions(claim.text)
     axioms = None
-    while axioms != (axioms := [one for one in theory.axioms if subject(one) in known]):
-        known.update(*(functions(one.text) for one in axioms))
-        yield with_only([*axioms, *(one for one in given if functions(one.text) <= known)])
+    while axioms != (axioms := [term for term in theory.axioms if subject(term) in known]):
+        known.update(*(functions(term.text) for term in axioms))
+        yield with_only([*axioms, *(term for term in given if functions(term.text) <= known)])
     yield with_only([*axioms, *given])

@@ -33,7 +33,9 @@ def stale_reads(service: Written, operation: str) -> dict[str, float]:
     rules = service.rules_of(operation)
     read = _below(service, rules, rules)
     if declared.kind == "operation":
-        results = (r for r in rules if service.write_of(r) or r.head == part(operation, ANSWER))
+        results = (
+            rule for rule in rules if service.write_of(rule) or rule.head == part(operation, ANSWER)
+        )
         read -= _below(service, rules, results)
     return {table: seconds for table, seconds in service.service.stale if table in read}
 
@@ -88,7 +90,10 @@ def _permissions(service: Written, query: str) -> set[str]:
     read = collections_read(own, refusals)
     rules = [*refusals, *(rule for rule in own if rule.head in read), *service.rules_below(read)]
     columns: set[tuple[str, int]] = set()
-    while more := {one for rule in rules for one in _with_caller(service, rule, columns)} - columns:
+    while (
+        more := {column for rule in rules for column in _with_caller(service, rule, columns)}
+        - columns
+    ):
         columns |= more
     return {name for name, _ in columns}.intersection(service.tables)
 
@@ -102,20 +107,20 @@ def _with_caller(
     """
     cells = [((rule.head, place), arg) for place, arg in enumerate(rule.args)]
     cells += (
-        ((one.collection, place), arg)
-        for one in atoms_of(rule)
-        for place, arg in enumerate(one.args)
-        if one.collection not in service.operations
+        ((atom.collection, place), arg)
+        for atom in atoms_of(rule)
+        for place, arg in enumerate(atom.args)
+        if atom.collection not in service.operations
     )
     held = (arg for column, arg in cells if column in known and column[0] not in service.tables)
     names = {CALLER.name}.union(*map(variables_of, held))
     tests = [
-        variables_of(one)
+        variables_of(test)
         for literal in rule.body
         if not isinstance(literal, ir.Atom)
-        for one in (conjuncts(literal.test) if isinstance(literal, ir.Condition) else [literal])
+        for test in (conjuncts(literal.test) if isinstance(literal, ir.Condition) else [literal])
     ]
-    while (more := names.union(*(one for one in tests if one & names))) != names:
+    while (more := names.union(*(tested for tested in tests if tested & names))) != names:
         names = more
     yield from (column for column, arg in cells if variables_of(arg) & names)
 
@@ -127,9 +132,9 @@ def _below(service: Written, own: list[ir.Rule], rules: Iterable[ir.Rule]) -> se
 
 def collections_read(own: list[ir.Rule], rules: Iterable[ir.Rule]) -> list[str]:
     """Return the collections that some rules read, also through scratches of their operation."""
-    names = list(dict.fromkeys(one.collection for rule in rules for one in atoms_of(rule)))
+    names = list(dict.fromkeys(atom.collection for rule in rules for atom in atoms_of(rule)))
     for name in names:
         deriving = (rule for rule in own if rule.head == name and rule.op == "<=")
-        read = dict.fromkeys(one.collection for rule in deriving for one in atoms_of(rule))
-        names += [one for one in read if one not in names]
+        read = dict.fromkeys(atom.collection for rule in deriving for atom in atoms_of(rule))
+        names += [read_name for read_name in read if read_name not in names]
     return names

@@ -48,7 +48,7 @@ class Stamps:
     def _is_a_set(self, table: str) -> bool:
         """Return whether a table has no key.  Its stamps then decide how many rows it has."""
         columns = self.written.collections[table].columns
-        return not any(one.key or isinstance(one.type, ir.Lattice) for one in columns)
+        return not any(column.key or isinstance(column.type, ir.Lattice) for column in columns)
 
     def _counts_matches(self, rule: ir.Rule) -> bool:
         write = self.written.write_of(rule) if rule.head in self.written.collections else None
@@ -58,15 +58,25 @@ class Stamps:
     def faults(self, operation: str) -> Iterator[Fault]:
         """Yield each use of the time that keeps an operation from being free."""
         footprint = self.footprints.of(operation)
-        changes = {one.rule.name: one for some in footprint.changes.values() for one in some}
+        changes = {
+            change.rule.name: change
+            for table_changes in footprint.changes.values()
+            for change in table_changes
+        }
         own = self.footprints.rules_of(operation)
-        read = [a.collection for rule in own for a in atoms_of(rule)] + [*footprint.invariants]
+        read = [atom.collection for rule in own for atom in atoms_of(rule)] + [
+            *footprint.invariants
+        ]
         views = frozenset[str]().union(*map(self.footprints.below, read))
-        shared = [r for name, rules in self.written.views.items() if name in views for r in rules]
+        shared = [
+            rule for name, rules in self.written.views.items() if name in views for rule in rules
+        ]
         rules = (*own, *shared)
         for rule in rules:
             nodes = Counter(walk(rule))
-            stored = Counter(one for place in self._copies(rule) for one in walk(rule.args[place]))
+            stored = Counter(
+                expr for place in self._copies(rule) for expr in walk(rule.args[place])
+            )
             if nodes[ir.Now()] > stored[ir.Now()]:
                 fix = "pass the time as a parameter"
                 yield rule, "its outcome depends on `now()`, and clocks differ", fix
@@ -108,10 +118,15 @@ def _is_idle(rule: ir.Rule, arg: ir.Expr, rules: Sequence[ir.Rule]) -> bool:
     if rule.op != "<=" or not isinstance(arg, ir.Var) or arg not in rule.args:
         return False
     readers = [
-        (one, atom) for one in rules for atom in atoms_of(one) if atom.collection == rule.head
+        (reader, atom)
+        for reader in rules
+        for atom in atoms_of(reader)
+        if atom.collection == rule.head
     ]
     if not readers or [*walk(rule)].count(arg) > 2:
         return False
-    others = [one for one in rules if one.head != rule.head]
-    passed = ((one, atom.args[rule.args.index(arg)]) for one, atom in readers)
-    return all(not _is_used(one, value) or _is_idle(one, value, others) for one, value in passed)
+    others = [reader for reader in rules if reader.head != rule.head]
+    passed = ((reader, atom.args[rule.args.index(arg)]) for reader, atom in readers)
+    return all(
+        not _is_used(reader, value) or _is_idle(reader, value, others) for reader, value in passed
+    )

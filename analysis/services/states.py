@@ -196,8 +196,8 @@ class Machine:
             type_ = collection.columns[place].type
             atom = self.theory.variables(self.values.atom_sorts(type_))
             has = (
-                self.values.has_atom(v, type_, atom)
-                for v in (rows.row[place], cell(*rows.variables))
+                self.values.has_atom(value, type_, atom)
+                for value in (rows.row[place], cell(*rows.variables))
             )
             holds.append(forall(atom, implies(*has)))
         self.theory.assume(forall(rows.variables, implies(rows.condition, and_(*holds))))
@@ -206,7 +206,7 @@ class Machine:
     def _any_table(self, name: str, version: str = "first") -> Table:
         theory = self.theory
         collection = self.written.collections[name]
-        sorts = [x.sort for x in self.key(name)]
+        sorts = [term.sort for term in self.key(name)]
         size = len(sorts)
         has = theory.function(sorts, "Bool")
 
@@ -216,12 +216,17 @@ class Machine:
         if self.rows:
             slots = self.slots[name] = []
             for _ in range(self.rows if self.filled is None or name in self.filled else 0):
-                row = [self.values.of_type(c.type, theory.constant) for c in collection.columns]
+                row = [
+                    self.values.of_type(declared_column.type, theory.constant)
+                    for declared_column in collection.columns
+                ]
                 key = [value.term for value in row[:size]]
                 row[size:] = [cell(place, key) for place in range(size, len(row))]
                 slots.append((theory.constant("Bool"), row))
             xs = self.key(name)
-            found = (and_(is_, all_equal(xs, [v.term for v in row[:size]])) for is_, row in slots)
+            found = (
+                and_(is_, all_equal(xs, [value.term for value in row[:size]])) for is_, row in slots
+            )
             has = theory.define(xs, or_(*found)) if slots else lambda *key: FALSE
         for (table, place), prefixes in self.footprints.minted.items():
             if table == name and not version.startswith("stale"):
@@ -259,7 +264,9 @@ class Machine:
         def has_row(*row: Term) -> Term:
             key = row[: min(columns)]
             values = row[min(columns) :]
-            return and_(has(*key), all_equal(values, [one(*key) for one in columns.values()]))
+            return and_(
+                has(*key), all_equal(values, [column_of(*key) for column_of in columns.values()])
+            )
 
         if self._by_key:
             self.encoder.tables[has_row] = has, columns
@@ -279,8 +286,8 @@ class Machine:
             for text in filter(None, reversed(prefix.partition(HASHED))):  # as rules compute it
                 key = ir.Binary("+", ir.Const(text), key)
             keys.append(scope.column(key, type_).term)
-        for one, other in combinations(keys if any(prefixes) else (), 2):
-            self.theory.assume(not_(equal(one, other)))
+        for term, other in combinations(keys if any(prefixes) else (), 2):
+            self.theory.assume(not_(equal(term, other)))
         return keys
 
     def _unknown_value(self, name: Hashable, type_: ir.Type, args: Sequence[Term]) -> Value:
@@ -318,7 +325,9 @@ class Machine:
         below = frozenset[str]().union(*map(self.footprints.below, names))
         tables = frozenset(table for name, table in state.written.items() if name in below)
         timed |= any(self.written.collections[name].kind == "input" for name in below)
-        timed |= any(mentions(r, ir.Now) for name in below for r in self.footprints.rules[name])
+        timed |= any(
+            mentions(rule, ir.Now) for name in below for rule in self.footprints.rules[name]
+        )
         return tables, state.call if timed else None
 
     def _derived(self, collection: ir.Collection, state: State, key: Hashable) -> SymbolicRelation:
@@ -337,7 +346,10 @@ class Machine:
 
             return relation._replace(has=has)
         facts = [
-            row for one in self.written.program.facts if one.collection == name for row in one.rows
+            row
+            for table_facts in self.written.program.facts
+            if table_facts.collection == name
+            for row in table_facts.rows
         ]
         if name in self.footprints.recursive or len(facts) > FACTS * (collection.kind == "const"):
             return self._any_relation(collection, key)
@@ -356,7 +368,7 @@ class Machine:
 
     def _moment(self, state: State) -> Moment:
         tick = state.call.tick if state.call else "no call"
-        return Moment(self.checker, lambda a: self.relation(a.collection, state), ZERO, tick)
+        return Moment(self.checker, lambda atom: self.relation(atom.collection, state), ZERO, tick)
 
     def _rule_version(self, rule: ir.Rule, state: State) -> Hashable:
         read = (atom.collection for atom in atoms_of(rule))
@@ -378,20 +390,25 @@ class Machine:
             self._clauses[version, copy] = self._with_arguments(clause)
         return self._clauses[version, copy]
 
-    def same_matches(self, rule: ir.Rule, one: State, other: State) -> Term:
+    def same_matches(self, rule: ir.Rule, first: State, second: State) -> Term:
         """Return the formula that a rule has the same matches, with equal values, in two states."""
-        mine, theirs = (self.encoder.match(rule, self._moment(state)) for state in (one, other))
-        if [x.sort for x in mine.variables] != [x.sort for x in theirs.variables]:
+        mine, theirs = (self.encoder.match(rule, self._moment(state)) for state in (first, second))
+        if [variable.sort for variable in mine.variables] != [
+            variable.sort for variable in theirs.variables
+        ]:
             return FALSE
         here, there = (and_(*match.holds.values()) for match in (mine, theirs))
-        values = (self.values.same(x, theirs.scope.bound[n]) for n, x in mine.scope.bound.items())
+        values = (
+            self.values.same(value, theirs.scope.bound[variable])
+            for variable, value in mine.scope.bound.items()
+        )
         alike = and_(equal(here, there), implies(here, and_(*values)))
         pairs = [*zip(theirs.variables, mine.variables, strict=True)]
         return forall(mine.variables, let(pairs, alike))
 
     def _changed(self, rule: ir.Rule, state: State) -> Rows | None:
         """Return the changed rows of the only table that an aggregating rule reads, or None."""
-        match [one for one in rule.body if not isinstance(one, ir.Condition)]:
+        match [literal for literal in rule.body if not isinstance(literal, ir.Condition)]:
             case [ir.Atom(name, _, False)] if name in self.written.tables:
                 if mentions(rule, ir.Aggregate) and not mentions(rule, ir.Now):
                     if changed := self.table(name, state).changed:
@@ -404,7 +421,11 @@ class Machine:
 
         Most writes then have no variables left.
         """
-        pairs = [(x, self._arguments[x]) for x in clause.variables if x in self._arguments]
+        pairs = [
+            (variable, self._arguments[variable])
+            for variable in clause.variables
+            if variable in self._arguments
+        ]
 
         def filled(value: Value) -> Value:
             has = value.atoms
@@ -417,18 +438,18 @@ class Machine:
                 value.items and tuple(map(filled, value.items)),
             )
 
-        free = [x for x in clause.variables if x not in self._arguments]
+        free = [variable for variable in clause.variables if variable not in self._arguments]
         return Clause(free, let(pairs, clause.condition), [*map(filled, clause.row)])
 
-    def differ(self, one: Clause, other: Clause, size: int, places: Iterable[int]) -> Term:
+    def differ(self, first: Clause, second: Clause, size: int, places: Iterable[int]) -> Term:
         """Return the formula that two clauses have rows with one key that differ at `places`.
 
         The key is the first `size` columns.
         """
-        keys = ([value.term for value in clause.row[:size]] for clause in (one, other))
-        unlike = or_(*(not_(self.values.same(one.row[i], other.row[i])) for i in places))
-        both = and_(one.condition, other.condition, all_equal(*keys), unlike)
-        return exists([*one.variables, *other.variables], both)
+        keys = ([value.term for value in clause.row[:size]] for clause in (first, second))
+        unlike = or_(*(not_(self.values.same(first.row[i], second.row[i])) for i in places))
+        both = and_(first.condition, second.condition, all_equal(*keys), unlike)
+        return exists([*first.variables, *second.variables], both)
 
     def clash(self, rules: Sequence[ir.Rule], state: State, size: int, places: list[int]) -> Term:
         """Return the formula that rules derive two rows with one key that differ at `places`."""
@@ -467,18 +488,24 @@ class Machine:
     def legal(self, invariants: Sequence[str], state: State) -> Term:
         """Return the formula that invariants hold, and can be computed."""
         if self.filled is not None:
-            invariants = [n for n in invariants if self.footprints.may_have_rows(n, self.filled)]
+            invariants = [
+                invariant
+                for invariant in invariants
+                if self.footprints.may_have_rows(invariant, self.filled)
+            ]
         rules = (rule for name in invariants for rule in self.footprints.rules[name])
         broken = or_(*(self.some(name, state) for name in invariants), self.failing(rules, state))
         return not_(broken)
 
     def same(
-        self, collection: ir.Collection, one: SymbolicRelation, other: SymbolicRelation
+        self, collection: ir.Collection, relation: SymbolicRelation, other: SymbolicRelation
     ) -> Term:
         """Return the formula that two relations have the same rows."""
         xs = self.theory.variables(self.encoder.sorts(collection))
-        cells = (self.values.same(one.cells[i](*xs), other.cells[i](*xs)) for i in one.cells)
-        there = one.has(*xs)
+        cells = (
+            self.values.same(relation.cells[i](*xs), other.cells[i](*xs)) for i in relation.cells
+        )
+        there = relation.has(*xs)
         return forall(xs, and_(equal(there, other.has(*xs)), implies(there, and_(*cells))))
 
 

@@ -29,7 +29,9 @@ def unstable_keys(service: Written, operation: ir.Operation) -> Iterator[Diagnos
     for place, column in enumerate(service.collections[due].columns):
         if (due, place) in causes:
             what, maker = causes[due, place]
-            own = ", ".join(one.name for one in service.collections[part(maker, DUE)].columns)
+            own = ", ".join(
+                due_column.name for due_column in service.collections[part(maker, DUE)].columns
+            )
             yield Diagnostic(
                 "unstable-task-key",
                 service.collections[operation.name].span,
@@ -40,7 +42,7 @@ def unstable_keys(service: Written, operation: ir.Operation) -> Iterator[Diagnos
 
 
 def _causes(service: Written) -> Causes:
-    scheduled = [name for name, one in service.operations.items() if is_scheduled(one)]
+    scheduled = [name for name, operation in service.operations.items() if is_scheduled(operation)]
     owners = {rule.name: name for name in scheduled for rule in service.rules_of(name)}
     causes: Causes = {(part(name, ID), 0): ("the id", name) for name in scheduled}
     size = -1
@@ -78,11 +80,13 @@ def _variables(rule: ir.Rule, owner: str, causes: Causes) -> dict[str, tuple[str
         if isinstance(arg, ir.Var)
     }
     steps: list[tuple[str, ir.Expr]] = []
-    for one in rule.body:
-        if isinstance(one, ir.Condition):
-            steps += (pair for test in conjuncts(one.test) for pair in assignments(test))
-        elif isinstance(one, ir.Each):
-            steps += ((name, one.source) for item in one.items for name in variables_of(item))
+    for literal in rule.body:
+        if isinstance(literal, ir.Condition):
+            steps += (pair for test in conjuncts(literal.test) for pair in assignments(test))
+        elif isinstance(literal, ir.Each):
+            steps += (
+                (name, literal.source) for item in literal.items for name in variables_of(item)
+            )
     for _ in steps:  # each round follows one more assignment
         for name, value in steps:
             if name not in bound and (cause := _cause_of(value, owner, known)):
@@ -97,5 +101,5 @@ def _cause_of(
         return None
     if owner and mentions(value, ir.Now):
         return "`now()`", owner
-    names = (one.name for one in walk(value) if isinstance(one, ir.Var))
+    names = (expr.name for expr in walk(value) if isinstance(expr, ir.Var))
     return next((known[name] for name in names if name in known), None)

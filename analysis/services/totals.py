@@ -75,17 +75,21 @@ class Totals:
         args = (*rule.args[:place], value, *rule.args[place + 1 :])
         matches = self.encoder.clause(replace(rule, args=args), moment)
         row = [*matches.row]
-        group = [one.term for one in (*row[:place], *row[place + 1 :])]
+        group = [cell.term for cell in (*row[:place], *row[place + 1 :])]
         gs = theory.variables(term.sort for term in group)
         amount = row[place]
-        total = theory.function((g.sort for g in gs), amount.term.sort)
+        total = theory.function((term.sort for term in gs), amount.term.sort)
         zero = _zero(amount)
         adds = if_(and_(matches.condition, all_equal(group, gs)), amount.term, zero)
         # A row of a counter is the same match in all states, whatever its count is.
-        ms = [one for one in matches.variables if one not in self._counts]
-        counts = [(one, self._counts[one]) for one in matches.variables if one in self._counts]
+        ms = [variable for variable in matches.variables if variable not in self._counts]
+        counts = [
+            (variable, self._counts[variable])
+            for variable in matches.variables
+            if variable in self._counts
+        ]
         weight = theory.define([*gs, *ms], let(counts, adds))
-        there = theory.function((g.sort for g in gs), "Bool")
+        there = theory.function((term.sort for term in gs), "Bool")
 
         def law(holds: Term, *functions: Function) -> None:
             # With these triggers, no law makes the solver instantiate another group.
@@ -110,9 +114,10 @@ class Totals:
         known.append(new)
         if changed is not None and not changed and ms:
             self._first[rule] = new
-        xs = theory.variables(g.sort for g in gs)
+        xs = theory.variables(term.sort for term in gs)
         values = [
-            Value(x, one.type) for x, one in zip(xs, row[:place] + row[place + 1 :], strict=True)
+            Value(term, cell.type)
+            for term, cell in zip(xs, row[:place] + row[place + 1 :], strict=True)
         ]
         values.insert(place, Value(total(*xs), amount.type))
         return Clause(xs, there(*xs), values)
@@ -128,9 +133,9 @@ def _comparisons(
             yield or_(compare("<=", low.value(*gs), high.value(*gs)), beaten), low.value, high.value
     for three in combinations(known, 3):
         for partner in three:
-            four = [new, partner, *(one for one in three if one is not partner)]
-            unlike = exists(ms, not_(_balance(*(one.weight(*gs, *ms) for one in four))))
-            yield or_(_balance(*(one.value(*gs) for one in four)), unlike), new.value
+            four = [new, partner, *(total for total in three if total is not partner)]
+            unlike = exists(ms, not_(_balance(*(total.weight(*gs, *ms) for total in four))))
+            yield or_(_balance(*(total.value(*gs) for total in four)), unlike), new.value
 
 
 def _by_rows(new: _Total, first: _Total, gs: Sequence[Term], changed: Rows) -> Term:

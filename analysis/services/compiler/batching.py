@@ -28,14 +28,27 @@ def add_keys(out: Builder, service: Written) -> None:
         for name, operation in service.operations.items()
         if operation.kind != "query"
     }
-    written = {one.table for some in touched.values() for one in some if one.writes}
+    written = {
+        access.table
+        for call_accesses in touched.values()
+        for access in call_accesses
+        if access.writes
+    }
     places = {table: _best_column(service, table, touched.values()) for table in sorted(written)}
     touch(out, BARRIER, ())
-    for name, some in touched.items():
-        keys = {table: _keys(service, table, place, some) for table, place in places.items()}
+    for name, call_accesses in touched.items():
+        keys = {
+            table: _keys(service, table, place, call_accesses) for table, place in places.items()
+        }
         if None not in keys.values():
             touch(
-                out, name, (_of_table(t, one) for t, found in keys.items() for one in found or ())
+                out,
+                name,
+                (
+                    _of_table(table, origin)
+                    for table, found in keys.items()
+                    for origin in found or ()
+                ),
             )
 
 
@@ -57,7 +70,9 @@ def _best_column(service: Written, table: str, calls: Iterable[Sequence[Access]]
     """
 
     def knowing(place: int) -> int:
-        return sum(_keys(service, table, place, some) is not None for some in calls)
+        return sum(
+            _keys(service, table, place, call_accesses) is not None for call_accesses in calls
+        )
 
     return max(range(service.key_size(table)), key=knowing, default=None)
 
@@ -66,14 +81,18 @@ def _keys(
     service: Written, table: str, place: int | None, touched: Sequence[Access]
 ) -> list[Origin] | None:
     """Return the values that the touched rows of a table have in a column, if that is known."""
-    own = [one for one in touched if one.table == table]
+    own = [access for access in touched if access.table == table]
     if place is None:
         return [_WHOLE] if own else []
     column = exact(service.collections[table].columns[place].type, EXACT)
     found = list[Origin]()
-    for one_1_ in own:
-        origins = one_1_.columns[place]
-        if origins is None or not column or any(exact(o.type, EXACT) != column for o in origins):
+    for access in own:
+        origins = access.columns[place]
+        if (
+            origins is None
+            or not column
+            or any(exact(origin.type, EXACT) != column for origin in origins)
+        ):
             return None
         found += origins
     return list(dict.fromkeys(found))

@@ -54,12 +54,14 @@ def test(op: str, left: ir.Expr, right: ir.Expr) -> ir.Condition:
 
 def unpacked(value: ir.Expr, columns: Sequence[ir.Column], start: int = 0) -> tuple[ir.Field, ...]:
     """Return expressions that read `columns` from the tuple `value`, from index `start` on."""
-    return tuple(ir.Field(value, start + place, one.type) for place, one in enumerate(columns))
+    return tuple(
+        ir.Field(value, start + place, column.type) for place, column in enumerate(columns)
+    )
 
 
 def unkeyed(columns: Iterable[ir.Column]) -> tuple[ir.Column, ...]:
     """Return `columns` without their keys, so that no two rows conflict."""
-    return tuple(ir.Column(one.name, one.type) for one in columns)
+    return tuple(ir.Column(column.name, column.type) for column in columns)
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,23 +104,25 @@ class Builder:
         If it has lattice columns, all others become its key.
         """
         numbered = (f"{name}_{number}" for number in range(2, len(self.collections) + 2))
-        name = next(one for one in chain([name], numbered) if one not in self.collections)
-        merges = [isinstance(one.type, ir.Lattice) for one in columns]
+        name = next(
+            candidate for candidate in chain([name], numbered) if candidate not in self.collections
+        )
+        merges = [isinstance(column.type, ir.Lattice) for column in columns]
         order = sorted(range(len(columns)), key=merges.__getitem__)
         declared: dict[str, ir.Column] = {}
         for place in order:
-            one = columns[place]
-            label = one.name
+            column = columns[place]
+            label = column.name
             while label in declared:
                 label += "_"
-            key = not merges[place] if any(merges) else one.key
-            declared[label] = ir.Column(label, one.type, key)
+            key = not merges[place] if any(merges) else column.key
+            declared[label] = ir.Column(label, column.type, key)
         self.declare(ir.Collection(name, "scratch", tuple(declared.values())))
         return Scratch(name, tuple(order))
 
     def per_call(self, name: str, columns: Sequence[ir.Column]) -> Scratch:
         """Add a scratch that has these columns for each call."""
-        call = ir.Column("call", STR, any(one.key for one in columns))
+        call = ir.Column("call", STR, any(column.key for column in columns))
         return self.scratch(name, (call, *columns))
 
     def rule(

@@ -210,17 +210,19 @@ class Calls:
         if not operation.first:
             out.rule(self._its("answer", CALL, ir.Const(0), whole), found)
             return
-        order = sort_places(sort_columns(operation), [one.name for one in declared.columns])
+        order = sort_places(sort_columns(operation), [column.name for column in declared.columns])
         columns = (ir.Column("rank", INT), ir.Column("row", ANY))
         places = [out.per_call(f"{path}.places", columns) for _ in order]
         ranks = out.per_call(f"{path}.ranks", columns)
         numbers = (_PLACE, *fresh("place", len(order))[1:])
         signed: list[ir.Expr] = []
-        for (column, descending), some, number in zip(order, places, numbers, strict=True):
-            out.rule(some(CALL, ir.Aggregate("index", row[column], CALL), whole), found)
+        for (column, descending), scratch, number in zip(order, places, numbers, strict=True):
+            out.rule(scratch(CALL, ir.Aggregate("index", row[column], CALL), whole), found)
             signed.append(ir.Unary("-", number) if descending else number)
         rank = ir.Aggregate("index", ir.TupleExpr((*signed, _ROW)), CALL)
-        placed = (some(CALL, number, _ROW) for some, number in zip(places, numbers, strict=True))
+        placed = (
+            scratch(CALL, number, _ROW) for scratch, number in zip(places, numbers, strict=True)
+        )
         out.rule(ranks(CALL, rank, _ROW), *placed)
         among_first = test("<", _RANK, ir.Const(operation.first - has_pages(operation)))
         out.rule(self._its("answer", CALL, _RANK, _ROW), ranks(CALL, _RANK, _ROW), among_first)
@@ -254,9 +256,13 @@ class Calls:
             if (written := service.write_of(rule)) is not None:
                 by_table.setdefault(written[0], []).append(rule)
         writes = [Writes(reader, table, rules, self._body) for table, rules in by_table.items()]
-        conflicts = [(one.table, one.key, body) for one in writes for body in one.conflicts()]
+        conflicts = [
+            (table_writes.table, table_writes.key, body)
+            for table_writes in writes
+            for body in table_writes.conflicts()
+        ]
         guard = self._violate("conflict", conflicts)
-        after = reader.after({one.table: one.changes for one in writes})
+        after = reader.after({table_writes.table: table_writes.changes for table_writes in writes})
         self._violate(
             "violation",
             [
@@ -266,20 +272,27 @@ class Calls:
             ],
         )
         has_sets = may_store_untyped_sets(reader.out.source)
-        for one in writes:
-            message = ir.Const(f"the counter `{one.table}` would go beyond 2**62")
-            for body in one.overflows(early):
+        for table_writes in writes:
+            message = ir.Const(f"the counter `{table_writes.table}` would go beyond 2**62")
+            for body in table_writes.overflows(early):
                 out.rule(self._its("failure", CALL, message), *body)
             # Fail the early attempt, so that the call goes through the log instead.  The log
             # carries the call's arguments and not its writes, so the set keeps its type.
             if early and has_sets:
-                for body in one.untyped_sets():
+                for body in table_writes.untyped_sets():
                     out.rule(self._its("failure", CALL, ir.Const("a set needs its type")), *body)
             if reports:
-                for write, body in one.packed(marks=has_sets and not early):
+                for write, body in table_writes.packed(marks=has_sets and not early):
                     out.rule(self._its("write", CALL, write), *body)
             else:
-                apply(out, service, one.table, one.changes, CALL, self._its("success", CALL))
+                apply(
+                    out,
+                    service,
+                    table_writes.table,
+                    table_writes.changes,
+                    CALL,
+                    self._its("success", CALL),
+                )
         return writes
 
     def _violate(self, kind: str, found: list[tuple[str, tuple[ir.Var, ...], Body]]) -> Body:

@@ -64,8 +64,8 @@ def add_edits(reader: Reader) -> None:
         ranked(CALL, _RANK, _REASON, _ROW),
         test("<", _RANK, ir.Const(EVIDENCE)),
     )
-    for table, one in changes.items():
-        apply(out, service, table, one, CALL, atom(f"{_LOGGED}.success", CALL))
+    for table, table_changes in changes.items():
+        apply(out, service, table, table_changes, CALL, atom(f"{_LOGGED}.success", CALL))
 
 
 def _changes(reader: Reader, table: str, conflict: Scratch) -> Changes:
@@ -113,8 +113,12 @@ def early_tables(service: Written, free: Iterable[str]) -> list[str]:
     """Return the tables that these operations read or write, also through an invariant."""
     rules = [rule for name in free for rule in service.rules_of(name)]
     written = {table for table, _ in filter(None, map(service.write_of, rules))}
-    read = (service.tables_below(one.collection) for rule in rules for one in atoms_of(rule))
-    checked = (one for one in map(service.tables_below, service.invariants) if one & written)
+    read = (
+        service.tables_below(body_atom.collection) for rule in rules for body_atom in atoms_of(rule)
+    )
+    checked = (
+        tables for tables in map(service.tables_below, service.invariants) if tables & written
+    )
     return sorted(written.union(*read, *checked))
 
 

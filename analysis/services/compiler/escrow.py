@@ -35,9 +35,9 @@ def add_spending(
 
     `early` says whether the calls are answered early, or run in the log.
     """
-    for one in writes:
-        if one.table in counters:
-            amount, left, body = one.lowered()
-            key = ir.TupleExpr((ir.Const(one.table), *one.key))
+    for table_writes in writes:
+        if table_writes.table in counters:
+            amount, left, body = table_writes.lowered()
+            key = ir.TupleExpr((ir.Const(table_writes.table), *table_writes.key))
             name, value = ("wanted_amount", amount) if early else ("lowered_value", left)
             out.rule(atom(serving(name), CALL, key, value), *body)

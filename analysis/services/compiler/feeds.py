@@ -45,7 +45,7 @@ def add_feed(out: Builder, service: Written) -> None:
         out.state("feed_shape", (digest, service.service.feed_hours * 3600))
     order = _parents_first(service)
     cycles = references_in_cycles(service)
-    ranked = {one.collection for pair in cycles for one in pair}
+    ranked = {body_atom.collection for pair in cycles for body_atom in pair}
     for table in tables:
         _add_table(out, service, table)
         # New rows are reported parents first.  Then deleted rows are reported children first.
@@ -61,7 +61,7 @@ def _references(service: Written) -> Iterator[tuple[ir.Atom, ir.Atom]]:
     """Yield the child and the parent of each reference between tables of the feed."""
     for name in service.invariants:
         for rule in service.views.get(name, ()):
-            match sorted(atoms_of(rule), key=lambda one: one.negated):
+            match sorted(atoms_of(rule), key=lambda body_atom: body_atom.negated):
                 case [ir.Atom(negated=False) as child, ir.Atom(negated=True) as parent]:
                     if {child.collection, parent.collection} <= {*service.service.feed}:
                         yield child, parent
@@ -89,7 +89,9 @@ def references_in_cycles(service: Written) -> list[tuple[ir.Atom, ir.Atom]]:
         (child, parent)
         for child, parent in _references(service)
         if numbers[child.collection] == numbers[parent.collection]
-        if all(isinstance(one, (ir.Var, ir.Wild, ir.Const)) for one in (*child.args, *parent.args))
+        if all(
+            isinstance(expr, (ir.Var, ir.Wild, ir.Const)) for expr in (*child.args, *parent.args)
+        )
     ]
 
 
@@ -148,9 +150,9 @@ def _shape(columns: Sequence[ir.Column]) -> list[object]:
     An upgrade that changes this description also changes the rows.  The result also lists the
     renames by which two columns swap their names.
     """
-    names = {one.name for one in columns}
-    swaps = [(one.name, one.was) for one in columns if one.was in names]
-    return [*((one.name, one.key, type_text(one.type)) for one in columns), *swaps]
+    names = {column.name for column in columns}
+    swaps = [(column.name, column.was) for column in columns if column.was in names]
+    return [*((column.name, column.key, type_text(column.type)) for column in columns), *swaps]
 
 
 def _add_table(out: Builder, service: Written, table: str) -> None:
@@ -183,7 +185,9 @@ def _add_changes(
     before = _state(stored, "before")
     after = _state(stored, "after")
     whole = ir.TupleExpr(row)
-    any_before, any_after = (_state(_only_key(service, stored), one) for one in ("before", "after"))
+    any_before, any_after = (
+        _state(_only_key(service, stored), moment) for moment in ("before", "after")
+    )
 
     def report(stage: int, old: ir.Expr, new: ir.Expr, *body: ir.Literal) -> None:
         first = ir.Const(stage)

@@ -70,13 +70,14 @@ def protocol_of(service: Written, **more: object) -> type:
     views = Views(service)
     features = {
         "Trials": any(
-            one.kind != "query" and may_take_long(service, views, one.name) for one in operations
+            operation.kind != "query" and may_take_long(service, views, operation.name)
+            for operation in operations
         ),
         "Feeds": service.service.feed,
         "Secrets": any(map(service.makes_a_secret, service.operations)),
-        "Timers": any(one.kind == "timer" for one in operations),
-        "Tasks": any(one.kind == "task" for one in operations),
-        "Attempts": any(one.attempts for one in operations),
+        "Timers": any(operation.kind == "timer" for operation in operations),
+        "Tasks": any(operation.kind == "task" for operation in operations),
+        "Attempts": any(operation.attempts for operation in operations),
         **more,
     }
     return replica_with(name for name, is_used in features.items() if is_used)
@@ -87,21 +88,23 @@ def start(service: Written, cls: type, free: AbstractSet[str], role: str) -> ir.
     source = service.program
     protocol = compiled(cls).program
     operations = service.operations.values()
-    called = [one._decl for one in PAGING] * any(map(has_pages, operations))
-    called += [one._decl for one in SORTING] * any(one.then for one in operations)
+    called = [function._decl for function in PAGING] * any(map(has_pages, operations))
+    called += [function._decl for function in SORTING] * any(
+        operation.then for operation in operations
+    )
     called += [has_an_untyped_set._decl] * may_store_untyped_sets(source)
     called += [secret_of_call._decl] * any(map(service.makes_a_secret, service.operations))
     called += [feed_ranks._decl] * bool(references_in_cycles(service))
-    for one in source.functions:
-        if any(one.name == other.name for other in (*protocol.functions, *called)):
-            what = f"the protocol of services has a function `{one.name}`, too"
-            raise ProgramError(one.span, what, "rename your function", code="FUN12")
+    for function in source.functions:
+        if any(function.name == other.name for other in (*protocol.functions, *called)):
+            what = f"the protocol of services has a function `{function.name}`, too"
+            raise ProgramError(function.span, what, "rename your function", code="FUN12")
     roles = () if role == "replica" else (("replica", role),)
     inner = embedded(protocol, ir.Module(SERVING, source_of(cls), roles))
     stored = (
-        replace(one, durable=one.kind == "table")
-        for one in source.collections
-        if one.kind in ("table", "const")
+        replace(collection, durable=collection.kind == "table")
+        for collection in source.collections
+        if collection.kind in ("table", "const")
     )
     return replace(
         inner,
@@ -118,7 +121,7 @@ def start(service: Written, cls: type, free: AbstractSet[str], role: str) -> ir.
 
 def externals_of(source: Compiled, protocol: type) -> Externals:
     """Return the Python functions and lattices that the replicas of a service use."""
-    called = {one._decl.name: one.__wrapped__ for one in FUNCTIONS}
+    called = {function._decl.name: function.__wrapped__ for function in FUNCTIONS}
     functions = {**called, **compiled(protocol).externals.functions, **source.externals.functions}
     return Externals(functions, source.externals.lattices)
 
@@ -146,7 +149,7 @@ def add_inputs(out: Builder, service: Written, routed: str = "") -> None:
         out.scratch(serving(f"returns.{name}"), (ir.Column("row", _row_type(answer)),))
         if has_pages(operation):
             size = ir.Column("size__", ir.Plain("int", choices=(operation.first,)))
-            place = [one.name for one in answer.columns].index(operation.by)
+            place = [column.name for column in answer.columns].index(operation.by)
             whole = ir.TupleExpr((ir.TupleExpr((LAST,)), ir.Const(None)))
             page = (unpacked(LAST, answer.columns)[place], whole if operation.then else LAST)
             more = (size, ir.Column(LAST.name, _row_type(answer)))
@@ -187,7 +190,7 @@ def _add_input(
             "idempotency_key", column_type(CallerAttempt if has_caller else Attempt)
         )
     items = getattr(options.type, "items", ())
-    fields: list[ir.Expr] = [ir.Field(_OPTIONS, place, one) for place, one in enumerate(items)]
+    fields: list[ir.Expr] = [ir.Field(_OPTIONS, place, item) for place, item in enumerate(items)]
     fields = fields or [_OPTIONS]
     arguments = ir.TupleExpr((*row, *fields[-1:] * has_caller, *page))
     if operation.kind == "query":
@@ -199,11 +202,13 @@ def _add_input(
     inputs = (ir.Column("request", STR), ir.Column("session", column_type(Token)), options)
     columns = (*inputs, *parameters, *more)
     # Without a key, all rows with a lattice column would merge, or conflict.
-    merges = [isinstance(one.type, ir.Lattice) for one in columns]
+    merges = [isinstance(column.type, ir.Lattice) for column in columns]
     keys = merges.index(True) if any(merges) else 0
-    keyed = (*(replace(one, key=True) for one in columns[:keys]), *columns[keys:])
+    keyed = (*(replace(column, key=True) for column in columns[:keys]), *columns[keys:])
     out.declare(replace(declared, columns=keyed))
-    ends = (ir.Var(one.name) if one.name in (START.name, LAST.name) else WILD for one in more)
+    ends = (
+        ir.Var(column.name) if column.name in (START.name, LAST.name) else WILD for column in more
+    )
     given = atom(declared.name, _REQUEST, _TOKEN, _OPTIONS, *row, *ends)
     out.rule(atom(routed, _REQUEST, call) if routed else head, given)
 
@@ -211,7 +216,9 @@ def _add_input(
 def _row_type(collection: ir.Collection) -> ir.TupleOf:
     """Return the rows of a collection as a record, which tells clients the names and types."""
     columns = collection.columns
-    return ir.TupleOf(tuple(c.type for c in columns), "Row", tuple(c.name for c in columns))
+    return ir.TupleOf(
+        tuple(column.type for column in columns), "Row", tuple(column.name for column in columns)
+    )
 
 
 def add_facts(
@@ -221,7 +228,9 @@ def add_facts(
 
     They include the operations, their classes, and how long the ids of calls are remembered.
     """
-    kinds = {name: one.kind for name, one in service.operations.items()} | dict(kinds or {})
+    kinds = {name: operation.kind for name, operation in service.operations.items()} | dict(
+        kinds or {}
+    )
     text = to_json(_meaning(service.program), spans=False) + repr(sorted(free))
     out.state("version", (blake2b(text.encode(), digest_size=4).hexdigest(),))
     out.state(
@@ -230,10 +239,13 @@ def add_facts(
         (DECIDED, "query", False),
         *((name, kind, name in free) for name, kind in kinds.items()),
     )
-    for name, one in service.operations.items():
-        if one.attempts:
-            out.state("attempt_limit", (name, one.attempts, part(name, FAILED)))
-    out.state("finished_migration", *((m.name, mark_of(m)) for m in service.service.migrations))
+    for name, operation in service.operations.items():
+        if operation.attempts:
+            out.state("attempt_limit", (name, operation.attempts, part(name, FAILED)))
+    out.state(
+        "finished_migration",
+        *((migration.name, mark_of(migration)) for migration in service.service.migrations),
+    )
     out.state("finished_migration", *((name, RETIRED) for name in service.service.retired))
     out.state("declared_migration", *((name,) for name in sorted(declared_names(service.program))))
     out.state("rules_mark", (rules_mark(service.program),))

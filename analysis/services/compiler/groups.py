@@ -68,7 +68,7 @@ def compile_groups(source: Compiled, role: str = "") -> dict[str, Compiled]:
     _Compiler(out, service, keys).run()
     _add_groups(out, roles)
     frame.add_inputs(out, service, serving("client_request"))
-    several = (name for name, one in keys.reach.items() if one.several)
+    several = (name for name, reach in keys.reach.items() if reach.several)
     kinds = {name: READING for name in several if service.operations[name].kind == "query"}
     frame.add_facts(out, service, frozenset(), kinds)
     frame.add_snapshots(out, service, protocol)
@@ -111,9 +111,10 @@ def _of_group(program: ir.Program, partition: ir.Partition, keys: Partitioning) 
     return replace(
         program,
         collections=tuple(
-            replace(one, role=role) if one.role == "replica" else one for one in program.collections
+            replace(collection, role=role) if collection.role == "replica" else collection
+            for collection in program.collections
         ),
-        facts=tuple(one for one in (*map(own, program.facts), number) if one.rows),
+        facts=tuple(facts for facts in (*map(own, program.facts), number) if facts.rows),
         service=replace(program.service, partition=partition),
     )
 
@@ -185,7 +186,7 @@ class _Compiler:
         if where == "claimed" and reach.several and reach.anchor is not None:
             self.out.rule(atom(serving("claimed.anchor"), _TAG, reach.anchor.value), call)
         if where == "route":
-            self.out.state("routes", *((name, k.route) for k in reach.keys))
+            self.out.state("routes", *((name, origin.route) for origin in reach.keys))
 
     def commit(self, name: str, reach: Reach) -> None:
         """Add the rules that gather the rows of a commit, and those that run it."""
@@ -194,7 +195,7 @@ class _Compiler:
         out.state("spread_operation", (name,))
         anchor = reach.anchor if reach.several else None
         copies = {}
-        for table in dict.fromkeys(one.table for one in reach.rows if one.key != anchor):
+        for table in dict.fromkeys(rows.table for rows in reach.rows if rows.key != anchor):
             columns = unkeyed(service.collections[table].columns)
             copies[table] = out.scratch(serving(f"commit.{name}.copy.{table}"), columns).name
             out.rule(
@@ -220,10 +221,14 @@ class _Compiler:
         row = fresh("v", len(rows.columns))
         sent = marked(row, self.service.collections[rows.table].columns) if self.marks else row
         head = atom(serving("cargo"), CALL, ir.TupleExpr((ir.Const(rows.table), *sent)))
-        known = {place: some for place, some in enumerate(rows.columns) if some is not None}
+        known = {
+            place: origins for place, origins in enumerate(rows.columns) if origins is not None
+        }
         for origins in product(*known.values()):
             tests = (
-                one for place, o in zip(known, origins, strict=True) for one in _is(row[place], o)
+                literal
+                for place, origin in zip(known, origins, strict=True)
+                for literal in _is(row[place], origin)
             )
             self.out.rule(head, call, *tests, atom(rows.table, *row))
 
@@ -253,5 +258,5 @@ def _is(column: ir.Var, origin: Origin) -> Iterator[ir.Literal]:
             return ir.Var(f"{column.name}_{value.name}")
         return None
 
-    yield from (transform.literal(one, renamed) for one in origin.ranging)
+    yield from (transform.literal(range_, renamed) for range_ in origin.ranging)
     yield test("==", column, transform.expr(origin.value, renamed))

@@ -28,7 +28,7 @@ def _place_of(
 
     It reads a table, or else one of the `kept` views.
     """
-    atoms = [(place, one) for place, one in enumerate(rule.body) if is_positive(one)]
+    atoms = [(place, literal) for place, literal in enumerate(rule.body) if is_positive(literal)]
     for place, literal in sorted(atoms, key=lambda pair: pair[1].collection in kept):
         if literal.collection in (*service.tables, *kept) and by in literal.args:
             type_ = service.collections[literal.collection].columns[literal.args.index(by)].type
@@ -73,11 +73,11 @@ def bounds_on(rule: ir.Rule, value: ir.HeadArg) -> frozenset[str]:
 def _single(service: Written, rule: ir.Rule, given: Set[str]) -> set[str]:
     """Return the variables whose values follow, through keys, from the variables `given`."""
     declared = (
-        one
-        for one in filter(ranges, rule.body)
-        if not isinstance(one, ir.Atom) or one.collection in service.collections
+        literal
+        for literal in filter(ranges, rule.body)
+        if not isinstance(literal, ir.Atom) or literal.collection in service.collections
     )
-    body = [*declared, *(one for one in rule.body if isinstance(one, ir.Condition))]
+    body = [*declared, *(literal for literal in rule.body if isinstance(literal, ir.Condition))]
     known, _ = followed(service, replace(rule, body=tuple(body)), {*given}, [*filter(ranges, body)])
     return known
 
@@ -89,12 +89,13 @@ def _tied(service: Written, rule: ir.Rule, literal: ir.Atom, given: Set[str]) ->
     """
     known = _single(service, rule, given)
     links = [
-        variables_of(one) - known
-        for one in rule.body
-        if ranges(one) or (isinstance(one, ir.Condition) and any(assignments(one.test)))
+        variables_of(body_literal) - known
+        for body_literal in rule.body
+        if ranges(body_literal)
+        or (isinstance(body_literal, ir.Condition) and any(assignments(body_literal.test)))
     ]
     tied = variables_of(literal) - known
-    while (more := tied.union(*(one for one in links if one & tied))) != tied:
+    while (more := tied.union(*(link for link in links if link & tied))) != tied:
         tied = more
     return tied
 
@@ -110,7 +111,7 @@ def for_first(
     after = call_variables(rule, filter(None, [start]))
     advice = ir.InOrder(0, after, operation.descending)
     stop_after = ir.StopAfter(rule.head, rows_needed(operation), start)
-    kept = [one.collection for one in atoms_of(rule) if views.can_be_ranked(one.collection)]
+    kept = [atom.collection for atom in atoms_of(rule) if views.can_be_ranked(atom.collection)]
     return _advised(service, rule, by, advice, stop_after, kept=kept) or rule
 
 
@@ -126,7 +127,7 @@ def call_variables(rule: ir.Rule, names: Iterable[str]) -> tuple[str, ...]:
 
 def is_advised(rule: ir.Rule) -> bool:
     """Return whether a rule reads a table in order."""
-    return any(one.order for one in atoms_of(rule))
+    return any(atom.order for atom in atoms_of(rule))
 
 
 def for_call(service: Written, views: Views, rule: ir.Rule, given: Set[str]) -> ir.Rule:
@@ -145,12 +146,17 @@ def _for_extreme(service: Written, views: Views, rule: ir.Rule, given: Set[str])
     An index reads all rows that tie, and totals do not.  So `argmin` and `argmax` use the index
     only within a range, which no total covers.
     """
-    group = frozenset[str]().union(*(variables_of(rule.args[n]) for n in group_of(rule.args)))
+    group = frozenset[str]().union(
+        *(variables_of(rule.args[position]) for position in group_of(rule.args))
+    )
     aggregates = [arg for arg in rule.args if isinstance(arg, ir.Aggregate)]
-    ends = {(one.name.removeprefix("arg"), one.by or one.value) for one in aggregates}
+    ends = {
+        (aggregate.name.removeprefix("arg"), aggregate.by or aggregate.value)
+        for aggregate in aggregates
+    }
     match [*ends]:
         case [("min" | "max" as end, ir.Var() as value)] if group <= given:
-            pays = [one.name for one in aggregates] == [end] or bounds_on(rule, value)
+            pays = [aggregate.name for aggregate in aggregates] == [end] or bounds_on(rule, value)
             if pays and not views.can_fail(rule) and not service.merges(rule.head):
                 advice = ir.InOrder(0, call_variables(rule, group), end == "max")
                 return _advised(service, rule, value, advice, ir.StopAfter(rule.head, 1), given)
@@ -172,7 +178,9 @@ def _for_range(service: Written, views: Views, rule: ir.Rule, given: Set[str]) -
         if place is not None and place not in ordered_places(opened.body):
             advice = ir.InOrder(0, call_variables(rule, ()))
             rule = _advised(service, opened, value, advice, given=given) or rule
-            awaited.update(name for one in atoms_of(rule) if one.order for name in one.order.after)
+            awaited.update(
+                name for atom in atoms_of(rule) if atom.order for name in atom.order.after
+            )
     return rule
 
 
@@ -183,7 +191,7 @@ def _bounded(rule: ir.Rule) -> list[ir.Var]:
     A table that has only this column comes last, because it probably holds the bound of another
     table.
     """
-    alone = {one.args[0] for one in atoms_of(rule) if len(one.args) == 1}
+    alone = {atom.args[0] for atom in atoms_of(rule) if len(atom.args) == 1}
     found = [
         ((value in alone, is_upper), value)
         for low, high, _ in comparisons(rule)
@@ -228,8 +236,15 @@ def _deadlines(low: ir.Expr, high: ir.Expr) -> Iterator[tuple[ir.Var, list[ir.Co
 
 def unfolded(service: Written, views: Views, rule: ir.Rule, value: ir.Var) -> ir.Rule:
     """Inline the view that binds `value` into `rule`, if `inlined` allows that."""
-    places = (n for n, one in enumerate(rule.body) if is_positive(one) and value in one.args)
-    return next(filter(None, (inlined(service, views, rule, n, value.name) for n in places)), rule)
+    places = (
+        index
+        for index, literal in enumerate(rule.body)
+        if is_positive(literal) and value in literal.args
+    )
+    return next(
+        filter(None, (inlined(service, views, rule, position, value.name) for position in places)),
+        rule,
+    )
 
 
 def inlined(
@@ -255,7 +270,7 @@ def inlined(
             return names.get(expr, ir.Var(f"{expr.name}__{suffix}"))
         return None
 
-    body = (transform.literal(one, renamed) for one in view.body)
+    body = (transform.literal(view_literal, renamed) for view_literal in view.body)
     return replace(rule, body=(*rule.body[:place], *body, *rule.body[place + 1 :]))
 
 
@@ -273,5 +288,5 @@ def _is_plain(service: Written, views: Views, literal: ir.Atom) -> bool:
         and len({*rule.args}) == len(views.selectable(name)) == len(rule.args)
         and views.is_safe(name)
         and not service.merges(name)
-        and all(one.collection != name for one in service.program.facts)
+        and all(facts.collection != name for facts in service.program.facts)
     )

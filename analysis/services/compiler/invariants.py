@@ -32,10 +32,10 @@ def new_violations(
     parts = [views]
     if before.service.service.partition is not None and not views.cycle(invariant):
         parts = [views.with_only(rule) for rule in views.rules(invariant)]
-    for some in parts:
-        read = (one.collection for rule in some.rules(invariant) for one in atoms_of(rule))
+    for side_views in parts:
+        read = (atom.collection for rule in side_views.rules(invariant) for atom in atoms_of(rule))
         if any(map(after.is_changed, read)):
-            readers = replace(before, views=some), replace(after, views=some)
+            readers = replace(before, views=side_views), replace(after, views=side_views)
             if (body := _Violations(*readers, *guard).of(invariant)) is not None:
                 yield body
 
@@ -170,8 +170,12 @@ class _Violations:
         if not places:
             for table in sorted(self._service.tables_below(view) & self._after.changes.keys()):
                 changes = self._after.changes[table]
-                for some in filter(None, (changes.masked, changes.rows)):
-                    yield [], [some(CALL, *(WILD for _ in some.order[1:])), *self._guard], None
+                for scratch in filter(None, (changes.masked, changes.rows)):
+                    yield (
+                        [],
+                        [scratch(CALL, *(WILD for _ in scratch.order[1:])), *self._guard],
+                        None,
+                    )
             return
         for rule in map(self._after.over_tables, self._views.rules(view)):
             values = [rule.args[place] for place in places]

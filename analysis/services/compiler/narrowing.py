@@ -32,17 +32,19 @@ def narrowing_tests(
     """
     own = ranged(literal) - known
     tests = [
-        one
-        for one in others
-        if isinstance(one, ir.Condition) and variables_of(one) & own
-        if variables_of(one) <= own | known
+        other
+        for other in others
+        if isinstance(other, ir.Condition) and variables_of(other) & own
+        if variables_of(other) <= own | known
     ]
     named = [arg for arg in literal.args if isinstance(arg, ir.Var) and arg.name in own]
     is_plain = len(named) == len(own) and all(isinstance(arg, LEAVES) for arg in literal.args)
-    if not (is_plain and all(one in before or one in tests for one in others)):
-        tests = [one for one in tests if _never_fails(one.test)]
-    joins = (one.test for one in tests if variables_of(one) & known)
-    return tests if any(isinstance(one, ir.Binary) and one.op in _INDEXED for one in joins) else []
+    if not (is_plain and all(other in before or other in tests for other in others)):
+        tests = [condition for condition in tests if _never_fails(condition.test)]
+    joins = (condition.test for condition in tests if variables_of(condition) & known)
+    return (
+        tests if any(isinstance(expr, ir.Binary) and expr.op in _INDEXED for expr in joins) else []
+    )
 
 
 def _never_fails(test: ir.Expr) -> bool:

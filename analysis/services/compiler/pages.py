@@ -51,7 +51,11 @@ def has_pages(operation: ir.Operation) -> bool:
 def with_indexes(service: Written) -> Written:
     """Return a service whose rules use ordered indexes, and whose queries have pages."""
     views = Views(service)
-    rules = [unwrapped(service, views, rule) for some in service.views.values() for rule in some]
+    rules = [
+        unwrapped(service, views, rule)
+        for view_rules in service.views.values()
+        for rule in view_rules
+    ]
     collections = dict(service.collections)
     operations = []
     for operation in service.operations.values():
@@ -61,7 +65,7 @@ def with_indexes(service: Written) -> Written:
                 collections[rule.head] = declaration(service, rule)
                 rules.append(rule)
             elif rule.head not in collections:
-                more = (ir.Column(f"by{n}", ANY) for n in range(1, len(rule.args)))
+                more = (ir.Column(f"by{number}", ANY) for number in range(1, len(rule.args)))
                 collections[rule.head] = ir.Collection(rule.head, "scratch", (PAGE[0], *more))
         own = [rule for rule in own if not rule.head.startswith(VALUES)]
         if has_pages(operation):
@@ -77,12 +81,17 @@ def indexed_rules(service: Written, views: Views, operation: ir.Operation) -> li
     """Return the rules of an operation, and those of the windows and views that they need."""
     rules = {rule.name: rule for rule in service.rules_of(operation.name)}
     if not operation.first:
-        rules = {name: unwrapped(service, views, r, operation.name) for name, r in rules.items()}
+        rules = {
+            name: unwrapped(service, views, rule, operation.name) for name, rule in rules.items()
+        }
     answers = [rule for rule in rules.values() if rule.head == part(operation.name, ANSWER)]
     if operation.first:
         for rule in answers:
             if rules[rule.name] is rule:
-                rules |= {one.name: one for one in _limited(service, views, operation, rule)}
+                rules |= {
+                    limited_rule.name: limited_rule
+                    for limited_rule in _limited(service, views, operation, rule)
+                }
     return [
         for_call(service, views, rule, given_by(operation.name, rule)) for rule in rules.values()
     ]
@@ -90,8 +99,8 @@ def indexed_rules(service: Written, views: Views, operation: ir.Operation) -> li
 
 def given_by(operation: str, rule: ir.Rule) -> frozenset[str]:
     """Return the variables of a rule that hold arguments of the call."""
-    calls = (one for one in filter(is_positive, rule.body) if one.collection == operation)
-    return frozenset(arg.name for one in calls for arg in one.args if isinstance(arg, ir.Var))
+    calls = (call for call in filter(is_positive, rule.body) if call.collection == operation)
+    return frozenset(arg.name for call in calls for arg in call.args if isinstance(arg, ir.Var))
 
 
 # --- the first rows
@@ -110,7 +119,7 @@ def _limited(
         # reaches.  But a call in the log must fail at all replicas or at none.
         return
     columns = service.collections[rule.head].columns
-    order = sort_places(sort_columns(operation), [one.name for one in columns])
+    order = sort_places(sort_columns(operation), [column.name for column in columns])
     # A page may begin at a value of `Any` whose type differs from that of the index.
     places = takewhile(
         lambda place: (
@@ -125,7 +134,9 @@ def _limited(
     if not aggregates_of(rule) and not service.merges(rule.head):
         yield from _stopping(service, views, operation, rule, keys, order)
         return
-    reads_lattices = any(service.merges(one.collection) for one in filter(is_positive, rule.body))
+    reads_lattices = any(
+        service.merges(body_atom.collection) for body_atom in filter(is_positive, rule.body)
+    )
     if aggregates_of(rule) - {"count", "sum", "collect"} or reads_lattices:
         return  # a group with matches may then have no row
     family, groups = _with_zeros(service, operation, rule, by)
@@ -136,7 +147,7 @@ def _limited(
     window, *values = _stopping(service, views, operation, window, keys, order)
     if is_advised(window):
         yield from (window, *values)
-        yield from (replace(one, body=(atom(name, *keys), *one.body)) for one in family)
+        yield from (replace(other, body=(atom(name, *keys), *other.body)) for other in family)
 
 
 def _stopping(
@@ -177,10 +188,13 @@ def _with_zeros(
         *groups, last = zeros.body
         if zeros.head == rule.head and isinstance(last, ir.Atom) and last.negated:
             name = last.collection
-            matched = [one for one in own if one.head == name]
+            matched = [own_rule for own_rule in own if own_rule.head == name]
             if (
-                [(one.args, one.body) for one in matched] == [(last.args, rule.body)]
-                and sum(one.collection == name for other in own for one in atoms_of(other)) == 1
+                [(other.args, other.body) for other in matched] == [(last.args, rule.body)]
+                and sum(
+                    body_atom.collection == name for other in own for body_atom in atoms_of(other)
+                )
+                == 1
                 and {*groups} <= {*rule.body}
                 and by in last.args
                 and zeros.args[rule.args.index(by)] == by
@@ -210,20 +224,20 @@ def _with_pages(
             LAST if LAST.name in variables_of(rule) else WILD,
         )
         body = (
-            replace(one, args=(*one.args, *more))
-            if isinstance(one, ir.Atom) and one.collection == query.name
-            else one
-            for one in rule.body
+            replace(literal, args=(*literal.args, *more))
+            if isinstance(literal, ir.Atom) and literal.collection == query.name
+            else literal
+            for literal in rule.body
         )
         head = found.name if rule.head == answer.name else rule.head
         return replace(with_head(rule, head), body=tuple(body))
 
     row = fresh("v", len(answer.columns))
-    place = [c.name for c in answer.columns].index(query.by)
+    place = [column.name for column in answer.columns].index(query.by)
     given = (ir.TupleExpr(row), LAST, ir.Const(place), ir.Const(query.descending))
     follows = ir.Call(page_row_is_beyond._decl.name, given)
     if query.then:
-        order = sort_places(sort_columns(query), [one.name for one in answer.columns])
+        order = sort_places(sort_columns(query), [column.name for column in answer.columns])
         follows = ir.Call(page_row_is_after._decl.name, (*given[:2], ir.Const(order)))
     is_wanted = ir.Binary("or", ir.Binary("==", LAST, ir.Const(None)), follows)
     body = (

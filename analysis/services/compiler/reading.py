@@ -95,7 +95,7 @@ def _with_named_groups(rule: ir.Rule, places: Sequence[int]) -> ir.Rule:
 
 def _only_tests(rule: ir.Rule, literal: ir.Atom, places: Sequence[int], known: set[str]) -> bool:
     """Return whether a rule only asks if an atom has a row with the values in some `places`."""
-    uses = Counter(one for one in walk(rule) if isinstance(one, ir.Var))
+    uses = Counter(expr for expr in walk(rule) if isinstance(expr, ir.Var))
     return (literal.negated or not aggregates_of(rule)) and all(
         arg == WILD or (isinstance(arg, ir.Var) and uses[arg] == 1 and arg.name not in known)
         for place, arg in enumerate(literal.args)
@@ -142,8 +142,8 @@ class Reader:
         recursive: list[ir.Literal] = []
         waiting: list[ir.Atom] = []
         written_before: dict[ir.Atom, list[ir.Literal]] = {}
-        for one_1_ in rule.body:
-            literal = transform.literal(one_1_, _timed)
+        for original in rule.body:
+            literal = transform.literal(original, _timed)
             if not isinstance(literal, ir.Atom):
                 done.append(literal)
             elif (replaced := own(literal)) is not None:
@@ -159,13 +159,25 @@ class Reader:
                 done.append(replace(literal, collection=self.state.name(literal.collection)))
         while waiting:
             before, known = self._binding(done)
-            places = {one: self._given(one, before, known) for one in waiting}
-            best = max(waiting, key=lambda one: (not one.negated, len(places[one])))
+            places = {
+                waiting_atom: self._given(waiting_atom, before, known) for waiting_atom in waiting
+            }
+            best = max(
+                waiting,
+                key=lambda waiting_atom: (not waiting_atom.negated, len(places[waiting_atom])),
+            )
             # A computation can fail, so the literals written to its left must filter its arguments
             # first.
             if any(map(computes, (best, *before))):
                 earlier = waiting[: waiting.index(best)]
-                best = next((one for one in earlier if variables_of(one) <= known), best)
+                best = next(
+                    (
+                        earlier_atom
+                        for earlier_atom in earlier
+                        if variables_of(earlier_atom) <= known
+                    ),
+                    best,
+                )
                 before, _ = self._binding(done, guards=written_before[best])
             waiting.remove(best)
             bound = set[str]().union(*map(variables_of, start))
@@ -191,7 +203,7 @@ class Reader:
         found = []
         rest = list(body)
         while True:
-            for place, literal in enumerate(_with_known(one, known) for one in rest):
+            for place, literal in enumerate(_with_known(literal, known) for literal in rest):
                 ways = [way for way in bindings(literal) if way.needs <= known]
                 binds = bool(ways and ways[0].binds - known)
                 if ways and (literal in guards or self._narrows(literal, known, binds)):
@@ -221,7 +233,11 @@ class Reader:
         if self.views.is_view(name):
             places = self.views.selectable(name)
         else:
-            places = [n for n, one in enumerate(columns) if not isinstance(one.type, ir.Lattice)]
+            places = [
+                position
+                for position, column in enumerate(columns)
+                if not isinstance(column.type, ir.Lattice)
+            ]
         return [
             place
             for place in places
@@ -267,7 +283,9 @@ class Reader:
         columns = self.service.collections[literal.collection].columns
         shown = unkeyed(columns[place] for place in places)
         wanted = self.out.per_call(f"{self.path}.{literal.collection}.wanted", shown)
-        self.out.rule(wanted(CALL, *(literal.args[n] for n in places)), *before, source=rule)
+        self.out.rule(
+            wanted(CALL, *(literal.args[position] for position in places)), *before, source=rule
+        )
         return wanted
 
     def _ranked_sums(
@@ -286,7 +304,7 @@ class Reader:
         if (place := views.fragile_sum(name)) is None:
             return None
         every, known = self.state.sums(name, place)
-        args = [arg if n in places else WILD for n, arg in enumerate(literal.args)]
+        args = [arg if position in places else WILD for position, arg in enumerate(literal.args)]
         args[place] = ir.Const(None)
         failing = replace(self, path=part(self.path, FAILING))
         wanted = failing._wanted(literal, places, [*before, atom(every, *args)], rule)
@@ -313,7 +331,9 @@ class Reader:
             return None
         known = self._binding(before, guards=before)[1]
         given = [
-            n for n, arg in enumerate(literal.args) if arg != WILD and variables_of(arg) <= known
+            position
+            for position, arg in enumerate(literal.args)
+            if arg != WILD and variables_of(arg) <= known
         ]
         tests = narrowing_tests(literal, others, before, known)
         if not tests or given != places:
@@ -322,19 +342,24 @@ class Reader:
         unnamed = zip(fresh("column__", len(columns)), literal.args, strict=True)
         row = [
             arg
-            if isinstance(arg, ir.Var) and n not in places and arg not in literal.args[:n]
-            else one
-            for n, (one, arg) in enumerate(unnamed)
+            if isinstance(arg, ir.Var)
+            and position not in places
+            and arg not in literal.args[:position]
+            else variable
+            for position, (variable, arg) in enumerate(unnamed)
         ]
         tested = frozenset[str]().union(*map(variables_of, tests))
         whole = self.out.types([*others, literal], service.collections)
         types = self.out.types(before, service.collections)
-        passed = [ir.Column(one, types[one]) for one in sorted(tested & known)]
+        passed = [ir.Column(variable, types[variable]) for variable in sorted(tested & known)]
         types |= {arg.name: column.type for arg, column in zip(row, columns, strict=True)}
         # Another literal may narrow the type of a variable, and a test may need that type.
-        if any(types[one] != whole[one] or isinstance(types[one], ir.Lattice) for one in tested):
+        if any(
+            types[variable] != whole[variable] or isinstance(types[variable], ir.Lattice)
+            for variable in tested
+        ):
             return None
-        values = [ir.Var(one.name) for one in passed]
+        values = [ir.Var(column.name) for column in passed]
         shown = (*(columns[place] for place in places), *passed)
         wanted = self.out.per_call(f"{self.path}.{name}.wanted", shown)
         head = wanted(CALL, *(literal.args[place] for place in places), *values)
@@ -372,10 +397,13 @@ class Reader:
         for number in count():
             places = (
                 place
-                for place, one in enumerate(rule.body)
-                if is_positive(one) and (self.is_changed(one.collection) or not self.keeps)
+                for place, literal in enumerate(rule.body)
+                if is_positive(literal) and (self.is_changed(literal.collection) or not self.keeps)
             )
-            opened = (inlined(self.service, self.views, rule, n, str(number)) for n in places)
+            opened = (
+                inlined(self.service, self.views, rule, position, str(number))
+                for position in places
+            )
             if (found := next(filter(None, opened), None)) is None:
                 break
             rule = found
@@ -388,20 +416,28 @@ class Reader:
         """
         service = self.service
         given = variables_of(demand)
-        if any(one.order and one.collection not in self.changes for one in atoms_of(rule)):
+        if any(
+            body_atom.order and body_atom.collection not in self.changes
+            for body_atom in atoms_of(rule)
+        ):
             return None  # an ordered index serves this rule
-        body = (replace(one, order=None) if isinstance(one, ir.Atom) else one for one in rule.body)
+        body = (
+            replace(literal, order=None) if isinstance(literal, ir.Atom) else literal
+            for literal in rule.body
+        )
         rule, keys = with_named_keys(service, replace(rule, body=tuple(body), stop_after=None))
-        written = [one for one in atoms_of(rule) if one.collection in self.changes]
+        written = [
+            body_atom for body_atom in atoms_of(rule) if body_atom.collection in self.changes
+        ]
         # An atom that has one row for the whole group needs no split.
         single = [
-            one
-            for one in written
-            if all(isinstance(arg, LEAVES) for arg in one.args)
-            and WILD not in (key := key_of(service, one))
-            and variables_of(one if one.negated else ir.TupleExpr(key)) <= given
+            written_atom
+            for written_atom in written
+            if all(isinstance(arg, LEAVES) for arg in written_atom.args)
+            and WILD not in (key := key_of(service, written_atom))
+            and variables_of(written_atom if written_atom.negated else ir.TupleExpr(key)) <= given
         ]
-        changed = [one for one in written if one not in single]
+        changed = [written_atom for written_atom in written if written_atom not in single]
         if not changed or not self._can_split(rule, changed):
             return None
         row = [*map(ir.Var, sorted(keys.union(*map(variables_of, rule.args))))]
@@ -409,7 +445,7 @@ class Reader:
             return None
         head = self.out.per_call(f"{self.path}.{rule.head}.{MATCHES}", columns)(CALL, *row)
         start = self.body(replace(rule, body=tuple(single)), demand)
-        rule = replace(rule, body=tuple(one for one in rule.body if one not in single))
+        rule = replace(rule, body=tuple(literal for literal in rule.body if literal not in single))
 
         def derive(writes: Sequence[ir.Atom], rest: ir.Rule, stored: Sequence[ir.Atom]) -> None:
             def own(literal: ir.Atom) -> list[ir.Literal] | None:
@@ -418,35 +454,46 @@ class Reader:
 
             self.out.rule(head, *self.body(rest, *writes, *start, own=own), source=rule)
 
-        touched = (written_keys(service, self.changes[one.collection], one) for one in changed)
-        derive([absent(one) for some in touched for one in some], rule, changed)
+        touched = (
+            written_keys(service, self.changes[changed_atom.collection], changed_atom)
+            for changed_atom in changed
+        )
+        derive([absent(touched_atom) for atoms in touched for touched_atom in atoms], rule, changed)
         for writes, rest, stored in new_matches(service, self.changes, rule, changed):
             derive(writes, rest, stored)
         return head
 
     def _can_split(self, rule: ir.Rule, changed: Sequence[ir.Atom]) -> bool:
         """Return whether the rules of `totals.py` find the same matches and failures as `rule`."""
-        views = [one.collection for one in atoms_of(rule) if self.views.is_view(one.collection)]
+        views = [
+            body_atom.collection
+            for body_atom in atoms_of(rule)
+            if self.views.is_view(body_atom.collection)
+        ]
         # To read a view or a second changed table, a further rule computes which rows are wanted.
         # It has only some of the literals, so it could fail where the whole rule does not.
         is_risky = bool(views or changed[1:]) and any(map(computes, rule.body))
         return (
             not is_risky
             and not mentions(rule, ir.Each, ir.Now)
-            and all(self.views.is_safe(one) and not self.is_changed(one) for one in views)
-            and all(names_its_key(self.service, rule, one) for one in changed)
+            and all(self.views.is_safe(view) and not self.is_changed(view) for view in views)
+            and all(names_its_key(self.service, rule, changed_atom) for changed_atom in changed)
         )
 
     def _columns_of(
         self, rule: ir.Rule, row: Sequence[ir.Var], demand: ir.Atom
     ) -> list[ir.Column] | None:
         """Return columns that take the values of some variables unchanged, or None."""
-        stored = [one for one in rule.body if not (isinstance(one, ir.Atom) and one.negated)]
+        stored = [
+            literal
+            for literal in rule.body
+            if not (isinstance(literal, ir.Atom) and literal.negated)
+        ]
         types = self.out.types([demand, *rule.body], self.service.collections)
         if types != self.out.types([demand, *stored], self.service.collections):
             return None  # the type of a negated atom's column may exclude values, such as None
-        columns = [ir.Column(one.name, types[one.name]) for one in row]
-        return None if any(isinstance(one.type, ir.Lattice) for one in columns) else columns
+        columns = [ir.Column(variable.name, types[variable.name]) for variable in row]
+        return None if any(isinstance(column.type, ir.Lattice) for column in columns) else columns
 
     def _present(self, table: str, wanted: Scratch, places: list[int], rule: ir.Rule) -> Scratch:
         """Return the wanted values that some row of a table has after the call, and a number."""
@@ -457,7 +504,7 @@ class Reader:
         row = fresh("v", len(columns))
         values = tuple(row[place] for place in places)
         demand = wanted(CALL, *values)
-        some = [one if one in values else WILD for one in row]
+        some = [variable if variable in values else WILD for variable in row]
         if changes.masked is not None:  # only a count tells quickly whether a row is left
             counting = ir.Rule("", table, values, "<=", (atom(table, *some),), span=rule.span)
             matches = self._matches(counting, demand)
@@ -482,7 +529,7 @@ class Reader:
         parts: list[tuple[ir.HeadArg, ir.Expr, ir.Column]] = []
         for arg, value, column in zip(args, row, columns, strict=True):
             if isinstance(arg, ir.TupleExpr) and isinstance(column.type, ir.TupleOf):
-                items = [ir.Column(column.name, one) for one in column.type.items]
+                items = [ir.Column(column.name, item_type) for item_type in column.type.items]
                 parts += zip(arg.items, unpacked(value, items), items, strict=True)
             else:
                 parts.append((arg, value, column))

@@ -35,7 +35,9 @@ def _skipping_ties(service: Written, operation: ir.Operation, rule: ir.Rule) -> 
     An example is `time > after`, if `after` is an argument and several rows may have the same
     `time`.
     """
-    by = rule.args[[one.name for one in service.collections[rule.head].columns].index(operation.by)]
+    by = rule.args[
+        [column.name for column in service.collections[rule.head].columns].index(operation.by)
+    ]
     if one_row_per_key(service, replace(rule, args=(by, *rule.args)), 1):
         return None
     given = {ir.Var(name) for name in given_by(operation.name, rule)}

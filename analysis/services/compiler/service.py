@@ -62,7 +62,9 @@ def compile_service(
     free = free | escrow
     service = Written(source.program)
     early = (
-        name for name, one in service.operations.items() if name in free or one.kind == "query"
+        name
+        for name, operation in service.operations.items()
+        if name in free or operation.kind == "query"
     )
     bounds = [(name, min(read.values())) for name in early if (read := stale_reads(service, name))]
     final = [rule for name in free for rule in _refusals_of_arguments(service, name)]
@@ -94,7 +96,11 @@ def compile_calls(source: Compiled) -> Compiled:
         "call": (call, ir.Column("operation", STR), ir.Column("arguments", ANY)),
         "now": (ir.Column("time", ir.Plain("float")),),
     }
-    stored = [one for one in source.program.collections if one.kind in ("table", "const")]
+    stored = [
+        collection
+        for collection in source.program.collections
+        if collection.kind in ("table", "const")
+    ]
     inputs = [
         ir.Collection(f"{path}.{name}", "input", columns)
         for path in (LOGGED, LOCAL)
@@ -107,10 +113,14 @@ def compile_calls(source: Compiled) -> Compiled:
         source.program,
         collections=(*stored, *inputs, key, due),
         rules=(),
-        functions=(*source.program.functions, as_sent, *(one._decl for one in frame.FUNCTIONS)),
+        functions=(
+            *source.program.functions,
+            as_sent,
+            *(function._decl for function in frame.FUNCTIONS),
+        ),
         service=replace(service.service, source=source.program),
     )
-    ours = {one._decl.name: one.__wrapped__ for one in frame.FUNCTIONS}
+    ours = {function._decl.name: function.__wrapped__ for function in frame.FUNCTIONS}
     ours[AS_SENT] = lambda value: value
     externals = Externals({**ours, **source.externals.functions}, source.externals.lattices)
     out = Builder(start, Values(start.lattices, externals.lattices))
@@ -122,9 +132,15 @@ def compile_calls(source: Compiled) -> Compiled:
         if is_scheduled(operation):
             compiler.scan(name)
     frame.add_budget(out)  # it decides which rankings an ordered call may cut
-    scratches = {name for name, one in out.collections.items() if one.kind == "scratch"}
+    scratches = {
+        name for name, collection in out.collections.items() if collection.kind == "scratch"
+    }
     rules = tuple(rule for rule in out.rules if rule.head in scratches)
-    facts = tuple(one for one in out.program().facts if one.collection in out.collections)
+    facts = tuple(
+        table_facts
+        for table_facts in out.program().facts
+        if table_facts.collection in out.collections
+    )
     return Compiled(replace(out.program(), rules=rules, facts=facts), externals)
 
 
@@ -136,7 +152,7 @@ def _refusals_of_arguments(service: Written, operation: str) -> list[ir.Rule]:
         read = collections_read(own, [refusal])
         rules = (refusal, *(rule for rule in own if rule.head in read), *service.rules_below(read))
         return not any(map(service.tables_below, read)) and not any(
-            mentions(one, ir.Now) for one in rules
+            mentions(rule, ir.Now) for rule in rules
         )
 
     return [rule for rule in own if rule.head == part(operation, REFUSE) and is_fixed(rule)]
@@ -207,9 +223,9 @@ class _Compiler:
 
     def reads_pending(self, query: str) -> bool:
         return any(
-            not self.service.tables_below(one.collection).isdisjoint(self.pending)
+            not self.service.tables_below(body_atom.collection).isdisjoint(self.pending)
             for rule in self.service.rules_of(query)
-            for one in atoms_of(rule)
+            for body_atom in atoms_of(rule)
         )
 
     def scan(self, name: str) -> None:

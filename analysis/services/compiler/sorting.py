@@ -61,7 +61,7 @@ def declaration(service: Written, view: ir.Rule) -> ir.Collection:
     """Return the scratch that a rule of distinct values derives."""
     (source,) = filter(is_positive, view.body)
     columns = unkeyed(service.collections[source.collection].columns)
-    kept = (one for one, arg in zip(columns, source.args, strict=True) if arg != WILD)
+    kept = (column for column, arg in zip(columns, source.args, strict=True) if arg != WILD)
     return ir.Collection(view.head, "scratch", tuple(kept))
 
 
@@ -114,30 +114,36 @@ def _nested(
     columns = service.collections[table.collection].columns
     row = fresh("v", len(table.args))
     places = [
-        n
-        for n, arg in enumerate(table.args)
+        position
+        for position, arg in enumerate(table.args)
         if isinstance(arg, ir.Const) or (isinstance(arg, ir.Var) and arg.name in known)
-        if not isinstance(columns[n].type, ir.Lattice)
+        if not isinstance(columns[position].type, ir.Lattice)
     ]
     steps: list[ir.Literal] = []
     views = list[ir.Rule]()
     stop_after = None
     for level, (value, descending) in enumerate(keys):
-        bound = {name for n in places for name in variables_of(table.args[n])}
+        bound = {name for position in places for name in variables_of(table.args[position])}
         places = sorted([*places, table.args.index(value)])
         step = table
         if level < len(keys) - 1:
             name = f"{VALUES}{rule.name}.{level}"
             source = atom(
-                table.collection, *(v if n in places else WILD for n, v in enumerate(row))
+                table.collection,
+                *(
+                    variable if position in places else WILD
+                    for position, variable in enumerate(row)
+                ),
             )
-            head = tuple(row[n] for n in places)
+            head = tuple(row[position] for position in places)
             views.append(ir.Rule(name, name, head, "<=", (source,), span=rule.span))
-            step = atom(name, *(table.args[n] for n in places))
+            step = atom(name, *(table.args[position] for position in places))
         if _type_of(service, table, value) in SORTABLE:
             begin = f"start{level}__" if start else ""
             if start:
-                steps.append(test("==", ir.Var(begin), start([one for one, _ in keys[:level]])))
+                steps.append(
+                    test("==", ir.Var(begin), start([variable for variable, _ in keys[:level]]))
+                )
             bound |= (bounds_on(rule, value) & known) | {*filter(None, [begin])}
             order = ir.InOrder(step.args.index(value), call_variables(rule, bound), descending)
             if stop_after is None:

@@ -158,7 +158,7 @@ def folded(
         latest = out.scratch(f"{path}.last_{column.name}", (*of_key, number))
         found = out.scratch(f"{path}.new_{column.name}", (*of_key, column))
         any_value, this_value = (
-            each["set"](_NUMBER, *key, ir.Const(place), v) for v in (WILD, _VALUE)
+            each["set"](_NUMBER, *key, ir.Const(place), value) for value in (WILD, _VALUE)
         )
         out.rule(counting(ALL, *key, _NUMBER), any_value, never_reset)
         out.rule(counting(ALL, *key, _NUMBER), any_value, *after_reset)
@@ -280,10 +280,10 @@ class State:
         """Add the rules of a view, with the head `name`."""
         for rule in self._views.rules(view):
             body = (
-                replace(one, collection=self.name(one.collection))
-                if isinstance(one, ir.Atom)
-                else one
-                for one in rule.body
+                replace(literal, collection=self.name(literal.collection))
+                if isinstance(literal, ir.Atom)
+                else literal
+                for literal in rule.body
             )
             self._out.rule(ir.Atom(name, rule.args), *body, source=rule)  # type: ignore[arg-type]
 

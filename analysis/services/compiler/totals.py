@@ -44,7 +44,10 @@ def with_named_keys(service: Written, rule: ir.Rule) -> tuple[ir.Rule, frozenset
     for place, literal in enumerate(body):
         if is_positive(literal):
             unnamed = fresh(f"row__{place}_", service.key_size(literal.collection))
-            key = [n if arg == WILD else arg for n, arg in zip(unnamed, literal.args, strict=False)]
+            key = [
+                variable if arg == WILD else arg
+                for variable, arg in zip(unnamed, literal.args, strict=False)
+            ]
             body[place] = replace(literal, args=(*key, *literal.args[len(key) :]))
             names = names.union(*map(variables_of, key))
     return replace(rule, body=tuple(dict.fromkeys(body))), names
@@ -85,7 +88,7 @@ def new_matches(
     for number, literal in enumerate(changed):
         writes = changes[literal.collection]
         stored = changed[:number]
-        rest = replace(rule, body=tuple(one for one in rule.body if one != literal))
+        rest = replace(rule, body=tuple(other for other in rule.body if other != literal))
         keys = written_keys(service, writes, literal)
         coming = [writes.rows(CALL, *literal.args)] if writes.rows else []
         if literal.negated:

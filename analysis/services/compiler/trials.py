@@ -19,10 +19,12 @@ def may_take_long(service: Written, views: Views, name: str) -> bool:
     rules = service.rules_of(name)
     if operation.kind == "timer" and not service.service.seconds:
         return False  # the service has no time limit
-    read = [one.collection for rule in rules for one in atoms_of(rule)]
+    read = [atom.collection for rule in rules for atom in atoms_of(rule)]
     read += [part(name, DUE)] * (operation.kind == "timer")
     written = {found[0] for found in map(service.write_of, rules) if found}
-    invariants = (one for one in service.invariants if service.tables_below(one) & written)
+    invariants = (
+        invariant for invariant in service.invariants if service.tables_below(invariant) & written
+    )
 
     def is_unbounded(rule: ir.Rule, most: int) -> bool:
         is_recursive = bool(views.cycle(rule.head))

@@ -25,16 +25,16 @@ AS_SENT = "as_log_receives"
 @once_per_program
 def may_store_untyped_sets(program: ir.Program) -> bool:
     """Return whether a service can produce a set, and has a table with a column of type `Any`."""
-    tables = (one for one in program.collections if one.kind == "table")
+    tables = (collection for collection in program.collections if collection.kind == "table")
     return may_have_sets(program) and any(
-        ANY in leaves(column.type) for one in tables for column in one.columns
+        ANY in leaves(column.type) for table in tables for column in table.columns
     )
 
 
 @once_per_program
 def may_have_sets(program: ir.Program) -> bool:
     """Return whether a service can produce a set anywhere."""
-    types = [column.type for one in program.collections for column in one.columns]
+    types = [column.type for collection in program.collections for column in collection.columns]
     return bool(
         any(isinstance(leaf, ir.Lattice) for type_ in types for leaf in leaves(type_))
         or any("collect" in aggregates_of(rule) for rule in program.rules)
@@ -67,7 +67,7 @@ def unmarked(whole: ir.Expr, columns: Sequence[ir.Column], start: int) -> tuple[
         return _typed(ir.Call(_UNMARK, (ir.Field(whole, item.place, ANY),)), item.type)
 
     items = unpacked(whole, columns, start)
-    return tuple(restored(one) if ANY in leaves(one.type) else one for one in items)
+    return tuple(restored(item) if ANY in leaves(item.type) else item for item in items)
 
 
 def _typed(value: ir.Expr, type_: ir.Type) -> ir.Expr:

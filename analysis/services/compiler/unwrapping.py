@@ -32,8 +32,12 @@ _CONVERTING = (ir.Plain("float"), ir.Plain("Decimal"))
 
 def unwrapped(service: Written, views: Views, rule: ir.Rule, operation: str = "") -> ir.Rule:
     """Return a rule that aggregates the body of the scratch which it reads, if that is possible."""
-    calls = [one for one in rule.body if is_positive(one) and one.collection == operation]
-    match [one for one in rule.body if one not in calls]:
+    calls = [
+        body_literal
+        for body_literal in rule.body
+        if is_positive(body_literal) and body_literal.collection == operation
+    ]
+    match [body_literal for body_literal in rule.body if body_literal not in calls]:
         case [ir.Atom(negated=False) as literal] if is_total(views, rule):
             view = _computing_rule(service, views, literal.collection)
         case _:
@@ -51,9 +55,11 @@ def unwrapped(service: Written, views: Views, rule: ir.Rule, operation: str = ""
         return copied.get(expr, ir.Var(f"{expr.name}__row")) if isinstance(expr, ir.Var) else None
 
     given = frozenset[str]().union(*map(variables_of, calls))
-    grouped = given.union(*(variables_of(a) for a in rule.args if not isinstance(a, ir.Aggregate)))
+    grouped = given.union(
+        *(variables_of(arg) for arg in rule.args if not isinstance(arg, ir.Aggregate))
+    )
     shown = frozenset[str]().union(*map(variables_of, rule.args))
-    body = [*calls, *(transform.literal(one, renamed) for one in view.body)]
+    body = [*calls, *(transform.literal(view_literal, renamed) for view_literal in view.body)]
     values = {}
     for place, (old, new) in enumerate(zip(view.args, literal.args, strict=True)):
         assert not isinstance(old, ir.Aggregate)
@@ -79,13 +85,13 @@ def _computing_rule(service: Written, views: Views, name: str) -> ir.Rule | None
         return None
     (rule,) = views.rules(name)
     plain = [arg for arg in rule.args if isinstance(arg, ir.Var)]
-    read = [one.collection for one in atoms_of(rule)]
-    own_lattices = {one.name for one in service.program.lattices}
+    read = [atom.collection for atom in atoms_of(rule)]
+    own_lattices = {lattice.name for lattice in service.program.lattices}
     is_simple = not (
         aggregates_of(rule)
         or mentions(rule, ir.Now, ir.Field)  # an item of an optional tuple may be None
-        or any(views.is_view(one) or service.merges(one) for one in read)
-        or any(one.collection == name for one in service.program.facts)
+        or any(views.is_view(read_name) or service.merges(read_name) for read_name in read)
+        or any(facts.collection == name for facts in service.program.facts)
         or checks_late(rule, service.collections, own_lattices)
     )
     if not is_simple or len({*plain}) < len(plain):

@@ -30,11 +30,11 @@ _EXACT = tuple(map(ir.Plain, ("int", "str", "bytes", "Address", *BY_NAME)))
 def computes(node: Node) -> bool:
     """Return whether a rule, or a part of one, has a computation that can fail."""
     return any(
-        isinstance(one, (ir.Call, ir.Method, ir.Field))
-        or (isinstance(one, ir.Unary) and one.op == "-")
-        or (isinstance(one, ir.Binary) and one.op in _ARITHMETIC)
-        or (isinstance(one, ir.Aggregate) and one.name in ("sum", "avg"))
-        for one in walk(node)
+        isinstance(expr, (ir.Call, ir.Method, ir.Field))
+        or (isinstance(expr, ir.Unary) and expr.op == "-")
+        or (isinstance(expr, ir.Binary) and expr.op in _ARITHMETIC)
+        or (isinstance(expr, ir.Aggregate) and expr.name in ("sum", "avg"))
+        for expr in walk(node)
     )
 
 
@@ -47,11 +47,15 @@ def comparisons(
     rule: ir.Rule, ops: Container[str] = ("<", "<=", ">", ">=")
 ) -> Iterator[tuple[ir.Expr, ir.Expr, ir.Expr]]:
     """Yield `(lesser side, greater side, comparison)` for each comparison that a rule requires."""
-    tests = (one.test for one in rule.body if isinstance(one, ir.Condition))
+    tests = (literal.test for literal in rule.body if isinstance(literal, ir.Condition))
     for whole in tests:
-        for one in conjuncts(whole):
-            if isinstance(one, ir.Binary) and one.op in ops:
-                yield (one.left, one.right, one) if "<" in one.op else (one.right, one.left, one)
+        for conjunct in conjuncts(whole):
+            if isinstance(conjunct, ir.Binary) and conjunct.op in ops:
+                yield (
+                    (conjunct.left, conjunct.right, conjunct)
+                    if "<" in conjunct.op
+                    else (conjunct.right, conjunct.left, conjunct)
+                )
 
 
 def _joins_by_range(rule: ir.Rule) -> bool:
@@ -60,7 +64,7 @@ def _joins_by_range(rule: ir.Rule) -> bool:
     Such a join is slow in a kept view, because only the rules of calls use ordered indexes.
     """
     return any(
-        not any(variables_of(test) <= ranged(one) for one in rule.body)
+        not any(variables_of(test) <= ranged(literal) for literal in rule.body)
         for _, _, test in comparisons(rule)
     )
 
@@ -73,7 +77,7 @@ class Views:
         reads: dict[str, list[str]] = {}
         for rule in service.program.rules:
             if rule.op == "<=":
-                reads.setdefault(rule.head, []).extend(one.collection for one in atoms_of(rule))
+                reads.setdefault(rule.head, []).extend(atom.collection for atom in atoms_of(rule))
         self._cycles = {
             name: part
             for part in components(reads, reads)
@@ -104,19 +108,21 @@ class Views:
 
     def can_fail(self, rule: ir.Rule) -> bool:
         """Return whether a rule can fail a tick, apart from the views that it reads."""
-        own = {one.name for one in self._service.program.lattices}
+        own = {lattice.name for lattice in self._service.program.lattices}
         return computes(rule) or checks_late(rule, self._service.collections, own)
 
     def is_safe(self, name: str) -> bool:
         """Return whether a view depends only on tables, and can never fail a tick."""
         if name not in self._safe:
             together = self.cycle(name) or [name]
-            rules = [rule for one in together for rule in self.rules(one)]
-            below = {one.collection for rule in rules for one in atoms_of(rule)} - set(together)
+            rules = [rule for view in together for rule in self.rules(view)]
+            below = {atom.collection for rule in rules for atom in atoms_of(rule)} - set(together)
             self._safe[name] = (
                 all(map(self._keeps_its_key, together))
                 and not any(self.can_fail(rule) or mentions(rule, ir.Now) for rule in rules)
-                and all(self.is_safe(one) for one in below if self.is_view(one))
+                and all(
+                    self.is_safe(lower_name) for lower_name in below if self.is_view(lower_name)
+                )
             )
         return self._safe[name]
 
@@ -137,16 +143,18 @@ class Views:
             return None
         ((place, total),) = sums
         others = (*rule.args[:place], *rule.args[place + 1 :], *rule.body)
-        own = {one.name for one in self._service.program.lattices}
+        own = {lattice.name for lattice in self._service.program.lattices}
         is_fragile = (
             not (any(map(computes, others)) or mentions(total, ir.Call) or mentions(rule, ir.Now))
             and not checks_late(rule, self._service.collections, own)
             and self._columns(name)[place].type in _SUMMED
             and self._keeps_its_key(name)
             and all(
-                self.is_safe(a.collection) for a in atoms_of(rule) if self.is_view(a.collection)
+                self.is_safe(atom.collection)
+                for atom in atoms_of(rule)
+                if self.is_view(atom.collection)
             )
-            and all(one.collection != name for one in self._service.program.facts)
+            and all(facts.collection != name for facts in self._service.program.facts)
         )
         return place if is_fragile else None
 
@@ -160,7 +168,9 @@ class Views:
 
     def is_worth_keeping(self, name: str) -> bool:
         """Return whether updating a view on each write is cheaper than computing it on demand."""
-        names = {one for rule in self.rules(name) for one in aggregates_of(rule)}
+        names = {
+            aggregate_name for rule in self.rules(name) for aggregate_name in aggregates_of(rule)
+        }
         is_incremental = names <= _INCREMENTAL and not any(map(_joins_by_range, self.rules(name)))
         return bool(self.cycle(name)) or (bool(names) and is_incremental)
 
@@ -168,7 +178,11 @@ class Views:
         """Return whether each row of a view comes from one stored row, without a join."""
 
         def selects(rule: ir.Rule) -> bool:
-            sources = [one for one in rule.body if is_positive(one) or isinstance(one, ir.Each)]
+            sources = [
+                literal
+                for literal in rule.body
+                if is_positive(literal) or isinstance(literal, ir.Each)
+            ]
             match sources:
                 case [ir.Atom(read)] if not aggregates_of(rule):
                     return not self.is_view(read) or self.is_small(read)
@@ -179,7 +193,7 @@ class Views:
     def identity(self, name: str) -> list[int]:
         """Return the columns that split a view into parts that can be computed independently."""
         columns = self._columns(name)
-        keyed = any(one.key or isinstance(one.type, ir.Lattice) for one in columns)
+        keyed = any(column.key or isinstance(column.type, ir.Lattice) for column in columns)
         return [
             place
             for place, column in enumerate(columns)
@@ -200,11 +214,14 @@ class Views:
         """Return whether a value of a column restricts a rule's body, and recursion keeps it."""
         arg = rule.args[place]
         type_ = self._columns(rule.head)[place].type
-        if any(one.collection == rule.head and one.args[place] != arg for one in atoms_of(rule)):
+        if any(atom.collection == rule.head and atom.args[place] != arg for atom in atoms_of(rule)):
             return False
         if isinstance(arg, ir.TupleExpr) and isinstance(type_, ir.TupleOf):
             items = zip(arg.items, type_.items, strict=True)
-            return all(one in _EXACT and self._copies(rule, item, one) for item, one in items)
+            return all(
+                item_type in _EXACT and self._copies(rule, item, item_type)
+                for item, item_type in items
+            )
         if computes(arg):
             is_exact = type_ in _EXACT and self.type_of(rule, arg) == type_
             return is_exact and not self.cycle(rule.head) and not mentions(arg, ir.Now)
@@ -225,8 +242,8 @@ class Views:
             isinstance(arg, ir.Var)
             and any(
                 (other, column.type) == (arg, type_)
-                for one in filter(is_positive, rule.body)
-                for other, column in zip(one.args, self._columns(one.collection), strict=True)
+                for atom in filter(is_positive, rule.body)
+                for other, column in zip(atom.args, self._columns(atom.collection), strict=True)
             )
         )
 
@@ -235,8 +252,8 @@ class Views:
         rules = self.rules(name)
         values = [
             place
-            for place, one in enumerate(columns)
-            if not one.key and not isinstance(one.type, ir.Lattice)
+            for place, column in enumerate(columns)
+            if not column.key and not isinstance(column.type, ir.Lattice)
         ]
         if not values or not columns[0].key:
             return True
@@ -244,8 +261,8 @@ class Views:
             "index" not in aggregates_of(rules[0])
             and all(isinstance(rules[0].args[place], ir.Aggregate) for place in values)
             and not any(
-                isinstance(arg, ir.Aggregate) and one.key
-                for arg, one in zip(rules[0].args, columns, strict=True)
+                isinstance(arg, ir.Aggregate) and column.key
+                for arg, column in zip(rules[0].args, columns, strict=True)
             )
         )
 

@@ -75,13 +75,13 @@ def _has_one_value(service: Written, rule: ir.Rule) -> bool:
     }
     while len(known) > before:
         before = len(known)
-        for one in filter(is_positive, rule.body):
-            name = one.collection
+        for body_atom in filter(is_positive, rule.body):
+            name = body_atom.collection
             is_call = any(name in (call, part(call, ID)) for call in service.operations)
             if is_call or name in service.tables:
-                key = () if is_call else one.args[: service.key_size(name)]
+                key = () if is_call else body_atom.args[: service.key_size(name)]
                 if WILD not in key and all(variables_of(arg) <= known for arg in key):
-                    known.update(arg.name for arg in one.args if isinstance(arg, ir.Var))
+                    known.update(arg.name for arg in body_atom.args if isinstance(arg, ir.Var))
     return all(variables_of(arg) <= known for arg in rule.args[size:])
 
 
@@ -254,9 +254,12 @@ class Writes:
             masked = self.changes.masked
             stays = [] if masked is None else [absent(masked(CALL, *key))]
             yield [made["insert"](CALL, *row), self._stored(*other), differ, *stays]
-        for one, two in _EXCLUSIVE:
-            if one in made and two in made:
-                yield [made[one](CALL, *row), made[two](CALL, *(key if two == "drop" else other))]
+        for first_kind, two in _EXCLUSIVE:
+            if first_kind in made and two in made:
+                yield [
+                    made[first_kind](CALL, *row),
+                    made[two](CALL, *(key if two == "drop" else other)),
+                ]
 
     def overflows(self, early: bool) -> Iterator[Body]:
         """Yield bodies that hold if an add is too large."""
@@ -283,10 +286,12 @@ class Writes:
         written += ((cells, (*key, row[place])) for place, cells in self._cells.items())
         written += [(made["drop"], key)] if "drop" in made else []
         untyped = [
-            v for v, column in zip(row, self._columns, strict=True) if ANY in leaves(column.type)
+            variable
+            for variable, column in zip(row, self._columns, strict=True)
+            if ANY in leaves(column.type)
         ]
         for rows, values in written:
-            if tested := tuple(one for one in values if one in untyped):
+            if tested := tuple(variable for variable in values if variable in untyped):
                 call = ir.Call(has_an_untyped_set._decl.name, (ir.TupleExpr(tested),))
                 yield [rows(CALL, *values), ir.Condition(call)]
 
