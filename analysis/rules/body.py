@@ -183,7 +183,7 @@ def _shown_by(case: Case, node: str) -> str:
     timers = [use for use in unit.positives if lineage.only_says_when(use)]
     others = [use for use in unit.positives if use not in timers]
     if case.known.typing(unit, case.modes) or any(
-        case.modes[u.node] not in LASTING for u in others
+        case.modes[use.node] not in LASTING for use in others
     ):
         return ""
     found = {lineage.pulse(use.node) for use in timers}
@@ -403,7 +403,8 @@ def _guards_own_key(case: Case, use: Use) -> bool:
         return True
     producers = case.system.producers[use.node]
     return bool(producers) and all(
-        unit.op == "<=" and [u.node for u in unit.uses] == [case.unit.head] for unit in producers
+        unit.op == "<=" and [other.node for other in unit.uses] == [case.unit.head]
+        for unit in producers
     )
 
 
@@ -423,13 +424,15 @@ def t3_aggregate(case: Case) -> None:
 
     Source: Conway et al., "Logic and Lattices for Distributed Programming" (SoCC 2012).
     """
-    aggregates = [(i, a) for i, a in case.unit.aggregates if a.name not in CHOICES]
+    aggregates = [
+        (i, aggregate) for i, aggregate in case.unit.aggregates if aggregate.name not in CHOICES
+    ]
     if not aggregates or case.local or case.mode in (NONDET, CONST, DET, SEQ):
         return
     assert case.typing is not None
     columns = case.head.columns
-    rising = all(case.typing.rises(a, columns[i].type) for i, a in aggregates)
-    merging = rising and all(a.name in ("max", "min") for _, a in aggregates)
+    rising = all(case.typing.rises(aggregate, columns[i].type) for i, aggregate in aggregates)
+    merging = rising and all(aggregate.name in ("max", "min") for _, aggregate in aggregates)
     number, aggregate = aggregates[0]
     name = f"{aggregate.name}()"
     if case.is_excused("settled") or case.is_excused("aggregate"):
@@ -468,7 +471,7 @@ def t12_choice(case: Case) -> None:
 
     Source: follows from the definition of `Event`: schedules differ in which rows share a tick.
     """
-    choices = [a for _, a in case.unit.aggregates if a.name in CHOICES]
+    choices = [aggregate for _, aggregate in case.unit.aggregates if aggregate.name in CHOICES]
     if not choices or case.local or case.mode in (NONDET, CONST, DET, SEQ):
         return
     name = f"{choices[0].name}()"

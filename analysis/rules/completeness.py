@@ -37,8 +37,12 @@ def _only_says_whether(case: Case, use: Use, known: Set[str]) -> bool:
     A sum or a count of matches also changes with the number of rows that match the atom.
     """
     wild = {i for i, argument in enumerate(use.atom.args) if isinstance(argument, ir.Wild)}
-    named = {i for i, a in enumerate(use.atom.args) if i not in wild and variables_of(a) <= known}
-    if not use.atom.negated and any(_counts_matches(one) for _, one in case.unit.aggregates):
+    named = {
+        i for i, arg in enumerate(use.atom.args) if i not in wild and variables_of(arg) <= known
+    }
+    if not use.atom.negated and any(
+        _counts_matches(aggregate) for _, aggregate in case.unit.aggregates
+    ):
         wild &= case.known.dependencies.determined(use.node, named, Level.NODE)
     return len(wild | named) == len(use.atom.args)
 

@@ -232,7 +232,9 @@ def _matches_values(case: Case) -> bool:
     if not case.head.lattices:
         return False
     values = {cell.name for use in own for cell in case.cells_of(use)}
-    others = [part for n, part in enumerate(case.unit.body) if n not in {use.index for use in own}]
+    others = [
+        part for index, part in enumerate(case.unit.body) if index not in {use.index for use in own}
+    ]
     return not own or any(not values.isdisjoint(variables_of(part)) for part in others)
 
 
@@ -314,7 +316,9 @@ def _keeps_out_rows(case: Case) -> bool:
         return False  # a view does not keep the row that came first
     system = case.system
     units = (
-        u for id in system.components[system.component[case.head.id]] for u in system.producers[id]
+        producer
+        for id in system.components[system.component[case.head.id]]
+        for producer in system.producers[id]
     )
     return any(system.recursive(unit, use) for unit in units for use in unit.negatives)
 
@@ -375,7 +379,7 @@ def t15_proved(case: Case) -> None:
     Source: Hellerstein and Alvaro, "Keeping CALM" (CACM 2020), on confluence.
     """
     proved = case.proved
-    if proved.mode is None or any(one.kind is PointKind.FORGOTTEN for one in case.findings):
+    if proved.mode is None or any(finding.kind is PointKind.FORGOTTEN for finding in case.findings):
         return  # the proofs do not model crashes
     sources = {case.modes[source] for source in proved.sources}
     if NONDET in sources and case.mode is NONDET and not case.head.persisted:

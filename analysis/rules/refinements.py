@@ -66,7 +66,9 @@ def _may_take_back(case: Case) -> bool:
         return False
     assert case.typing is not None
     columns = case.head.columns
-    return not all(case.typing.rises(a, columns[i].type) for i, a in case.unit.aggregates)
+    return not all(
+        case.typing.rises(aggregate, columns[i].type) for i, aggregate in case.unit.aggregates
+    )
 
 
 def r4_once_per_key(case: Case) -> None:
@@ -117,7 +119,7 @@ def _is_alone(case: Case, columns: Iterable[int]) -> bool:
     """Return whether nothing else inserts different rows that agree in these columns."""
     if case.system.has_late_facts(case.head.id):
         return False
-    rivals = [u for u in case.system.producers[case.head.id] if u.op != "<-"]
+    rivals = [producer for producer in case.system.producers[case.head.id] if producer.op != "<-"]
     # A row may conflict with a row of another tick.  So a negation keeps two rules apart only if
     # the negated collection is constant.
     same = {node for node, mode in case.modes.items() if mode is CONST}
@@ -141,7 +143,9 @@ def _keeps_out_equals(case: Case, guard: Use) -> bool:
     """Return whether the `notin` atom `guard` blocks only rows that the table already has."""
     traced = case.known.lineage.trace(guard.node, case.unit.head) or {}
     args = case.unit.rule.args
-    columns = frozenset(c for i in traced for c in traced[i] if args[c] == guard.atom.args[i])
+    columns = frozenset(
+        position for i in traced for position in traced[i] if args[position] == guard.atom.args[i]
+    )
     whole = frozenset(range(len(case.head.columns)))
     return _determined(case, columns, True) >= whole and _is_alone(case, columns)
 
@@ -176,7 +180,9 @@ def _is_own_key(case: Case, use: Use) -> bool:
         return False
     traced = case.known.lineage.trace(use.node, head)
     if use.node != head and not all(
-        unit.op == "<=" and len(unit.body) == 1 and [u.node for u in unit.positives] == [head]
+        unit.op == "<="
+        and len(unit.body) == 1
+        and [other.node for other in unit.positives] == [head]
         for unit in system.producers[use.node]
     ):
         return False
@@ -214,8 +220,8 @@ def _negates_an_atom_of(
         denied.node == use.node
         and (same is None or use.node in same)
         and all(
-            isinstance(d, ir.Wild) or (d == wanted and d in key)
-            for d, wanted in zip(denied.atom.args, use.atom.args, strict=True)
+            isinstance(arg, ir.Wild) or (arg == wanted and arg in key)
+            for arg, wanted in zip(denied.atom.args, use.atom.args, strict=True)
         )
         for use in asking.positives
         for denied in denying.negatives
