@@ -88,10 +88,18 @@ class Cause:
 
 def left_by_order(report: Report, point: Point, evidence: Counterexample | None) -> list[str]:
     """Return the races that stay if the rows of a point's rule get an order, one clause each."""
-    own = [one.reading.leaves for one in (evidence, point.counterexample) if one]
+    own = [
+        counterexample.reading.leaves
+        for counterexample in (evidence, point.counterexample)
+        if counterexample
+    ]
     if evidence and evidence.inputs[1:]:
         own.append("a log still lets either request come first")
-    others = [p.id for p in report.rivals(point) if p.role != point.role or p.kind in _UNORDERED]
+    others = [
+        rival.id
+        for rival in report.rivals(point)
+        if rival.role != point.role or rival.kind in _UNORDERED
+    ]
     return [*filter(None, own)][:1] + [f"an order here leaves {', '.join(others)}"] * bool(others)
 
 
@@ -113,20 +121,27 @@ def causes(report: Report) -> list[Cause]:
         point = next((points[id] for id in harm.points if id in points), None)
         harms.append((seen[harm.kind], Cause(point, harm)))
     found: list[Cause] = []
-    for turn, cause in sorted(harms, key=lambda one: one[0]):
-        if not cause.point or cause.name not in (one.name for one in found):
+    for turn, cause in sorted(harms, key=lambda harm: harm[0]):
+        if not cause.point or cause.name not in (other.name for other in found):
             found.append(cause)
         elif turn == 1:
             found.append(replace(cause, label=f"{cause.name} again"))
     shown = {cause.point.id for cause in found if cause.point}
-    others = sorted((one for id, one in points.items() if id not in shown), key=_rank)
+    others = sorted((other for id, other in points.items() if id not in shown), key=_rank)
     names = {verdict.collection for verdict in report.verdicts}
-    refuted = (v for v in report.verdicts if v.counterexample and not has_race_in(v, names))
+    refuted = (
+        verdict
+        for verdict in report.verdicts
+        if verdict.counterexample and not has_race_in(verdict, names)
+    )
     return [
         *found,
         *(Cause(point) for point in others if point.counterexample),
         *(Cause(verdict=verdict) for verdict in refuted),
-        *(Cause(verdict=report.verdict(r.collection), race=r) for r in report.convergent_races),
+        *(
+            Cause(verdict=report.verdict(counterexample.collection), race=counterexample)
+            for counterexample in report.convergent_races
+        ),
         *(Cause(point) for point in others if not point.counterexample),
     ]
 
@@ -134,13 +149,15 @@ def causes(report: Report) -> list[Cause]:
 def without_twins(found: Iterable[Cause]) -> list[Cause]:
     """Return the causes, with only one for all points without a proof that would read the same."""
     twins: dict[object, list[Cause]] = {}
-    for place, one in enumerate(found):
-        point = None if one.evidence else one.point
+    for place, cause in enumerate(found):
+        point = None if cause.evidence else cause.point
         key = (point.span, point.rule, point.kind, point.reason) if point else place
-        twins.setdefault(key, []).append(one)
+        twins.setdefault(key, []).append(cause)
     return [
-        replace(some[0], label=", ".join(one.name for one in some)) if some[1:] else some[0]
-        for some in twins.values()
+        replace(twin_causes[0], label=", ".join(cause.name for cause in twin_causes))
+        if twin_causes[1:]
+        else twin_causes[0]
+        for twin_causes in twins.values()
     ]
 
 
@@ -162,10 +179,10 @@ def summary(report: Report) -> str:
     flagged = sum(verdict.word == FLAGGED for verdict in report.verdicts)
     need = f"{flagged} need{'s' if flagged == 1 else ''}" if flagged else "none needs"
     found = causes(report)
-    failing = [one for one in found if one.harm and one.harm.kind in FAILURES]
-    broken = [one for one in found if one.harm and one.harm.kind == "broken invariant"]
-    shown = {one.name for one in found if one.evidence and (one.point or one.verdict)}
-    open_ = [one for one in found if not one.evidence]
+    failing = [cause for cause in found if cause.harm and cause.harm.kind in FAILURES]
+    broken = [cause for cause in found if cause.harm and cause.harm.kind == "broken invariant"]
+    shown = {cause.name for cause in found if cause.evidence and (cause.point or cause.verdict)}
+    open_ = [cause for cause in found if not cause.evidence]
     counts = (
         (len(broken), "broken invariant", ""),
         (len(shown), "race", " shown"),

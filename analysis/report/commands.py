@@ -23,10 +23,11 @@ class Commands:
         """Yield the lines with which a short report ends."""
         found = causes(report)
         ordered = (
-            one.operation.name
+            explanation.operation.name
             for service in report.services
-            for one in service.operations
-            if one.word == "ordered" and (one.other or one.rule and not one.operation.ordered)
+            for explanation in service.operations
+            if explanation.word == "ordered"
+            and (explanation.other or explanation.rule and not explanation.operation.ordered)
         )
         if found:
             yield f"more: {self._why(found[0].name)}    (all runs, paths and fixes; or `all`)"
@@ -41,7 +42,7 @@ class Commands:
         if self.target.endswith(".ded"):
             return f"next: {self._command('ldfi')}"
         if report.status:
-            options = (one for one in self.coordination if one != "--coordinate")
+            options = (option for option in self.coordination if option != "--coordinate")
             return f"next: {self._command('coordinate', '--plan', *options)}"
         return f"next: {self._command('sim', *self.coordination)}"
 

@@ -23,11 +23,11 @@ def note_lines(note: CostNote) -> list[str]:
 
 def short_lines(notes: Sequence[CostNote], room: int) -> list[str]:
     """Return the likely notes that fit into `room` lines, and count the others."""
-    likely = [one for one in notes if one.is_likely][:MOST]
+    likely = [note for note in notes if note.is_likely][:MOST]
     if not likely:
         return []
     for count in range(len(likely), -1, -1):
-        lines = [line for one in likely[:count] for line in note_lines(one)]
+        lines = [line for note in likely[:count] for line in note_lines(note)]
         if left := len(notes) - count:
             more = f"and {counted(left, 'more note')}" if count else counted(left, "note")
             lines.append(f"{more} on cost: see --why {COST}")
@@ -38,8 +38,8 @@ def short_lines(notes: Sequence[CostNote], room: int) -> list[str]:
 
 def why_lines(notes: Sequence[CostNote], name: str, every: bool) -> Iterator[str]:
     """Yield the notes on a line, a collection or an operation; or else `every` note."""
-    for one in notes:
-        is_named = name in (COST, one.head, *one.operations) or is_line_of(one.span, name)
-        yield from note_lines(one) if every or is_named else ()
+    for note in notes:
+        is_named = name in (COST, note.head, *note.operations) or is_line_of(note.span, name)
+        yield from note_lines(note) if every or is_named else ()
     if name == COST and not notes:
         yield NONE

@@ -77,7 +77,10 @@ def runs(found: Counterexample | None, last: int | None = None) -> Iterator[str]
             return some
         return [f"... {len(some) - last} steps", *some[-last:]]
 
-    ticks = [[f"{n}. {tick}" for n, tick in enumerate(one.ticks, 1)] for one in found.schedules]
+    ticks = [
+        [f"{number}. {tick}" for number, tick in enumerate(schedule.ticks, 1)]
+        for schedule in found.schedules
+    ]
     names = ("first", "second") if len(ticks) > 1 else ("run",)
     shared = 0
     while len(ticks) > 1 and shared < min(map(len, ticks)) and ticks[0][shared] == ticks[1][shared]:
@@ -93,9 +96,9 @@ def left_open(report: Report) -> Iterator[str]:
         count = f"{len(report.too_large)} of the verdicts"
         yield f"no schedules were tried for {count}: they depend on too many rules"
     open_ = {
-        v.collection
-        for v in report.verdicts
-        if v.word == "needs coordination" and not v.counterexample
+        verdict.collection
+        for verdict in report.verdicts
+        if verdict.word == "needs coordination" and not verdict.counterexample
     }
     if open_ & (report.searched or set()):
         yield "not proved: a short search found no race, but there may be one; see --witness"

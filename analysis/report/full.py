@@ -111,7 +111,11 @@ def why_lines(report: Report, name: str) -> Iterator[str]:
 
 
 def _named(report: Report, name: str) -> list[Verdict]:
-    return [one for one in report.verdicts if name in (one.collection, _short(one.collection))]
+    return [
+        verdict
+        for verdict in report.verdicts
+        if name in (verdict.collection, _short(verdict.collection))
+    ]
 
 
 def _short(collection: str) -> str:
@@ -120,7 +124,7 @@ def _short(collection: str) -> str:
 
 def _statements(report: Report) -> Iterator[str]:
     """Yield what each kind of step in the proofs says."""
-    used = {step.name: step.statement for one in report.verdicts for step in one.steps}
+    used = {step.name: step.statement for verdict in report.verdicts for step in verdict.steps}
     for name in sorted(used):
         yield from textwrap.wrap(f"step `{name}`: {used[name]}", WIDTH, subsequent_indent="    ")
 
@@ -129,9 +133,14 @@ def _causes(report: Report, found: Iterable[Cause], explained: bool) -> Iterator
     """Yield each cause once.  A point of order comes with all its harms."""
     inner = {verdict.collection for verdict in report.verdicts if verdict.protocol}
     told: dict[object, str] = {}
-    for cause in {one.name if one.point else id(one): one for one in found}.values():
+    for cause in {cause.name if cause.point else id(cause): cause for cause in found}.values():
         if point := cause.point:
-            flags = [f for one in report.verdicts for f in one.flags if f.point.id == point.id]
+            flags = [
+                flag
+                for verdict in report.verdicts
+                for flag in verdict.flags
+                if flag.point.id == point.id
+            ]
             flags.sort(key=lambda flag: any(hop.collection in inner for hop in flag.path[-1:]))
             harms = [harm for harm in report.harms if point.id in harm.points]
             left = "; ".join(left_by_order(report, point, cause.evidence))
@@ -165,7 +174,9 @@ def _point(
     yield Cause(point).title + " (not proved)" * bool(is_open)
     yield from _source(point.text)
     shown = (
-        one.reading.why for one in (point.counterexample, *(h.counterexample for h in harms)) if one
+        counterexample.reading.why
+        for counterexample in (point.counterexample, *(harm.counterexample for harm in harms))
+        if counterexample
     )
     why = next(filter(None, shown), "") if point.counterexample or harms else point.reason
     yield from field("why", why) if why else ()

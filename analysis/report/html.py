@@ -85,10 +85,14 @@ def _data(picture: Picture) -> dict[str, Any]:
     report = picture.report
     rules = {(box.lane, box.title): box.id for box in picture.boxes if box.is_rule}
     steps = {
-        (d.role, d.rule): [[s.rule, label_of(s.mode), s.text] for s in d.steps]
-        for d in report.derivations
+        (derivation.role, derivation.rule): [
+            [step.rule, label_of(step.mode), step.text] for step in derivation.steps
+        ]
+        for derivation in report.derivations
     }
-    by_verdict = {v.collection: [p.id for p in v.points] for v in report.verdicts}
+    by_verdict = {
+        verdict.collection: [point.id for point in verdict.points] for verdict in report.verdicts
+    }
     return {
         "modes": MODE_MEANING,
         "colours": MODE_COLOURS,

@@ -43,7 +43,10 @@ def as_data(report: Report) -> dict[str, Any]:
 
 def as_json(value: Any) -> dict[str, Any]:
     """Return a dataclass as data."""
-    return asdict(value, dict_factory=lambda pairs: {k: v for k, v in pairs if k not in OMITTED})
+    return asdict(
+        value,
+        dict_factory=lambda pairs: {key: content for key, content in pairs if key not in OMITTED},
+    )
 
 
 def _verdict(verdict: Verdict) -> dict[str, Any]:
@@ -60,7 +63,7 @@ def _verdict(verdict: Verdict) -> dict[str, Any]:
         "flags": [_flag(flag) for flag in verdict.flags],
         "evidence": verdict.evidence,
         "facts": list(verdict.facts),
-        "assumes": [as_json(one) for one in verdict.assumes],
+        "assumes": [as_json(assumption) for assumption in verdict.assumes],
         "proof": verdict.proof,
         "steps": [as_json(step) for step in verdict.steps],
         "counterexample": verdict.counterexample and as_json(verdict.counterexample),

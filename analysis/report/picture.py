@@ -132,7 +132,9 @@ def _split(boxes: Sequence[Box], lines: Sequence[Line]) -> Iterator[Box]:
         graph = nx.Graph()
         graph.add_nodes_from(group)
         graph.add_edges_from(
-            (one.source, one.target) for one in lines if one.source in group and one.target in group
+            (line.source, line.target)
+            for line in lines
+            if line.source in group and line.target in group
         )
         for part in nx.community.louvain_communities(graph, seed=0):
             collections = [id for id in group if id in part and not group[id].is_rule]
@@ -150,9 +152,9 @@ Classes = Mapping[str, list[tuple[int, str]]]
 def _classes(system: System) -> Classes:
     found: dict[str, set[tuple[int, str]]] = {}
     for role in system.roles.values():
-        for one in role.program.classes:
-            name = one.source.rpartition(":")[2]
-            found.setdefault(PurePath(one.span.file).stem, set()).add((one.span.line, name))
+        for class_ in role.program.classes:
+            name = class_.source.rpartition(":")[2]
+            found.setdefault(PurePath(class_.span.file).stem, set()).add((class_.span.line, name))
         for module in role.program.modules:
             file, _, name = module.source.rpartition(".")[2].partition(":")
             found.setdefault(file, {(0, name)})

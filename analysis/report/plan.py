@@ -47,11 +47,12 @@ def as_data(coordinated: Coordinated) -> dict[str, Any]:
     return {
         **as_json(coordinated.plan),
         "insertions": [
-            as_json(one) | {"only_not_proved": _is_only_unproved(one, coordinated.before)}
-            for one in coordinated.plan.insertions
+            as_json(insertion)
+            | {"only_not_proved": _is_only_unproved(insertion, coordinated.before)}
+            for insertion in coordinated.plan.insertions
         ],
-        "before": {v.collection: v.word for v in coordinated.before.verdicts},
-        "after": {v.collection: v.word for v in coordinated.after.verdicts},
+        "before": {verdict.collection: verdict.word for verdict in coordinated.before.verdicts},
+        "after": {verdict.collection: verdict.word for verdict in coordinated.after.verdicts},
         "status": coordinated.status,
         "warnings": _warnings(coordinated),
     }
@@ -60,11 +61,12 @@ def as_data(coordinated: Coordinated) -> dict[str, Any]:
 def _warnings(coordinated: Coordinated) -> list[str]:
     system = System(coordinated.deployed.deployment)
     doubted = (
-        f"the invariant {one.collection} may break, and nothing is inserted for it: {one.why}\n"
+        f"the invariant {invariant.collection} may break, and nothing is inserted for it: "
+        f"{invariant.why}\n"
         '  help: state `assume("copies", ...)` for its tables, and let the rule that receives a '
         "message make the test, not the rule that sends it"
-        for one in coordinated.after.invariants
-        if not (one.confluent or coordinated.plan.insertions)
+        for invariant in coordinated.after.invariants
+        if not (invariant.confluent or coordinated.plan.insertions)
     )
     return [*local_inputs(system, system.sizes), *doubted, *coordinated.plan.warnings]
 
@@ -142,12 +144,16 @@ def _guess(guess: Guess) -> Iterator[str]:
 
 def _per_node(coordinated: Coordinated) -> Iterator[str]:
     """Yield the collections in which the replicas of an inserted log may still differ."""
-    roles = {one.role for one in coordinated.plan.insertions if one.mechanism == "consensus"}
+    roles = {
+        insertion.role
+        for insertion in coordinated.plan.insertions
+        if insertion.mechanism == "consensus"
+    }
     by_reason: dict[str, list[str]] = {}
-    for one in coordinated.written_verdicts:
-        if one.own and one.word == "ordered" and one.role in roles:
-            by_reason.setdefault(SKIPPED if SKIPPED in one.advice else UNEQUAL, []).append(
-                one.collection
+    for verdict in coordinated.written_verdicts:
+        if verdict.own and verdict.word == "ordered" and verdict.role in roles:
+            by_reason.setdefault(SKIPPED if SKIPPED in verdict.advice else UNEQUAL, []).append(
+                verdict.collection
             )
     for reason, names in by_reason.items():
         yield from (*_wrapped(f"{', '.join(names)}: per node: {reason}", "  "), "")
@@ -203,7 +209,9 @@ def _insertion(insertion: Insertion, before: Report) -> Iterator[str]:
     if insertion.waits:
         yield from _field("waits", "after each command, until a tick changes nothing")
     if insertion.together:
-        names = ", ".join(dict.fromkeys(one.removesuffix(FOR_SOME) for one in insertion.together))
+        names = ", ".join(
+            dict.fromkeys(entry.removesuffix(FOR_SOME) for entry in insertion.together)
+        )
         yield from _field("ticks", f"one for all waiting commands with different keys, for {names}")
     if insertion.apart:
         names = ", ".join(insertion.apart)
@@ -249,8 +257,8 @@ def _wrapped(text: str, after: str) -> Iterator[str]:
 
 
 def _summary(coordinated: Coordinated) -> str:
-    before = sum(v.word == "needs coordination" for v in coordinated.before.verdicts)
-    after = sum(v.word == "needs coordination" for v in coordinated.after.verdicts)
+    before = sum(verdict.word == "needs coordination" for verdict in coordinated.before.verdicts)
+    after = sum(verdict.word == "needs coordination" for verdict in coordinated.after.verdicts)
     needed = f"{counted(before, 'collection')} needed coordination"
     unproved = len(coordinated.not_proved)
     after -= len(coordinated.plan.not_proved) - unproved

@@ -78,10 +78,12 @@ def as_data(report: Report) -> dict[str, Any]:
         for point in (*report.points, *report.notes)
         if not (_is_ours(point.span) and (point.guards or point in report.notes))
     ]
-    refuted = (one for one in report.verdicts if one.counterexample and not one.flags)
-    results += [_refuted(one, len(kinds)) for one in refuted]
-    results += [_harmful(one, len(kinds) + 1) for one in report.harms if not one.points]
-    costs = [_costly(one, len(kinds) + 2) for one in report.costs if one.is_likely]
+    refuted = (
+        verdict for verdict in report.verdicts if verdict.counterexample and not verdict.flags
+    )
+    results += [_refuted(verdict, len(kinds)) for verdict in refuted]
+    results += [_harmful(harm, len(kinds) + 1) for harm in report.harms if not harm.points]
+    costs = [_costly(note, len(kinds) + 2) for note in report.costs if note.is_likely]
     rules = [*map(_rule, kinds), COUNTEREXAMPLE, HARM, *[COST] * bool(costs)]
     diagnostics = [warning for warning in report.warnings if isinstance(warning, Diagnostic)]
     for code in dict.fromkeys(warning.code for warning in diagnostics):
@@ -197,7 +199,9 @@ def _costly(note: CostNote, index: int) -> dict[str, Any]:
 
 
 def _flow(report: Report, path: tuple[Any, ...]) -> list[dict[str, Any]]:
-    spans = {(d.rule, d.head): d.span for d in report.derivations}
+    spans = {
+        (derivation.rule, derivation.head): derivation.span for derivation in report.derivations
+    }
     return [
         {
             "location": {

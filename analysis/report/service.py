@@ -49,16 +49,16 @@ def text(service: Explained) -> str:
     """Return the result, one line per operation, and then all details."""
     lines = [_result(service), *warning_lines(service.warnings)]
     lines += _class_lines(service.operations)
-    for one in service.operations:
-        lines += _block(one, one.span, [*_details(one)])
+    for explanation in service.operations:
+        lines += _block(explanation, explanation.span, [*_details(explanation)])
     return "".join(f"{line}\n" for line in lines)
 
 
 def why_lines(service: Explained, name: str) -> Iterator[str]:
     """Yield all details of the operations that a name or a line number selects."""
-    for one in selected(service, name):
-        yield from _class_lines([one])
-        yield from _block(one, one.span, [*_details(one)])
+    for explanation in selected(service, name):
+        yield from _class_lines([explanation])
+        yield from _block(explanation, explanation.span, [*_details(explanation)])
         yield ""
 
 
@@ -66,10 +66,11 @@ def selected(service: Explained, name: str) -> list[Explanation]:
     """Return the operation with a name, or those that have their cause in a line."""
     line = name.rpartition(":")[2]
     return [
-        one
-        for one in service.operations
-        if name in (one.operation.name, f"{service.program.name}.{one.operation.name}")
-        or line in (str(one.span.line), str(_cause(one).line))
+        explanation
+        for explanation in service.operations
+        if name
+        in (explanation.operation.name, f"{service.program.name}.{explanation.operation.name}")
+        or line in (str(explanation.span.line), str(_cause(explanation).line))
     ]
 
 
@@ -91,27 +92,35 @@ def short_lines(service: Explained, room: int) -> list[str]:
     if len(top) > (most := max(2, room - height(bottom) - 1)):
         top[most:] = [f"and {len(top) - most} more lines: see --why all"]
     blocks: dict[str, list[str]] = {}
-    shown_first = sorted(operations, key=lambda one: one.witness is None)
+    shown_first = sorted(operations, key=lambda explanation: explanation.witness is None)
     for labels in (("why",), ("why", "keeps", "rule")):
-        for one in shown_first:
-            if one.other or labels[1:] and _is_stamped(one):
-                details = [detail for detail in _details(one) if detail[0] in labels][:3]
-                larger = blocks | {one.operation.name: _block(one, _cause(one), details)}
+        for explanation in shown_first:
+            if explanation.other or labels[1:] and _is_stamped(explanation):
+                details = [detail for detail in _details(explanation) if detail[0] in labels][:3]
+                larger = blocks | {
+                    explanation.operation.name: _block(explanation, _cause(explanation), details)
+                }
                 if height([*top, *bottom, *chain(*larger.values())]) < room:
                     blocks = larger
-    body = [line for one in operations for line in blocks.get(one.operation.name, ())]
+    body = [
+        line for explanation in operations for line in blocks.get(explanation.operation.name, ())
+    ]
     return [*top, *body, *[""] * bool(body), *bottom]
 
 
-def _is_stamped(one: Explanation) -> bool:
+def _is_stamped(explanation: Explanation) -> bool:
     """Return whether an operation is ordered because a rule needs the time."""
-    return one.rule is not None and mentions(one.rule, ir.Now)
+    return explanation.rule is not None and mentions(explanation.rule, ir.Now)
 
 
-def _cause(one: Explanation) -> ir.Span:
+def _cause(explanation: Explanation) -> ir.Span:
     """Return the first rule that makes an operation ordered, or else its declaration."""
-    spans = (rule.span for rule in (one.rule, *one.rules) if rule is not None and rule.span.line)
-    return next(spans, one.span)
+    spans = (
+        rule.span
+        for rule in (explanation.rule, *explanation.rules)
+        if rule is not None and rule.span.line
+    )
+    return next(spans, explanation.span)
 
 
 def _result(service: Explained) -> str:
@@ -120,55 +129,68 @@ def _result(service: Explained) -> str:
 
 
 def _class_lines(operations: Sequence[Explanation]) -> Iterator[str]:
-    wide = max((len(one.operation.name) for one in operations), default=0)
-    for one in operations:
-        yield f"{one.operation.name:<{wide}}  {one.word:<7}  {one.reason}"
+    wide = max((len(explanation.operation.name) for explanation in operations), default=0)
+    for explanation in operations:
+        yield f"{explanation.operation.name:<{wide}}  {explanation.word:<7}  {explanation.reason}"
 
 
 def _folded(operations: Sequence[Explanation]) -> Iterator[str]:
     """Yield a line for each class and reason, with the place of the cause."""
     alike: dict[tuple[str, str], list[Explanation]] = {}
-    for one in sorted(operations, key=lambda one: CLASSES.index(one.word)):
-        alike.setdefault((one.word, one.reason), []).append(one)
-    for (word, reason), some in alike.items():
-        names = ", ".join(one.operation.name for one in some)
-        line = _cause(some[0]).line if word == "ordered" and (some[0].rule or some[0].rules) else 0
+    for explanation in sorted(operations, key=lambda explanation: CLASSES.index(explanation.word)):
+        alike.setdefault((explanation.word, explanation.reason), []).append(explanation)
+    for (word, reason), explanations in alike.items():
+        names = ", ".join(explanation.operation.name for explanation in explanations)
+        line = (
+            _cause(explanations[0]).line
+            if word == "ordered" and (explanations[0].rule or explanations[0].rules)
+            else 0
+        )
         place = f" (line {line})" if line else ""
         yield from textwrap.wrap(
             f"{word:<7}  {names}: {reason}{place}", WIDTH, subsequent_indent=" " * 9
         )
 
 
-def _block(one: Explanation, span: ir.Span, details: Sequence[tuple[str, str]]) -> list[str]:
+def _block(
+    explanation: Explanation, span: ir.Span, details: Sequence[tuple[str, str]]
+) -> list[str]:
     """Return the details of an operation below its name, or no line without any."""
-    lines = ["", f"{one.operation.name}  {where(span)}".rstrip()] if details else []
+    lines = ["", f"{explanation.operation.name}  {where(span)}".rstrip()] if details else []
     for label, detail in details:
         lines += wrapped(detail, f"    {label:<6}")
     return lines
 
 
-def _details(one: Explanation) -> Iterator[tuple[str, str]]:
-    if one.witness is not None:
-        yield "why", str(one.witness)
-    elif one.other:
-        lacks = f"; it knows too little of {', '.join(one.unknown)}" * bool(one.unknown)
+def _details(explanation: Explanation) -> Iterator[tuple[str, str]]:
+    if explanation.witness is not None:
+        yield "why", str(explanation.witness)
+    elif explanation.other:
+        lacks = f"; it knows too little of {', '.join(explanation.unknown)}" * bool(
+            explanation.unknown
+        )
         yield "why", f"the solver found no proof, and no replay showed a counterexample{lacks}"
-    if one.invariants:
-        yield "keeps", f"the invariant {', '.join(one.invariants)}"
-    rules = (one.rule,) if one.rule else one.rules
+    if explanation.invariants:
+        yield "keeps", f"the invariant {', '.join(explanation.invariants)}"
+    rules = (explanation.rule,) if explanation.rule else explanation.rules
     for rule in rules:
         stated = on_one_line(rule.span.text or rule_text(rule))
         yield "rule", f"line {rule.span.line}: {stated}" if rule.span.line else stated
-    yield from (("fix", fix) for fix in one.fixes)
-    if one.advice:
-        yield "help", one.advice
-    yield from (("note", note) for note in one.notes)
+    yield from (("fix", fix) for fix in explanation.fixes)
+    if explanation.advice:
+        yield "help", explanation.advice
+    yield from (("note", note) for note in explanation.notes)
 
 
 def _summary(services: Sequence[Explained]) -> str:
-    words = [one.word for service in services for one in service.operations if one.word != "query"]
+    words = [
+        explanation.word
+        for service in services
+        for explanation in service.operations
+        if explanation.word != "query"
+    ]
     counts = {"free": 0, "escrow": 0, "ordered": 0} | Counter(words)
-    shown = (f"{n} {word}" for word, n in counts.items() if n or word != "escrow")
+    shown = (f"{count} {word}" for word, count in counts.items() if count or word != "escrow")
     return ", ".join((counted(len(words), "operation"), *shown))
 
 
@@ -176,30 +198,36 @@ def as_data(service: Explained) -> dict[str, Any]:
     """Return the report as data for JSON."""
     operations = [
         {
-            "name": one.operation.name,
-            "kind": one.operation.kind,
-            "class": one.word,
-            "late": one.operation.late,
-            "reason": one.reason,
-            "span": as_json(one.span),
-            "counterexample": one.witness and asdict(one.witness),
-            "rule": one.rule and one.rule.name,
-            "other": one.other or None,
-            "rules": [{"name": rule.name, "span": as_json(rule.span)} for rule in one.rules],
-            "invariants": list(one.invariants),
-            "why": [text for label, text in _details(one) if label not in ("fix", "help", "note")],
-            "fixes": list(one.fixes),
-            "help": one.advice or None,
-            "notes": [*one.notes, *_costs_of(service, one.operation.name)],
+            "name": explanation.operation.name,
+            "kind": explanation.operation.kind,
+            "class": explanation.word,
+            "late": explanation.operation.late,
+            "reason": explanation.reason,
+            "span": as_json(explanation.span),
+            "counterexample": explanation.witness and asdict(explanation.witness),
+            "rule": explanation.rule and explanation.rule.name,
+            "other": explanation.other or None,
+            "rules": [
+                {"name": rule.name, "span": as_json(rule.span)} for rule in explanation.rules
+            ],
+            "invariants": list(explanation.invariants),
+            "why": [
+                text
+                for label, text in _details(explanation)
+                if label not in ("fix", "help", "note")
+            ],
+            "fixes": list(explanation.fixes),
+            "help": explanation.advice or None,
+            "notes": [*explanation.notes, *_costs_of(service, explanation.operation.name)],
         }
-        for one in service.operations
+        for explanation in service.operations
     ]
     return {"name": service.program.name, "lock_file": service.lock_file, "operations": operations}
 
 
 def _costs_of(service: Explained, operation: str) -> Iterator[str]:
-    notes = (one for one in service.costs if operation in one.operations)
-    return (f"line {one.span.line}: {one.text}; {one.fix}" for one in notes)
+    notes = (note for note in service.costs if operation in note.operations)
+    return (f"line {note.span.line}: {note.text}; {note.fix}" for note in notes)
 
 
 def add_to_sarif(log: dict[str, Any], services: Sequence[Explained]) -> None:
@@ -207,16 +235,22 @@ def add_to_sarif(log: dict[str, Any], services: Sequence[Explained]) -> None:
     (run,) = log["runs"]
     rules = run["tool"]["driver"]["rules"]
     rules.append(ORDERED)
-    for id, one in _named(services):
-        run["properties"]["verdicts"][id] = one.word
-        if one.word in ("ordered", "commit"):
-            details = (f"{label.capitalize()}: {detail}." for label, detail in _details(one))
+    for id, explanation in _named(services):
+        run["properties"]["verdicts"][id] = explanation.word
+        if explanation.word in ("ordered", "commit"):
+            details = (
+                f"{label.capitalize()}: {detail}." for label, detail in _details(explanation)
+            )
             result = {
                 "ruleId": ORDERED["id"],
                 "ruleIndex": len(rules) - 1,
                 "level": "note",
-                "message": {"text": "\n".join((f"{id} is {one.word}: {one.reason}.", *details))},
-                "locations": [location(one.span, id)],
+                "message": {
+                    "text": "\n".join(
+                        (f"{id} is {explanation.word}: {explanation.reason}.", *details)
+                    )
+                },
+                "locations": [location(explanation.span, id)],
                 "partialFingerprints": {"bloomish/v1": f"{id}/{ORDERED['id']}"},
             }
             run["results"].append(result)
@@ -224,8 +258,8 @@ def add_to_sarif(log: dict[str, Any], services: Sequence[Explained]) -> None:
 
 def _named(services: Sequence[Explained]) -> Iterator[tuple[str, Explanation]]:
     for service in services:
-        for one in service.operations:
-            yield _id(services, service, one.operation.name), one
+        for explanation in service.operations:
+            yield _id(services, service, explanation.operation.name), explanation
 
 
 def _id(services: Sequence[Explained], service: Explained, name: str) -> str:
@@ -236,43 +270,53 @@ def with_verdicts(report: Report, services: Sequence[Explained]) -> Report:
     """Return a report that also has a verdict for each operation: its class."""
     verdicts = []
     for service in services:
-        for one in service.operations:
-            id = _id(services, service, one.operation.name)
+        for explanation in service.operations:
+            id = _id(services, service, explanation.operation.name)
             role = service.program.name
-            why = "; ".join([detail for label, detail in _details(one) if label != "fix"])
-            fixes = tuple(Fix("rewrite", fix) for fix in one.fixes)
-            point = Point(id, IS_ORDERED, role, "", "", one.span, why, "", (), "", (), fixes)
+            why = "; ".join([detail for label, detail in _details(explanation) if label != "fix"])
+            fixes = tuple(Fix("rewrite", fix) for fix in explanation.fixes)
+            point = Point(
+                id, IS_ORDERED, role, "", "", explanation.span, why, "", (), "", (), fixes
+            )
             flags = (Flag(point, ()),) if why or fixes else ()
-            verdict = Verdict(id, role, "input", one.word, "", one.span, one.reason, flags)
-            verdicts.append(replace(verdict, evidence=_evidence(one)))
+            verdict = Verdict(
+                id, role, "input", explanation.word, "", explanation.span, explanation.reason, flags
+            )
+            verdicts.append(replace(verdict, evidence=_evidence(explanation)))
     points = (point for verdict in verdicts for point in verdict.points)
     return replace(
         report,
         verdicts=(*report.verdicts, *verdicts),
         points=(*report.points, *points),
-        warnings=(*report.warnings, *(text for one in services for text in one.warnings)),
+        warnings=(*report.warnings, *(text for service in services for text in service.warnings)),
         services=tuple(services),
-        costs=likely_first((*report.costs, *(note for one in services for note in one.costs))),
+        costs=likely_first(
+            (*report.costs, *(note for service in services for note in service.costs))
+        ),
     )
 
 
 def without_services(report: Report) -> Report:
     """Return a report as it was before `with_verdicts`."""
-    roles = {one.program.name for one in report.services}
-    warnings = {text for one in report.services for text in one.warnings}
+    roles = {service.program.name for service in report.services}
+    warnings = {text for service in report.services for text in service.warnings}
     return replace(
         report,
-        verdicts=tuple(v for v in report.verdicts if v.kind != "input" or v.role not in roles),
+        verdicts=tuple(
+            verdict
+            for verdict in report.verdicts
+            if verdict.kind != "input" or verdict.role not in roles
+        ),
         points=tuple(point for point in report.points if point.kind != IS_ORDERED),
         warnings=tuple(text for text in report.warnings if text not in warnings),
         services=(),
     )
 
 
-def _evidence(one: Explanation) -> Evidence:
-    if one.witness:
+def _evidence(explanation: Explanation) -> Evidence:
+    if explanation.witness:
         return "witness"
-    return "not proved" if one.reason.startswith("not proved") else "proved"
+    return "not proved" if explanation.reason.startswith("not proved") else "proved"
 
 
 def add_to_picture(picture: Picture, services: Sequence[Explained]) -> Picture:
@@ -283,21 +327,25 @@ def add_to_picture(picture: Picture, services: Sequence[Explained]) -> Picture:
         written = Written(service.program)
         lane = service.program.name
         footprints = Footprints(written)
-        classes = {one.operation.name: one for one in service.operations}
+        classes = {explanation.operation.name: explanation for explanation in service.operations}
         for name in (*classes, *written.tables, *written.invariants):
             id = _id(services, service, name)
             declared = written.collections[name]
-            one = classes.get(name)
-            rules = written.rules_of(name) if one else footprints.rules[name]
+            explanation = classes.get(name)
+            rules = written.rules_of(name) if explanation else footprints.rules[name]
             source = [rule.span.text or rule_text(rule) for rule in rules]
             shown = "\n".join([declared.span.text or collection_text(declared), *source])
-            shape, word = (one.operation.kind, one.word) if one else (declared.kind, "")
+            shape, word = (
+                (explanation.operation.kind, explanation.word)
+                if explanation
+                else (declared.kind, "")
+            )
             mode = word.capitalize() or "State"
             boxes.append(Box(id, name, shape, False, lane, lane, mode, shown, declared.span, word))
-            running = footprints.rules_of(name) if one else rules
-            read = footprints.tables(a.collection for rule in running for a in atoms_of(rule))
+            running = footprints.rules_of(name) if explanation else rules
+            read = footprints.tables(atom.collection for rule in running for atom in atoms_of(rule))
             lines += (Line(_id(services, service, table), id) for table in sorted(read))
-            changed = footprints.of(name).changes if one else ()
+            changed = footprints.of(name).changes if explanation else ()
             lines += (Line(id, _id(services, service, table), later=True) for table in changed)
     lanes = (*picture.lanes, *(service.program.name for service in services))
     report = with_verdicts(picture.report, services)

@@ -69,12 +69,16 @@ def lines(report: Report, room: int) -> list[str]:
 def _remarks(report: Report) -> Iterator[str]:
     yield from warning_lines(report.warnings)
     broken = {harm.subject for harm in report.harms if harm.kind == "broken invariant"}
-    others = (one for one in report.invariants if one.collection.rpartition(".")[2] not in broken)
-    invariants = sorted(others, key=lambda one: one.confluent)
+    others = (
+        invariant
+        for invariant in report.invariants
+        if invariant.collection.rpartition(".")[2] not in broken
+    )
+    invariants = sorted(others, key=lambda invariant: invariant.confluent)
     for invariance in invariants[:REMARKS]:
         yield invariance_line(invariance)
         yield from () if invariance.confluent else field("why", invariance.why)
-    if report.searched is not None and not all(one.confluent for one in invariants):
+    if report.searched is not None and not all(invariant.confluent for invariant in invariants):
         yield from field("search", "runs of a few requests broke none; `sim` tries longer ones")
     notes = report.notes if len(report.notes) <= REMARKS else report.notes[:1]
     yield from map(note_line, notes)
@@ -89,8 +93,8 @@ def _remarks(report: Report) -> Iterator[str]:
 
 def _fitted(report: Report, found: Sequence[Cause], room: int) -> list[str]:
     """Return the lines for the causes.  They grow in their order, while there is room."""
-    sizes = [[_line(one), ["", *_brief(one)], ["", *_whole(report, one)]] for one in found]
-    chosen = [sizes[0][2], *(one[0] for one in sizes[1:])]
+    sizes = [[_line(cause), ["", *_brief(cause)], ["", *_whole(report, cause)]] for cause in found]
+    chosen = [sizes[0][2], *(size[0] for size in sizes[1:])]
 
     def used() -> int:
         return height(_joined(chosen))
@@ -134,7 +138,9 @@ def _brief(cause: Cause) -> Iterator[str]:
     yield from source_line(cause.span.text or (cause.point.text if cause.point else ""))
     if evidence := cause.evidence:
         yield from field("given", _few(evidence.inputs)) if evidence.inputs else ()
-        yield from field("then", "; in another run, ".join(one.end for one in evidence.schedules))
+        yield from field(
+            "then", "; in another run, ".join(schedule.end for schedule in evidence.schedules)
+        )
     elif cause.point:
         yield from field("why", cause.point.reason)
 
@@ -181,7 +187,7 @@ def _fix(report: Report, cause: Cause) -> str:
         per = f" {gate(cause.point)}" if cause.point.gate else ""
         text = f"add coordination{per}, of the kind that `coordinate` picks"
         return "; ".join((text, *left_by_order(report, cause.point, cause.evidence)))
-    others = (one.id for one in report.rivals(cause.point) if one.kind != cause.point.kind)
+    others = (rival.id for rival in report.rivals(cause.point) if rival.kind != cause.point.kind)
     leaves = fix.leaves if fix.confirmed else tuple(others) if fix.edits else ()
     return f"{fix.cost}: {fix_text(replace(fix, confirmed=True, leaves=leaves))}"
 

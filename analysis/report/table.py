@@ -35,7 +35,9 @@ def rows(report: Report, every: bool, explained: bool) -> Iterator[str]:
         single = list(report.verdicts)
     else:
         protocols = _protocols(report)
-        single = [one for one in report.verdicts if not (_is_folded(one) or one.protocol)]
+        single = [
+            verdict for verdict in report.verdicts if not (_is_folded(verdict) or verdict.protocol)
+        ]
     inner = {} if explained else _inner(report)
     names = (*protocols, *inner, *(verdict.collection for verdict in single))
     wide = max(map(len, names), default=0)
@@ -43,11 +45,15 @@ def rows(report: Report, every: bool, explained: bool) -> Iterator[str]:
         yield verdict_line(verdict, wide, every, explained)
         yield from evidence(verdict) if explained else ()
     for name, inside in inner.items():
-        found = "race" if any(one.counterexample for one in inside) else "not proved"
+        found = "race" if any(verdict.counterexample for verdict in inside) else "not proved"
         text = f"{found}: {counted(len(inside), 'inner collection')} of a shipped protocol"
         yield f"{name:<{wide}}  {FLAGGED:<18}  {text}{_ids(inside, every)}"
     for name, inside in protocols.items():
-        guards = ", ".join(dict.fromkeys(g for v in inside for p in v.points for g in p.guards))
+        guards = ", ".join(
+            dict.fromkeys(
+                guard for verdict in inside for point in verdict.points for guard in point.guards
+            )
+        )
         text = f"{counted(len(inside), 'collection')}, guarded by {guards or 'the log'}"
         text = textwrap.shorten(text, WIDTH - wide - 22, placeholder=" ...")
         yield f"{name:<{wide}}  {'protocol':<18}  {text}"
@@ -56,13 +62,15 @@ def rows(report: Report, every: bool, explained: bool) -> Iterator[str]:
 def by_word(report: Report) -> Iterator[str]:
     """Yield a line for each word, with the collections that have it."""
     names: dict[str, list[str]] = {}
-    for verdict in sorted(report.verdicts, key=lambda one: one.word != FLAGGED):
+    for verdict in sorted(report.verdicts, key=lambda verdict: verdict.word != FLAGGED):
         is_inner = verdict.word == "protocol" or verdict.protocol
         module = verdict.collection.rpartition(".")[0] or report.name
         names.setdefault(judged(verdict), []).append(module if is_inner else verdict.collection)
     for word, some in names.items():
         some = [*dict.fromkeys(some)]
-        shown = max(n for n in range(len(some) + 1) if len(", ".join(some[:n])) <= NAMES)
+        shown = max(
+            count for count in range(len(some) + 1) if len(", ".join(some[:count])) <= NAMES
+        )
         more = f" and {len(some) - shown} more" if shown < len(some) else ""
         yield from textwrap.wrap(
             f"{word:<18}  {', '.join(some[:shown])}{more}", WIDTH, subsequent_indent=" " * 20
@@ -98,7 +106,9 @@ def _inner(report: Report) -> dict[str, list[Verdict]]:
 
 def _ids(verdicts: Sequence[Verdict], every: bool) -> str:
     """Return the points of order of verdicts, for the end of a line."""
-    ids = dict.fromkeys(point.id for one in verdicts for point in one.points if not point.guards)
+    ids = dict.fromkeys(
+        point.id for verdict in verdicts for point in verdict.points if not point.guards
+    )
     shown = [*ids] if every or len(ids) <= IDS else [*islice(ids, IDS - 1), "..."]
     return f": {', '.join(shown)}" if ids else ""
 
@@ -111,7 +121,7 @@ def verdict_line(verdict: Verdict, wide: int, every: bool = True, explained: boo
             advice = DISAGREEMENT[verdict.label if verdict.has_replicas else "Run"]
         if verdict.kind == "output" and advice == DISAGREEMENT["Inst"]:
             advice = "replicas may hand out different rows"  # an output cannot take these rows back
-        shown = {one.kind for one in verdict.points if one.counterexample}
+        shown = {point.kind for point in verdict.points if point.counterexample}
         if shown == {PointKind.CLOCK.value} and advice == verdict.advice:
             advice = "depends on the time at which a rule runs"
         advice = f"race: {advice}" if verdict.counterexample else verdict.proof
@@ -127,9 +137,12 @@ def evidence(verdict: Verdict) -> Iterator[str]:
     """Yield what is proved about a verdict, how, and on which promises it rests."""
     if verdict.facts:
         yield from field("proved", f"{', '.join(verdict.facts)}, by {verdict.proof}")
-    for one in verdict.assumes:
+    for assumption in verdict.assumes:
         yield from field(
-            "assumes", f"{one.text}  ({where(one.span)})" if one.span.file else one.text
+            "assumes",
+            f"{assumption.text}  ({where(assumption.span)})"
+            if assumption.span.file
+            else assumption.text,
         )
     for number, step in enumerate(verdict.steps, 1):
         yield from field("steps" if number == 1 else "", f"{number}. {_step(step)}")

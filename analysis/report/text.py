@@ -23,9 +23,9 @@ def render(report: Report, commands: Commands | None = None) -> str:
     others = service.without_services(report)
     lines: list[str] = []
     # The notes on cost get the room that is left, and at least one line.
-    room = short.SCREEN - 2 - any(one.is_likely for one in report.costs)
-    for one in report.services:
-        lines += ("", *service.short_lines(one, room))
+    room = short.SCREEN - 2 - any(note.is_likely for note in report.costs)
+    for explained in report.services:
+        lines += ("", *service.short_lines(explained, room))
     if others.verdicts or not report.services:
         lines += ("", *short.lines(others, max(room - len(lines), short.SCREEN // 2)))
     lines += costs.short_lines(report.costs, max(1, short.SCREEN - 2 - height(lines[1:])))
@@ -41,10 +41,10 @@ def render_why(report: Report, name: str, commands: Commands | None = None) -> s
     commands = commands or Commands()
     others = service.without_services(report)
     lines: list[str] = []
-    for one in report.services:
+    for explained in report.services:
         if name == EVERYTHING:
-            lines += ("", *service.text(one).splitlines())
-        elif own := [*service.why_lines(one, name)]:
+            lines += ("", *service.text(explained).splitlines())
+        elif own := [*service.why_lines(explained, name)]:
             lines += ("", *own)
     if name == EVERYTHING and (others.verdicts or not report.services):
         lines += ("", *full.lines(others))
@@ -53,7 +53,10 @@ def render_why(report: Report, name: str, commands: Commands | None = None) -> s
     if notes := [*costs.why_lines(report.costs, name, every=name == EVERYTHING)]:
         lines += (*[""] * (not lines or bool(lines[-1])), *notes)
     if not lines:
-        names = (*(one.id for one in others.unguarded), *(v.collection for v in report.verdicts))
+        names = (
+            *(point.id for point in others.unguarded),
+            *(verdict.collection for verdict in report.verdicts),
+        )
         names += (costs.COST,)
         raise BloomishError(
             f"the report has nothing about {name!r}",
