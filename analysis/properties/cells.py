@@ -55,15 +55,15 @@ class Typing:
         test."""
         uses = {use.index: use for use in unit.uses if use.node not in constant}
         growing: dict[Position, ir.Lattice] = {}
-        for n, use in uses.items():
+        for index, use in uses.items():
             for i, column in enumerate(system.nodes[use.node].columns):
                 if isinstance(column.type, ir.Lattice) and i not in fixed(use.node):
-                    growing[n, i] = column.type
+                    growing[index, i] = column.type
             for i, lattice in (implicit_cells(system, use.node) or {}).items():
                 if lattice is not None:
-                    growing[n, i] = lattice
+                    growing[index, i] = lattice
                 elif not isinstance(use.atom.args[i], ir.Wild):
-                    self.opaque.add(n)
+                    self.opaque.add(index)
         rule = replace(unit.rule, body=unit.body)
         head = system.nodes[unit.head].columns
         if any(System.is_own_row(unit, use) for use in unit.positives):
@@ -72,18 +72,20 @@ class Typing:
         elif unit.op == "<-":  # a deletion merges nothing
             head = tuple(replace(column, type=BOOL) for column in head)
         self._found = found = Monotonicity(system.checkers[unit.role], rule, growing, head)
-        self.reveals = {n for n in found.compared if system.nodes[uses[n].node].lattices}
+        self.reveals = {
+            index for index in found.compared if system.nodes[uses[index].node].lattices
+        }
         """Atoms whose lattice column the rule compares with a given value."""
         self.opaque |= found.compared - self.reveals
-        cells = {name: uses[n] for name, (n, _) in found.cells.items()}
+        cells = {name: uses[index] for name, (index, _) in found.cells.items()}
         whole = found.needed_whole(
             {name for name, use in cells.items() if not system.nodes[use.node].persisted}
         )
         blame = {
-            name: (one.why, one.is_test)
-            for one in reversed(found.objections)
-            for name in one.cells
-            if one.doubt > ACCEPTED
+            name: (objection.why, objection.is_test)
+            for objection in reversed(found.objections)
+            for name in objection.cells
+            if objection.doubt > ACCEPTED
         }
         self.cells = tuple(
             Cell(name, use, name in whole, *blame.get(name, ("", False)))

@@ -60,7 +60,10 @@ class Contracts:
         """Return the module that a rule belongs to: the one that has all its collections."""
         if not self.scopes:
             return None
-        named = [unit.rule.head, *(p.collection for p in unit.body if isinstance(p, ir.Atom))]
+        named = [
+            unit.rule.head,
+            *(literal.collection for literal in unit.body if isinstance(literal, ir.Atom)),
+        ]
         for scope in self.scopes.get(unit.role, ()):
             if all(within(name, scope) for name in named):
                 return scope

@@ -280,7 +280,7 @@ class Dependencies:
 
     def _from_each(self, part: ir.Each, names: set[str], level: Level) -> Iterable[str]:
         """Return the variables that `each` binds to a map's value, if the map and key are known."""
-        fixed = all(self._is_known(one, names, level) for one in (part.source, part.items[0]))
+        fixed = all(self._is_known(expr, names, level) for expr in (part.source, part.items[0]))
         return _names_in(part.items[1]) if fixed and len(part.items) == 2 else ()
 
     def _is_known(self, term: ir.HeadArg, names: Iterable[str], level: Level) -> bool:
@@ -294,19 +294,19 @@ class _Matching:
         self.level = level
         self.equal: set[tuple[str, str]] = set()
 
-    def equate(self, one: ir.HeadArg, other: ir.HeadArg) -> None:
+    def equate(self, arg: ir.HeadArg, other: ir.HeadArg) -> None:
         """Record that two terms are equal. For tuples, record that their items are equal."""
-        for item, rival in _item_pairs(one, other):
+        for item, rival in _item_pairs(arg, other):
             if isinstance(item, ir.Var) and isinstance(rival, ir.Var):
                 self.equal.add((item.name, rival.name))
 
-    def is_equal(self, one: ir.HeadArg, other: ir.HeadArg) -> bool:
+    def is_equal(self, arg: ir.HeadArg, other: ir.HeadArg) -> bool:
         """Return whether two terms have equal values."""
-        return _is_fixed(one, self.level) and all(
+        return _is_fixed(arg, self.level) and all(
             (item.name, rival.name) in self.equal
             if isinstance(item, ir.Var) and isinstance(rival, ir.Var)
             else item == rival and not variables_of(item)
-            for item, rival in _item_pairs(one, other)
+            for item, rival in _item_pairs(arg, other)
         )
 
 
@@ -351,17 +351,17 @@ def _items(term: ir.HeadArg) -> Iterator[ir.HeadArg]:
         yield term
 
 
-def _item_pairs(one: ir.HeadArg, other: ir.HeadArg) -> Iterator[tuple[ir.HeadArg, ir.HeadArg]]:
+def _item_pairs(arg: ir.HeadArg, other: ir.HeadArg) -> Iterator[tuple[ir.HeadArg, ir.HeadArg]]:
     """Yield the corresponding parts of two terms; tuples of equal length pair item by item."""
     if (
-        isinstance(one, ir.TupleExpr)
+        isinstance(arg, ir.TupleExpr)
         and isinstance(other, ir.TupleExpr)
-        and len(one.items) == len(other.items)
+        and len(arg.items) == len(other.items)
     ):
-        for item, rival in zip(one.items, other.items, strict=True):
+        for item, rival in zip(arg.items, other.items, strict=True):
             yield from _item_pairs(item, rival)
     else:
-        yield one, other
+        yield arg, other
 
 
 def _determined_in_rows(rows: list[tuple[object, ...]], start: frozenset[int]) -> frozenset[int]:

@@ -147,7 +147,11 @@ class Lineage:
                 causes |= {TICKS}
             if causes != found[unit.head]:
                 found[unit.head] = causes
-                queue += (u for u in system.readers[unit.head] if u.head not in system.asynchronous)
+                queue += (
+                    reader
+                    for reader in system.readers[unit.head]
+                    if reader.head not in system.asynchronous
+                )
         return found
 
     @cached_property
@@ -185,7 +189,9 @@ class Lineage:
         }
 
         def needs_one(unit: Unit) -> bool:
-            return any(u.node in views or u.node in given for u in unit.positives) or does(unit)
+            return any(use.node in views or use.node in given for use in unit.positives) or does(
+                unit
+            )
 
         while others := {id for id in views if not all(map(needs_one, producers[id]))}:
             views -= others
@@ -293,7 +299,9 @@ class Lineage:
         if self.clocks(unit):
             return ""
         if unit.head in self.cursors and self._advances(unit):
-            rest = [u for u in unit.positives if u.node not in self.logs and u.node != unit.head]
+            rest = [
+                use for use in unit.positives if use.node not in self.logs and use.node != unit.head
+            ]
             return "advances to the next slot" if self._all_const(rest, modes) else ""
         if self.one_slot(unit):
             aside = [use for use in unit.uses if use.node not in self.logs]
@@ -323,8 +331,8 @@ class Lineage:
         found = {id: frozenset[object]() for id in system.nodes}
         for name, role in system.roles.items():
             for guard in role.program.guards:
-                for log_1_ in guard.ordered:
-                    log = system.id(name, log_1_)
+                for log_name in guard.ordered:
+                    log = system.id(name, log_name)
                     if not system.nodes[log].persisted:
                         found[log] = frozenset(((name, re.sub(r"_\d+$", "", guard.scope)),))
         for id in self.cursors:

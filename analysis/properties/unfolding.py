@@ -53,9 +53,9 @@ class Unfolding:
             yield from self._unfold(self._without_negated_view(unit, use), whole, depth + 1)
             return
         for view in self.system.producers[use.node]:
-            one = self._joined(unit, use, view)
-            if one is not None:
-                yield from self._unfold(one, whole, depth + 1)
+            reader = self._joined(unit, use, view)
+            if reader is not None:
+                yield from self._unfold(reader, whole, depth + 1)
 
     # ---------------------------------------------------------------- views
 
@@ -165,9 +165,9 @@ def _is_projection(view: Unit) -> bool:
     """Return whether a rule only copies columns of one collection, each at most once."""
     if len(view.body) != 1 or len(view.positives) != 1:
         return False
-    arguments = [a for a in view.positives[0].atom.args if not isinstance(a, ir.Wild)]
-    names = [a for a in arguments if isinstance(a, ir.Var)]
-    plain = all(isinstance(a, (ir.Var, ir.Const)) for a in arguments)
+    arguments = [arg for arg in view.positives[0].atom.args if not isinstance(arg, ir.Wild)]
+    names = [argument for argument in arguments if isinstance(argument, ir.Var)]
+    plain = all(isinstance(argument, (ir.Var, ir.Const)) for argument in arguments)
     heads = view.rule.args
     return (
         plain
