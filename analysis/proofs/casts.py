@@ -21,7 +21,7 @@ def is_unchanged(value: ir.Type, column: ir.Type) -> bool:
         return True
     if (item := item_of(column)) is not None:
         items = value.items if isinstance(value, ir.TupleOf) else [item_of(value)]
-        return all(one is not None and is_unchanged(one, item) for one in items)
+        return all(item_type is not None and is_unchanged(item_type, item) for item_type in items)
     return _is_itemwise(value, column, exact=True)
 
 

@@ -35,9 +35,11 @@ def closed(place: Place) -> Premises:
     for rule in place.rules:
         atoms = [atom for atom in rule.body if is_positive(atom)]
         groups = [(_Group(place.role.places[atom.collection]), atom.args) for atom in atoms]
-        final = [one for one, key in groups if one.only_grows() and one.fixes(rule, key, place)]
+        final = [
+            group for group, key in groups if group.only_grows() and group.fixes(rule, key, place)
+        ]
         require(final)
-        yield from (Fact.SAME(one, frozenset()) for one in final[0].restored)
+        yield from (Fact.SAME(restored, frozenset()) for restored in final[0].restored)
 
 
 class _Group:
@@ -51,14 +53,20 @@ class _Group:
 
     def only_grows(self) -> bool:
         """Return whether the table `closing` only grows, so that a closed group stays closed."""
-        one = self.closing
-        is_plain = one.table and not (one.arrives or one.opaque or one.cells or one.is_cursor)
-        return is_plain and all(rule.op not in REMOVING for rule in self._rules(one))
+        place = self.closing
+        is_plain = place.table and not (
+            place.arrives or place.opaque or place.cells or place.is_cursor
+        )
+        return is_plain and all(rule.op not in REMOVING for rule in self._rules(place))
 
     def _rules(self, table: Place) -> list[ir.Rule]:
         """Return the rules of a table, except those that restore it from a snapshot."""
         role = table.role
-        rules = [r for r in table.rules if not any(one.restores for one in role.positives(r))]
+        rules = [
+            rule
+            for rule in table.rules
+            if not any(place.restores for place in role.positives(rule))
+        ]
         if len(rules) < len(table.rules):
             self.restored[table] = None
         return rules
@@ -115,11 +123,13 @@ class _Group:
             isinstance(arg, ir.Var) and _alike(types[arg.name], type_)
             for arg, type_ in zip(key, self.closing.types, strict=True)
         )
-        tests = (a for a in atoms_of(rule) if a.negated and a.collection == self.closing.name)
+        tests = (
+            atom for atom in atoms_of(rule) if atom.negated and atom.collection == self.closing.name
+        )
         spares_others = rule.op != "<+-" or {*columns} <= {*table.key}
         return is_exact and spares_others and any(atom.args == key for atom in tests)
 
 
-def _alike(one: ir.Type, other: ir.Type) -> bool:
+def _alike(type_: ir.Type, other: ir.Type) -> bool:
     """Return whether columns of two types hold the same values."""
-    return is_unchanged(one, other) and is_unchanged(other, one)
+    return is_unchanged(type_, other) and is_unchanged(other, type_)

@@ -51,7 +51,7 @@ def shape(role: Role, rule: ir.Rule) -> Shape | None:
 
 def shapes(place: Place) -> list[Shape] | None:
     """Return the shapes of the rules of a place, or None if one of them is not monotone."""
-    found = [one for rule in place.rules if (one := shape(place.role, rule))]
+    found = [rule_shape for rule in place.rules if (rule_shape := shape(place.role, rule))]
     return found if len(found) == len(place.rules) and not place.opaque else None
 
 
@@ -67,9 +67,15 @@ def _shape(role: Role, rule: ir.Rule) -> Shape:
     changing = [atom for atom, sealed in found if sealed is None]
     passing = [atom for atom in changing if places[atom.collection].passing]
     timers = [atom for atom in passing if places[atom.collection].kind == "periodic"]
-    if any(a.negated for a in changing) or not all(is_ignored(rule, a.args[0]) for a in timers):
+    if any(atom.negated for atom in changing) or not all(
+        is_ignored(rule, timer.args[0]) for timer in timers
+    ):
         raise Falls
-    reads = (p for atom, one in found for p in (one.reads if one else [places[atom.collection]]))
+    reads = (
+        place
+        for atom, seal_shape in found
+        for place in (seal_shape.reads if seal_shape else [places[atom.collection]])
+    )
     promises = {promise for _, sealed in found if sealed for promise in sealed.promises}
     is_linear = not changing or _rises(role, rule, changing, promises)
     repeated = len(passing) == 1 and (timers or not grouped)
@@ -112,10 +118,10 @@ def _repeats(place: Place, promises: set[Promise]) -> bool:
     found = None if place.arrives or place.cells else shapes(place)
     if found is None or any(rule.op != "<=" for rule in place.rules):
         return place.kind == "periodic"
-    promises.update(*(one.promises for one in found))
-    reads = (read for one in found for read in one.reads)
-    kept = all(p.kind == "periodic" or (p.table and not p.loses_rows) for p in reads)
-    return kept and not any(one.joins for one in found)
+    promises.update(*(rule_shape.promises for rule_shape in found))
+    reads = (read for rule_shape in found for read in rule_shape.reads)
+    kept = all(read.kind == "periodic" or (read.table and not read.loses_rows) for read in reads)
+    return kept and not any(rule_shape.joins for rule_shape in found)
 
 
 def _sealed(
@@ -144,11 +150,15 @@ def _sealed(
         names = [column.name for column in place.collection.columns]
         for guard, (rows, complete, _) in waits:
             columns = complete.collection.columns if place in (rows, complete) else None
-            own = columns is not None and tuple(fixed.get(names.index(c.name)) for c in columns)
+            own = columns is not None and tuple(
+                fixed.get(names.index(column.name)) for column in columns
+            )
             if repr(own) == repr(guard.args):  # compare texts, because `Const(1) == Const(True)`
                 return True
         found = shapes(place) if place.table and not place.arrives else None
-        copies = found is not None and all(one.table for s in found for one in s.reads)
+        copies = found is not None and all(
+            read.table for rule_shape in found for read in rule_shape.reads
+        )
         if not (place.is_view or copies) or any(rule.op != "<=" for rule in place.rules):
             return False
         for rule in place.rules:
@@ -165,11 +175,14 @@ def _sealed(
         return True
 
     if atom.negated or group is not None:
-        for one in role.written.assumptions:
-            if (one.kind, one.collection) == ("sealed", place.name) and not place.passing:
+        for assumption in role.written.assumptions:
+            if (assumption.kind, assumption.collection) == (
+                "sealed",
+                place.name,
+            ) and not place.passing:
                 columns = zip(place.collection.columns, atom.args, strict=True)
-                if all(is_fixed(arg) for column, arg in columns if column.name in one.key):
-                    return Shape((place,), frozenset([one]), False)
+                if all(is_fixed(arg) for column, arg in columns if column.name in assumption.key):
+                    return Shape((place,), frozenset([assumption]), False)
     waits = [
         (guard, seal)
         for seal in role.seals
@@ -178,7 +191,7 @@ def _sealed(
         if all(map(is_fixed, guard.args)) and not (seal[0].passing or seal[1].passing)
     ]
     if waits and is_complete(place, {i: atom.args[i] for i in place.plain}):
-        reads = tuple(one for _, seal in waits for one in seal[:2])
+        reads = tuple(seal_place for _, seal in waits for seal_place in seal[:2])
         return Shape(reads, frozenset(seal[2] for _, seal in waits), False)
     return None
 
@@ -197,5 +210,9 @@ def to_all(role: Role, rule: ir.Rule) -> str:
     alone = isinstance(to, ir.Var) and [*walk(rule)].count(to) == 2
     if not alone or chooses(rule) or mentions(rule, ir.Random):
         return ""
-    named = (role.places[a.collection] for a in rule.body if is_positive(a) and a.args == (to,))
-    return next((one.collection.role for one in named if one.kind == "roster"), "")
+    named = (
+        role.places[literal.collection]
+        for literal in rule.body
+        if is_positive(literal) and literal.args == (to,)
+    )
+    return next((place.collection.role for place in named if place.kind == "roster"), "")

@@ -27,7 +27,7 @@ def worded(place: Place, word: str, shared: Sources | None) -> Premises:
     """
     if word == "local":
         places = slice_of(place)
-        require(not any(one.given or one.kind in ("channel", "input") for one in places))
+        require(not any(source.given or source.kind in ("channel", "input") for source in places))
         yield from accepts(places)
     elif shared is not None:
         require(word == "convergent" or (word == "snapshot" and place.passing))
@@ -51,7 +51,7 @@ def worded(place: Place, word: str, shared: Sources | None) -> Premises:
 
 def is_behind_a_log(place: Place) -> bool:
     """Return whether a place depends on a log, in its own role or in another one."""
-    return any(one.is_log for one in upstream(place))
+    return any(source.is_log for source in upstream(place))
 
 
 def vanishes(place: Place) -> bool:
@@ -88,11 +88,16 @@ def ends_empty(place: Place, depth: int = 3) -> bool:
     if place.arrives or place.opaque or not rules or not depth:
         return False
     if place.is_view and not place.facts:
-        return all(any(ends_empty(p, depth - 1) for p in role.positives(r)) for r in rules)
+        return all(
+            any(ends_empty(read, depth - 1) for read in role.positives(rule)) for rule in rules
+        )
     return (
-        any(r.op == "<-" and r.body == (head_of(r),) and are_names(r.args) for r in rules)
+        any(
+            rule.op == "<-" and rule.body == (head_of(rule),) and are_names(rule.args)
+            for rule in rules
+        )
         and all(rule.op == "<-" or role.is_prompted(rule) for rule in rules)
-        and not any(one.kind == "periodic" for one in in_one_tick(place.reads()))
+        and not any(source.kind == "periodic" for source in in_one_tick(place.reads()))
     )
 
 
@@ -111,8 +116,8 @@ def composed(place: Place, shared: Sources | None = None) -> Premises:
     cut = upstream(normal.cut(shared or frozenset()).own(place))
     places = [*map(normal.own, cut)]
     if shared is not None:
-        used = [one for one in places if one in shared]
-        require(used and all(one.role.is_replicated for one in used))
+        used = [source for source in places if source in shared]
+        require(used and all(source.role.is_replicated for source in used))
         yield from map(Fact.SHARED, used)
     yield from _functions(cut[0], cut)
     yield from accepts(places)
@@ -123,22 +128,27 @@ def _functions(place: Place, places: list[Place]) -> Premises:
 
     `places` has all places that feed it.
     """
-    yield from map(Fact.FUNCTION, (*(one for one in places if one.opaque), place))
-    for one in places:
-        if one.arrives or one.mixes:
-            yield from (one.promise, one.collection if one.mixes else None)
-            yield from map(Fact.FUNCTION, (*([] if one.given else one.senders), *one.needs))
-            growing = () if one.is_result else one.needs
+    yield from map(Fact.FUNCTION, (*(source for source in places if source.opaque), place))
+    for source in places:
+        if source.arrives or source.mixes:
+            yield from (source.promise, source.collection if source.mixes else None)
+            yield from map(
+                Fact.FUNCTION, (*([] if source.given else source.senders), *source.needs)
+            )
+            growing = () if source.is_result else source.needs
             yield from (Fact.KEEPS(other) for other in growing if not other.passing)
-            yield from _watermarks(one.role) if one.is_result else ()
-            yield from map(Fact.IN_TIME, one.needs if one.promise else ())
+            yield from _watermarks(source.role) if source.is_result else ()
+            yield from map(Fact.IN_TIME, source.needs if source.promise else ())
 
 
 def _watermarks(role: Role) -> Premises:
     """Yield the clients' promises that they send no row that is older than a watermark."""
     programs = role.normal.programs.values()
     yield from (
-        one for program in programs for one in program.assumptions if one.kind == "watermark"
+        assumption
+        for program in programs
+        for assumption in program.assumptions
+        if assumption.kind == "watermark"
     )
 
 
@@ -163,9 +173,9 @@ def view(place: Place) -> Premises:
     it reads.
     """
     if place.rules and not place.constant:
-        places = reach([place], lambda one: one.reads() if one.is_view else ())
-        require(place.is_view and not any(one.passing for one in places))
-        yield from (Fact.FUNCTION(one) for one in places if not one.is_view)
+        places = reach([place], lambda source: source.reads() if source.is_view else ())
+        require(place.is_view and not any(source.passing for source in places))
+        yield from (Fact.FUNCTION(source) for source in places if not source.is_view)
 
 
 @proves(Fact.FUNCTION)
@@ -203,11 +213,11 @@ def above(place: Place, sources: Sources) -> Premises:
     Reason: the rows that a source gains are one possible order of such arrivals, and together they
     are the source's final rows.
     """
-    require(not any(one.passing or one.role is not place.role for one in sources))
+    require(not any(source.passing or source.role is not place.role for source in sources))
     yield Fact.FUNCTION(place.role.normal.cut(sources).own(place))
-    for one in place.role.places.values():
-        if one in sources:
-            yield from (Fact.FUNCTION(one), Fact.KEEPS(one))
+    for other in place.role.places.values():
+        if other in sources:
+            yield from (Fact.FUNCTION(other), Fact.KEEPS(other))
 
 
 @proves(Fact.FUNCTION)
@@ -218,13 +228,15 @@ def recomputed(place: Place, tables: Sources) -> Premises:
     place is a FUNCTION.
     Reason: if the view never loses a row, it has the same rows as the table in every tick.
     """
-    require(all(one.kind == "table" and one.role is place.role for one in tables))
-    require(not any("@" in one.name or one.guard or one.promise for one in (place, *tables)))
+    require(all(table.kind == "table" and table.role is place.role for table in tables))
+    require(
+        not any("@" in other.name or other.guard or other.promise for other in (place, *tables))
+    )
     normal = place.role.normal.with_views(tables)
-    for one_1_ in place.role.places.values():
-        if one_1_ not in tables:
+    for table in place.role.places.values():
+        if table not in tables:
             continue
-        view = normal.own(one_1_)
+        view = normal.own(table)
         require(view.is_view)
         yield Fact.KEEPS(view)
     yield Fact.FUNCTION(normal.own(place))
@@ -260,16 +272,22 @@ def grows(place: Place, inner: Collection[Place], reads: Reads) -> Premises:
     every tick: by induction over the ticks, and over the rounds of a recursion.
     """
     require(place in inner)
-    for one in inner:
-        require(one.passing or not one.opaque)
-        lasting = (i for i, rule in enumerate(one.rules) if not _derives_events(one, rule))
-        yield from standing(one, lasting, reads, inner)
+    for inner_place in inner:
+        require(inner_place.passing or not inner_place.opaque)
+        lasting = (
+            i for i, rule in enumerate(inner_place.rules) if not _derives_events(inner_place, rule)
+        )
+        yield from standing(inner_place, lasting, reads, inner)
 
 
 def _derives_events(place: Place, rule: ir.Rule) -> bool:
     """Return whether a rule derives one-tick events, which no reader treats as a live view."""
     role = place.role
-    if not place.passing or not (is_volatile(rule) or any(p.passing for p in role.positives(rule))):
+    if not place.passing or not (
+        is_volatile(rule) or any(read.passing for read in role.positives(rule))
+    ):
         return False
-    written = (one for one in role.written.rules if one.name == rule.name)
-    return all(is_ephemeral(role.written, one, role.events) for one in written)
+    written = (
+        written_rule for written_rule in role.written.rules if written_rule.name == rule.name
+    )
+    return all(is_ephemeral(role.written, written_rule, role.events) for written_rule in written)

@@ -51,7 +51,14 @@ def without_own(rule: ir.Rule) -> ir.Rule:
 
 def _with(rule: ir.Rule, old: ir.Literal | None, *new: ir.Literal) -> ir.Rule:
     """Return a rule in which the literals `new` replace the literal `old`."""
-    return replace(rule, body=tuple(x for one in rule.body for x in (new if one == old else [one])))
+    return replace(
+        rule,
+        body=tuple(
+            kept_literal
+            for literal in rule.body
+            for kept_literal in (new if literal == old else [literal])
+        ),
+    )
 
 
 def _now(rule: ir.Rule) -> list[ir.Atom]:
@@ -61,21 +68,28 @@ def _now(rule: ir.Rule) -> list[ir.Atom]:
 
 def _less(rule: ir.Rule) -> list[tuple[ir.Expr, ir.Expr]]:
     """Return each pair `(a, b)` for which the rule has the condition `a < b` or `b > a`."""
-    tests = (one.test for one in rule.body if isinstance(one, ir.Condition))
-    strict = (one for one in tests if isinstance(one, ir.Binary) and one.op in ("<", ">"))
-    return [(x.left, x.right) if x.op == "<" else (x.right, x.left) for x in strict]
+    tests = (literal.test for literal in rule.body if isinstance(literal, ir.Condition))
+    strict = (test for test in tests if isinstance(test, ir.Binary) and test.op in ("<", ">"))
+    return [
+        (comparison.left, comparison.right)
+        if comparison.op == "<"
+        else (comparison.right, comparison.left)
+        for comparison in strict
+    ]
 
 
 def _substituted(rule: ir.Rule, values: Mapping[ir.HeadArg, ir.Expr]) -> ir.Rule:
     """Return a rule with values in place of some variables."""
     args = tuple(transform.head_arg(arg, values.get) for arg in rule.args)
-    return replace(rule, args=args, body=tuple(transform.literal(x, values.get) for x in rule.body))
+    return replace(
+        rule, args=args, body=tuple(transform.literal(literal, values.get) for literal in rule.body)
+    )
 
 
 def _scratch(reader: Place, columns: Sequence[ir.Column]) -> Place:
     """Add a helper view without a key, which the rules of `reader` can read."""
     name = f"{reader}@{len(reader.role.places)}"
-    plain = (replace(c, key=False) for c in columns)
+    plain = (replace(column, key=False) for column in columns)
     return reader.role.add(reader.id, ir.Collection(name, "scratch", tuple(plain)))
 
 
@@ -87,7 +101,9 @@ def _inlined(role: Role, rule: ir.Rule) -> list[ir.Rule]:
 
     def copies(view: Place, maker: ir.Rule) -> bool:
         """Return whether the view's rule `maker` only copies columns, and keeps their types."""
-        atoms = (zip(a.args, role.places[a.collection].types, strict=True) for a in _now(maker))
+        atoms = (
+            zip(atom.args, role.places[atom.collection].types, strict=True) for atom in _now(maker)
+        )
         columns = {*zip(maker.args, view.types, strict=True)}
         plain = maker.op == "<=" and are_names(maker.args) and not mentions(maker, ir.Random)
         return plain and columns <= {pair for atom in atoms for pair in atom}
@@ -101,7 +117,7 @@ def _inlined(role: Role, rule: ir.Rule) -> list[ir.Rule]:
             continue
         if not all(isinstance(arg, (ir.Var, ir.Wild)) for arg in atom.args) or view.opaque:
             continue
-        if all(copies(view, one) and one.name not in role.sleepless for one in view.makers):
+        if all(copies(view, maker) and maker.name not in role.sleepless for maker in view.makers):
             inlined = []
             for maker in view.makers:
                 pairs = zip(maker.args, atom.args, strict=True)
@@ -122,9 +138,9 @@ def _without_idle_rules(role: Role) -> None:
     """
     program = role.written
     promised = {
-        name for one in program.guards for part in (one.ordered, *one.sealed) for name in part
+        name for guard in program.guards for part in (guard.ordered, *guard.sealed) for name in part
     }
-    promised |= {one.collection for one in program.assumptions}
+    promised |= {assumption.collection for assumption in program.assumptions}
     filled = {
         place
         for place in role.places.values()
@@ -142,7 +158,7 @@ def _without_idle_rules(role: Role) -> None:
         filled.update(place for place, rule in idle if id(rule) in firing and rule.op != "<-")
         idle = [(place, rule) for place, rule in idle if id(rule) not in firing]
     for place, rule in idle:
-        place.makers = [one for one in place.makers if one is not rule]
+        place.makers = [maker for maker in place.makers if maker is not rule]
 
 
 def _first_tick(reader: Place) -> None:
@@ -157,7 +173,9 @@ def _first_tick(reader: Place) -> None:
         if old.kind != "scratch" or any(rule.op == "<=" for rule in old.makers):
             return atom
         first = role.add(old.id, replace(old.collection, name=f"{old}@1", kind="const"))
-        first.facts = old.facts + [row for one in old.timed if one.at == 1 for row in one.rows]
+        first.facts = old.facts + [
+            row for facts in old.timed if facts.at == 1 for row in facts.rows
+        ]
         return replace(atom, collection=first.name, at=None)
 
     for i, rule in enumerate(reader.makers):
@@ -209,8 +227,12 @@ def _without_repeats(table: Place) -> None:
         shorter = [*map(without_own, inlined)]
         return shorter if shorter != inlined else [rule]
 
-    if table.table and not table.cells and all(r.op in ("<=", "<+") for r in table.makers):
-        table.makers = [x for r in table.makers for x in (plain(r) if r.op == "<+" else [r])]
+    if table.table and not table.cells and all(maker.op in ("<=", "<+") for maker in table.makers):
+        table.makers = [
+            rule
+            for maker in table.makers
+            for rule in (plain(maker) if maker.op == "<+" else [maker])
+        ]
 
 
 def _maxima(table: Place) -> None:
@@ -232,18 +254,22 @@ def _maxima(table: Place) -> None:
         for atom in _now(rule):
             used = [i for i, arg in enumerate(atom.args) if arg != ir.Wild()]
             args = tuple(atom.args[i] for i in used)
-            best = [x for x in args if x in sides and [*walk(rule)].count(x) == 2]
+            best = [arg for arg in args if arg in sides and [*walk(rule)].count(arg) == 2]
             if atom.collection == table.name and len(best) == 1 and are_names(args):
                 if is_ordered(table.types[atom.args.index(best[0])]):
                     columns = [table.collection.columns[i] for i in used]
                     view = _scratch(role.places[rule.head], columns)
-                    head = tuple(ir.Aggregate(sides[x], x) if x in best else x for x in args)
+                    head = tuple(
+                        ir.Aggregate(sides[arg], arg) if arg in best else arg for arg in args
+                    )
                     view.makers = [replace(rule, head=view.name, op="<=", args=head, body=(atom,))]
                     return _with(rule, atom, ir.Atom(view.name, args))
         return rule
 
     deleting = [rule for rule in table.makers if rule.op == "<-" and not table.cells]
-    views = (p for rule in deleting for p in role.positives(rule) if p.kind == "scratch")
+    views = (
+        place for rule in deleting for place in role.positives(rule) if place.kind == "scratch"
+    )
     for view in [*dict.fromkeys(view for view in views if not view.table)]:
         view.makers = [*map(rewritten, view.makers)]
     table.makers = [rewritten(rule) if rule in deleting else rule for rule in table.makers]
@@ -261,15 +287,19 @@ def _source(picker: Place, rows: Place, joins: Callable[[ir.Atom, ir.Atom], bool
 
     def rewritten(rule: ir.Rule) -> ir.Rule:
         """Return a rule that reads the source in place of the two atoms."""
-        for one in _now(rule):
-            if one.collection != picker.name:
+        for atom in _now(rule):
+            if atom.collection != picker.name:
                 continue
             for row in _now(rule):
                 if row.collection != rows.name:
                     continue
-                if joins(one, row):
+                if joins(atom, row):
                     new = replace(row, collection=source.name)
-                    body = (new if x is row else x for x in rule.body if x is not one)
+                    body = (
+                        new if literal is row else literal
+                        for literal in rule.body
+                        if literal is not atom
+                    )
                     return replace(rule, body=tuple(body))
         return rule
 
@@ -285,7 +315,9 @@ def _needs_copy(source: Place, key: Sequence[int], rules: Sequence[ir.Rule]) -> 
     """
     (table,) = source.needs
     name = f"{source}@ever"
-    columns = tuple(replace(c, key=i in key) for i, c in enumerate(table.collection.columns))
+    columns = tuple(
+        replace(column, key=i in key) for i, column in enumerate(table.collection.columns)
+    )
     collection = replace(table.collection, name=name, columns=columns)
     copy = replace(table, collection=collection, is_copy=True)
     copy.makers = [replace(rule, head=name) for rule in rules]
@@ -306,13 +338,13 @@ def _cursor(at: Place) -> None:
     if len(overwriting) != 1 or not keyed or at.types[-1:] != [INT] or at.timed:
         return
     rule, *more = _inlined(role, overwriting[0])
-    others = [one for one in at.makers if one is not overwriting[0]]
+    others = [maker for maker in at.makers if maker is not overwriting[0]]
     # If the rule only copies a key column, that column keeps the value from the cursor's only fact.
     # So put that constant in place of the variable.
     if len(at.facts) == 1 and not others:
         key = zip(rule.args[:-1], at.facts[0], strict=False)
-        copied = {x: ir.Const(value) for x, value in key if [*walk(rule)].count(x) == 2}
-        rule = _substituted(rule, {x: copied[x] for x in copied if isinstance(x, ir.Var)})
+        copied = {arg: ir.Const(value) for arg, value in key if [*walk(rule)].count(arg) == 2}
+        rule = _substituted(rule, {arg: copied[arg] for arg in copied if isinstance(arg, ir.Var)})
     body = sorted(dict.fromkeys(_now(rule)), key=lambda atom: atom.collection != at.name)
     if more or len(body) != 2 or len(_now(rule)) != len(rule.body) or body[0].collection != at.name:
         return
@@ -323,17 +355,23 @@ def _cursor(at: Place) -> None:
     places = [i for i, arg in enumerate(row.args) if arg in names]
     is_log = any(rows.name in guard.ordered for guard in role.written.guards)
     unique = {*rows.key} <= {*places}
-    overwritten = any(r.op == "<+-" for r in rows.makers)
+    overwritten = any(maker.op == "<+-" for maker in rows.makers)
     starts = (zip(start, own.args[:-1], strict=False) for start in at.facts)
     if not (
         rule.args == (*own.args[:-1], ir.Binary("+", n, ir.Const(1)))
         and are_names(names)
-        and all(x in names or is_ordered(t) for x, t in zip(own.args, at.types, strict=True))
+        and all(
+            arg in names or is_ordered(type_) for arg, type_ in zip(own.args, at.types, strict=True)
+        )
         and are_names([arg for arg in row.args if arg != ir.Wild()])
         and {n, *names} <= {*row.args} - {ir.Wild()}
         and (rows.table and not rows.arrives and rows is not at and not rows.cells)
         and (is_log or unique or not overwritten)
-        and all(ir.Const(x) == k or k in names for start in starts for x, k in start)
+        and all(
+            ir.Const(start_value) == expr or expr in names
+            for start in starts
+            for start_value, expr in start
+        )
         and (not others or (not at.facts and len(others) == 1 and _starts(at, others[0], own, row)))
     ):
         return
@@ -349,7 +387,7 @@ def _cursor(at: Place) -> None:
 
     def is_passed(rule: ir.Rule) -> bool:
         """Return whether a rule deletes only rows that the cursor has reached."""
-        *key, number = (rule.args[row.args.index(x)] if x in names else x for x in own.args)
+        *key, number = (rule.args[row.args.index(arg)] if arg in names else arg for arg in own.args)
         return are_names([rule.args[i] for i in places]) and any(
             all(atom.args[i] == rule.args[i] for i in places)
             if atom.collection == source.name
@@ -363,8 +401,12 @@ def _cursor(at: Place) -> None:
     source = _source(at, rows, joins)
     source.sequence = at.name
     source.lanes = tuple(i for i in places if row.args[i] != n)
-    deleting = (one for one in rows.makers if one.op == "<-")
-    passed = [r for r in deleting if is_passed(r) or all(map(is_passed, _inlined(role, r)))]
+    deleting = (maker for maker in rows.makers if maker.op == "<-")
+    passed = [
+        deletion
+        for deletion in deleting
+        if is_passed(deletion) or all(map(is_passed, _inlined(role, deletion)))
+    ]
     if not is_log and (not unique or (passed and not overwritten)):
         _needs_copy(source, places, [rule for rule in rows.makers if rule not in passed])
 
@@ -411,20 +453,29 @@ def _queue(queue: Place) -> None:
     if len(first.makers) != 1 or first.kind != "scratch" or first.table:
         return
     (rule,) = first.makers
-    timers = [a for a in _now(rule) if role.places[a.collection].kind == "periodic"]
-    rest = _with(rule, next((one for one in timers if one.args == (ir.Wild(),)), None))
+    timers = [other for other in _now(rule) if role.places[other.collection].kind == "periodic"]
+    rest = _with(rule, next((timer for timer in timers if timer.args == (ir.Wild(),)), None))
     totals = [i for i, arg in enumerate(rule.args) if isinstance(arg, ir.Aggregate)]
     picked = [
-        x.value if isinstance(x, ir.Aggregate) and x.name in PICKING else x for x in rule.args
+        arg.value if isinstance(arg, ir.Aggregate) and arg.name in PICKING else arg
+        for arg in rule.args
     ]
-    if [one.collection for one in _now(rest)] != [queue.name] or len(rest.body) * len(totals) != 1:
+    if [other.collection for other in _now(rest)] != [queue.name] or len(rest.body) * len(
+        totals
+    ) != 1:
         return
     args = _now(rest)[0].args
-    places = [args.index(x) for x in picked if isinstance(x, ir.Var) and x in args]
+    places = [
+        args.index(picked_arg)
+        for picked_arg in picked
+        if isinstance(picked_arg, ir.Var) and picked_arg in args
+    ]
 
-    def is_outside(one: Place) -> bool:
+    def is_outside(place: Place) -> bool:
         """Return whether only arrivals fill a place."""
-        return one.kind in ("channel", "input") and not (one.table or one.makers or one.facts)
+        return place.kind in ("channel", "input") and not (
+            place.table or place.makers or place.facts
+        )
 
     if (
         (rule.op == "<=" and len(places) == len(picked) and not (first.facts or first.timed))
@@ -432,7 +483,10 @@ def _queue(queue: Place) -> None:
         and atom.args == tuple(taking.args[i] for i in places)
         and first.types == [queue.types[i] for i in places]
         and {*first.key, *totals} == {*first.plain}
-        and all(any(is_outside(role.places[a.collection]) for a in _now(r)) for r in adding)
+        and all(
+            any(is_outside(role.places[other.collection]) for other in _now(addition))
+            for addition in adding
+        )
     ):
         source = _source(
             first,
@@ -445,4 +499,4 @@ def _queue(queue: Place) -> None:
         row = tuple(ir.Var(column.name) for column in queue.collection.columns)
         shown = replace(rule, args=tuple(row[i] for i in places), body=(ir.Atom(source.name, row),))
         first.makers = [shown]
-        _needs_copy(source, queue.key, [one for one in queue.makers if one.op != "<-"])
+        _needs_copy(source, queue.key, [maker for maker in queue.makers if maker.op != "<-"])

@@ -25,8 +25,8 @@ def rising(
         require(not place.opaque)
         for i in range(len(place.rules)):
             yield Fact.RISES(place, i, found := reads(place, i), joins)
-            outer |= dict.fromkeys(one for one in found if one not in inner)
-    yield from (Fact.KEEPS(one) for one in outer if not one.passing)
+            outer |= dict.fromkeys(source for source in found if source not in inner)
+    yield from (Fact.KEEPS(place) for place in outer if not place.passing)
     return [*outer]
 
 
@@ -41,6 +41,6 @@ def standing(
     """
     for i in numbers:
         found = reads(place, i)
-        require(not any(one.passing for one in found))
-        yield from (Fact.KEEPS(one) for one in found if one not in inner)
+        require(not any(source.passing for source in found))
+        yield from (Fact.KEEPS(source) for source in found if source not in inner)
         yield Fact.RISES(place, i, found, False)

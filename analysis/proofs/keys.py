@@ -24,11 +24,11 @@ from bloomish.ir.walk import atoms_of, mentions, walk
 def accepts(places: Iterable[Place]) -> Iterator[Claim]:
     """Yield the claims that no key conflict rejects a row for `places`, or stops their nodes."""
     places = [*places]
-    rejecting = {role: conflicts(role) for role in dict.fromkeys(one.role for one in places)}
-    keyed = (keyed for one in places for keyed in rejecting[one.role][1].get(one, ()))
+    rejecting = {role: conflicts(role) for role in dict.fromkeys(place.role for place in places)}
+    keyed = (keyed for place in places for keyed in rejecting[place.role][1].get(place, ()))
     yield from map(Fact.REJECTS, dict.fromkeys(keyed))
-    yield from (Fact.KEY(one) for one in places if one.is_copy)
-    yield from (Fact.GOES_ON(one) for keyed, _ in rejecting.values() for one in keyed)
+    yield from (Fact.KEY(place) for place in places if place.is_copy)
+    yield from (Fact.GOES_ON(place) for keyed, _ in rejecting.values() for place in keyed)
 
 
 def conflicts(role: Role) -> tuple[list[Place], dict[Place, list[Place]]]:
@@ -51,7 +51,11 @@ def conflicts(role: Role) -> tuple[list[Place], dict[Place, list[Place]]]:
         rejecting: dict[Place, list[Place]] = {}
         for place in keyed:
             atoms = ((rule, atom) for rule in place.rules for atom in atoms_of(rule))
-            read = (role.places[a.collection] for r, a in atoms if not _only_deletes(role, r, a))
+            read = (
+                role.places[atom.collection]
+                for rule, atom in atoms
+                if not _only_deletes(role, rule, atom)
+            )
             for cause in in_one_tick([place, *read]):
                 if cause.arrives or cause is place:
                     rejecting.setdefault(cause, []).append(place)
@@ -90,7 +94,7 @@ def grouped(place: Place, reads: Reads) -> Premises:
         require(isinstance(arg, ir.Aggregate) != (i in place.key))
         if isinstance(arg, ir.Aggregate):
             values = {arg.value, arg.by or arg.value} if arg.name == "index" else set()
-            require(values <= {rule.args[k] for k in place.key})
+            require(values <= {rule.args[position] for position in place.key})
         elif not isinstance(arg, ir.Const):
             require(keeps_apart(checker.expr(arg, checker.rule(rule)), type_))
     if place.table and rule.op != "<+-":
@@ -114,11 +118,15 @@ def _fills_the_gaps(place: Place, total: ir.Rule, zero: ir.Rule) -> bool:
         if not is_unchanged(checker.expr(arg, checker.rule(zero)), type_):
             return False
     wanted = ("<=", tuple(total.args[i] for i in place.key), total.body)
-    absent = (role.places[a.collection] for a in atoms_of(zero) if a.negated and [*a.args] == key)
+    absent = (
+        role.places[atom.collection]
+        for atom in atoms_of(zero)
+        if atom.negated and [*atom.args] == key
+    )
     return any(
-        one.types == types and (rule.op, rule.args, rule.body) == wanted
-        for one in absent
-        for rule in one.rules
+        absent_place.types == types and (rule.op, rule.args, rule.body) == wanted
+        for absent_place in absent
+        for rule in absent_place.rules
     )
 
 
@@ -178,7 +186,9 @@ def guarded(place: Place) -> Premises:
     Reason: this is a part of the promise of `protocol(...)`.
     """
     guards = (
-        [place.guard] if place.rules or not place.senders else [one.guard for one in place.senders]
+        [place.guard]
+        if place.rules or not place.senders
+        else [sender.guard for sender in place.senders]
     )
     require(guards and all(guards))
     yield from guards
@@ -205,7 +215,9 @@ def prompted(place: Place) -> Premises:
     adding = [rule for rule in place.rules if rule.op != "<-"]
     require(all(map(place.role.is_prompted, adding)))
     require(place.table or (not place.facts and all(rule.op == "<=" for rule in place.rules)))
-    yield from can_reject(one for one in in_one_tick([place, *place.reads()]) if one.sudden)
+    yield from can_reject(
+        source for source in in_one_tick([place, *place.reads()]) if source.sudden
+    )
 
 
 @proves(Fact.GOES_ON)
@@ -218,22 +230,25 @@ def unchanged(place: Place) -> Premises:
     Reason: a tick without arrivals gives the view the rows of the last tick, which had no conflict.
     """
     role = place.role
-    near = reach([place], lambda one: () if one.table else one.reads())
-    tables = {one for one in near if one.table and not one.constant}
-    for one in near:
-        require(not (one.given or one.arrives or one.opaque or one.timed))
-        if one in tables:
-            require(not one.facts and all(r.op == "<=" and role.is_prompted(r) for r in one.rules))
+    near = reach([place], lambda source: () if source.table else source.reads())
+    tables = {source for source in near if source.table and not source.constant}
+    for source in near:
+        require(not (source.given or source.arrives or source.opaque or source.timed))
+        if source in tables:
+            require(
+                not source.facts
+                and all(rule.op == "<=" and role.is_prompted(rule) for rule in source.rules)
+            )
         else:
-            require(one.constant or one.is_view)
+            require(source.constant or source.is_view)
     empty = set(tables)
-    for view in [one for one in near if one.is_view and not (one.facts or one.constant)] * len(
-        near
-    ):
+    for view in [
+        source for source in near if source.is_view and not (source.facts or source.constant)
+    ] * len(near):
         if all(empty.intersection(role.positives(rule)) for rule in view.rules):
             empty.add(view)
     require(place.is_view and place in empty)
-    yield from can_reject(one for one in in_one_tick([place]) if one.sudden)
+    yield from can_reject(source for source in in_one_tick([place]) if source.sudden)
 
 
 def can_reject(places: Iterable[Place]) -> Premises:
@@ -242,7 +257,7 @@ def can_reject(places: Iterable[Place]) -> Premises:
     A shipped log can skip a command.  A cursor, a seal and any other log derive their rows by
     rules, so the node cannot reject these rows.
     """
-    for one in places:
-        if one.needs or (one.promise and one.makers):
-            require(one.promise and one.sequence and is_shipped(one.promise))
-            yield one.promise
+    for place in places:
+        if place.needs or (place.promise and place.makers):
+            require(place.promise and place.sequence and is_shipped(place.promise))
+            yield place.promise

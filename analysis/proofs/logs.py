@@ -49,7 +49,9 @@ def skipped(place: Place) -> Premises:
     separate fact GOES ON shows that a conflict never stops a node.
     """
     require(follows_a_log(place) and not place.is_copy)
-    yield from (one.promise or one.needs[0].promise for one in slice_of(place) if one.arrives)
+    yield from (
+        source.promise or source.needs[0].promise for source in slice_of(place) if source.arrives
+    )
     yield Fact.PACED(place, True)
 
 
@@ -60,8 +62,8 @@ def ordered_rules(place: Place) -> list[tuple[Place, ir.Rule]]:
     """
     role = place.role
     require(is_ordered(place))
-    pairs = [(one, rule) for one in slice_of(place) for rule in one.rules]
-    pairs = [pair for pair in pairs if not any(p.restores for p in role.positives(pair[1]))]
+    pairs = [(source, rule) for source in slice_of(place) for rule in source.rules]
+    pairs = [pair for pair in pairs if not any(read.restores for read in role.positives(pair[1]))]
     idle = (atom for _, rule in pairs if not role.is_prompted(rule) for atom in atoms_of(rule))
     waits = any(atom.negated and role.places[atom.collection].passing for atom in idle)
     require(not waits, "a rule waits for a tick without a command")
@@ -82,17 +84,17 @@ def idle(place: Place, within: bool) -> Premises:
         kept = head.table or (head is place and place.passing)
         if role.is_prompted(rule):
             require(head.table or rule.op == "<=")
-        elif not kept or not any(one.arrives for one in in_one_tick(role.read(rule))):
+        elif not kept or not any(source.arrives for source in in_one_tick(role.read(rule))):
             require(rule.op == "<=")
         else:
             # An empty tick repeats the tick before it if no rule stages a row.  The first tick has
             # no predecessor, so the rule must have no match there.
             below = {*slice_of(head)}
             require(any(map(_starts_empty, role.positives(rule))))
-            for one_1_, other in pairs:
-                if one_1_ not in below:
+            for reader, other in pairs:
+                if reader not in below:
                     continue
-                passes = any(one.passing for one in role.read(other))
+                passes = any(read.passing for read in role.read(other))
                 require(other.op == "<=" and (role.is_prompted(other) or not passes))
     yield None
 
@@ -102,7 +104,9 @@ def _starts_empty(place: Place, depth: int = 6) -> bool:
     if place.facts or place.kind == "roster" or not depth:
         return False
     early = (rule for rule in place.rules if rule.op == "<=")
-    return all(any(_starts_empty(p, depth - 1) for p in place.role.positives(r)) for r in early)
+    return all(
+        any(_starts_empty(read, depth - 1) for read in place.role.positives(rule)) for rule in early
+    )
 
 
 def busy_of(log: Place) -> Place | None:
@@ -125,7 +129,11 @@ def _alternates(table: Place, busy: Place) -> bool:
             turned = ir.Binary("%", ir.Binary("+", n, ir.Const(1)), ir.Const(2))
             body = (ir.Atom(table.name, (key, n)), ir.Atom(busy.name, (ir.Wild(),)))
             is_exact = are_names([n]) and (new, table.rules[0].body) == (turned, body)
-            return is_exact and table.types == [INT, INT] and any(x == 0 for x, _ in table.facts)
+            return (
+                is_exact
+                and table.types == [INT, INT]
+                and any(value == 0 for value, _ in table.facts)
+            )
     return False
 
 
@@ -139,14 +147,14 @@ def waiting(place: Place, within: bool) -> Premises:
     finds the one state in which the commands before it have come to rest.
     """
     require(is_ordered(place))
-    logs = [one for one in slice_of(place) if one.arrives]
+    logs = [source for source in slice_of(place) if source.arrives]
     for busy in dict.fromkeys(map(busy_of, logs)):
         require(busy)
         assert busy is not None
         calm = _Calm(busy, logs)
         require(calm.follows_the_start() and calm.has_no_command())
         require(all(map(calm.changes_nothing, calm.staged_rules(place))))
-    yield from (one.promise for one in logs)
+    yield from (log.promise for log in logs)
 
 
 class _Calm:
@@ -202,7 +210,7 @@ class _Calm:
                 continue
             for rule in self.makers[name]:
                 read = dict.fromkeys(atom.collection for atom in atoms_of(rule))
-                names += (one for one in read if one not in names)
+                names += (read_name for read_name in read if read_name not in names)
                 if rule.op not in ("<=", "<~"):
                     yield rule
 
@@ -227,7 +235,7 @@ class _Calm:
             derived = place.kind in ("scratch", "output") and not (place.facts or place.arrives)
             rules = self.makers[name]
             return derived and all(
-                r.op == "<=" and self._is_silent(r, (*above, name)) for r in rules
+                other.op == "<=" and self._is_silent(other, (*above, name)) for other in rules
             )
 
         return any(is_empty(atom.collection) for atom in rule.body if is_positive(atom))
@@ -240,14 +248,16 @@ class _Calm:
 
         def only_grows(place: Place) -> bool:
             """Return whether only a snapshot takes rows from a table."""
-            removing = (one for one in self.makers[place.name] if one.op in REMOVING)
-            restored = all(any(p.restores for p in self.role.positives(one)) for one in removing)
+            removing = (maker for maker in self.makers[place.name] if maker.op in REMOVING)
+            restored = all(
+                any(read.restores for read in self.role.positives(removal)) for removal in removing
+            )
             return place.kind == "table" and not place.cells and restored
 
         negated = (self.role.places[atom.collection] for atom in atoms_of(rule) if atom.negated)
         adds = rule.op == "<+" or (rule.op == "<+-" and not self.role.places[rule.head].cells)
         constants = all(place.constant for place in self.role.positives(rule))
-        return adds and constants and all(one.constant or only_grows(one) for one in negated)
+        return adds and constants and all(place.constant or only_grows(place) for place in negated)
 
     def _previews(self, rule: ir.Rule) -> Iterator[str]:
         """Yield the *previews* of a rule: views with the rows that it will write in the next tick.
@@ -257,11 +267,11 @@ class _Calm:
         """
         head = self.role.places[rule.head]
         for name, rules in [*self.makers.items()]:
-            rest = [one for one in rules if (one.args, one.body) != (rule.args, rule.body)]
-            if len(rest) < len(rules) and all(one.op == "<=" for one in rules):
+            rest = [other for other in rules if (other.args, other.body) != (rule.args, rule.body)]
+            if len(rest) < len(rules) and all(other.op == "<=" for other in rules):
                 view = self.role.places[name]
                 merges = rule.op == "<+" and head.kind == "table"
-                alone = all(merges and _is_copy(one, rule.head) for one in rest)
+                alone = all(merges and _is_copy(other, rule.head) for other in rest)
                 if alone and view.kind == "scratch" and view.types == head.types and not view.facts:
                     yield name
 
@@ -275,8 +285,8 @@ class _Calm:
             return self._is_within(preview, rule.head)
         if self.role.places[rule.head].cells and head_of(rule) not in rule.body:
             return False  # the preview may merge two rows into one that the table lacks
-        adding = (one for one in self.makers[rule.head] if one.op in ("<+", "<+-"))
-        again = {(name, True) for one in adding for name in self._previews(one)}
+        adding = (maker for maker in self.makers[rule.head] if maker.op in ("<+", "<+-"))
+        again = {(name, True) for addition in adding for name in self._previews(addition)}
         if self.role.places[rule.head].cells:
             again = set()
         wanted = {(preview, False), (rule.head, False)}
@@ -309,9 +319,11 @@ def _compared(body: Body) -> set[tuple[str, bool]]:
 
     For any other body, return the empty set.
     """
-    atoms = [one for one in body if isinstance(one, ir.Atom) and one.at is None]
+    atoms = [literal for literal in body if isinstance(literal, ir.Atom) and literal.at is None]
     whole = all(atom.args == atoms[0].args and are_names(atom.args) for atom in atoms)
-    return {(a.collection, a.negated) for a in atoms} if whole and atoms == [*body] else set()
+    return (
+        {(atom.collection, atom.negated) for atom in atoms} if whole and atoms == [*body] else set()
+    )
 
 
 def _is_copy(rule: ir.Rule, source: str) -> bool:

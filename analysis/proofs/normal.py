@@ -139,8 +139,8 @@ class Place:
     @cached_property
     def flattens(self) -> bool:
         """Whether a message may have a set in a column of `Any`.  The set arrives as a tuple."""
-        sources = (one for sent in self.senders for one in slice_of(sent))
-        return any(map(has_any, self.types)) and any(one.hides_a_set for one in sources)
+        sources = (place for sent in self.senders for place in slice_of(sent))
+        return any(map(has_any, self.types)) and any(source.hides_a_set for source in sources)
 
     @cached_property
     def hides_a_set(self) -> bool:
@@ -178,7 +178,9 @@ class Place:
         """
         if ops not in self._reads:
             rules = (rule for rule in self.rules if not ops or rule.op in ops)
-            self._reads[ops] = [*dict.fromkeys(p for rule in rules for p in self.role.read(rule))]
+            self._reads[ops] = [
+                *dict.fromkeys(place for rule in rules for place in self.role.read(rule))
+            ]
         return self._reads[ops]
 
 
@@ -207,12 +209,12 @@ class Role:
         normal.rewrite(self)
         collections = tuple(place.collection for place in self.places.values())
         self.checker = RuleChecker(replace(program, collections=collections))
-        for one in program.assumptions:
-            if one.kind != "final":
+        for assumption in program.assumptions:
+            if assumption.kind != "final":
                 continue
-            result = self.places[one.collection]
+            result = self.places[assumption.collection]
             result.is_result = True
-            result.needs = [self.places[name] for name in one.value]
+            result.needs = [self.places[name] for name in assumption.value]
         for guard in program.guards:
             self._declare(guard)
         for guard in program.guards:
@@ -264,13 +266,15 @@ class Role:
         """
         name = f"{channel.name}~"
         old = channel.collection
-        columns = tuple(replace(c, key=c.key and bool(channel.cells)) for c in old.columns)
+        columns = tuple(
+            replace(column, key=column.key and bool(channel.cells)) for column in old.columns
+        )
         sent = replace(old, name=name, kind="scratch", columns=columns, wire=old.wire or old.name)
         self.add(channel.id, sent)
 
     def is_inner(self, rule: ir.Rule, guard: ir.Guard) -> bool:
         """Return whether a rule belongs to a protocol, or to a protocol that is embedded in it."""
-        return any(covers(one, rule) for one in self._guards_within[guard.scope])
+        return any(covers(other, rule) for other in self._guards_within[guard.scope])
 
     @cached_property
     def _guards_within(self) -> dict[str, list[ir.Guard]]:
@@ -278,7 +282,7 @@ class Role:
         programs = self.normal.programs.values()
         paths = {guard.scope: guard for program in programs for guard in program.guards}
         return {
-            path: [one for one in self.written.guards if is_within(under(one, ""), guard)]
+            path: [other for other in self.written.guards if is_within(under(other, ""), guard)]
             for path, guard in paths.items()
         }
 
@@ -323,22 +327,35 @@ class Role:
         # reads.
         shown = self.events if self.written.notation != "dedalus" else ()
         starts = (
-            p
-            for p in places
-            if p.arrives or p.is_sent or p.volatile or (p.kind == "output" and p.name in shown)
+            place
+            for place in places
+            if place.arrives
+            or place.is_sent
+            or place.volatile
+            or (place.kind == "output" and place.name in shown)
         )
         for place in reach(
             (place for place in starts if not place.table),
-            lambda one: (p for p, negated in readers[one] if not negated and not p.table),
+            lambda place: (
+                reader for reader, negated in readers[place] if not negated and not reader.table
+            ),
         ):
             place.passing = True
-        odd = {p for p in places if p.opaque or p.volatile or any(r.op != "<=" for r in p.rules)}
+        odd = {
+            place
+            for place in places
+            if place.opaque or place.volatile or any(rule.op != "<=" for rule in place.rules)
+        }
         starts = (place for place in places if place in odd or place.arrives or place.passing)
-        changing = {*reach(starts, lambda one: (place for place, _ in readers[one]))}
+        changing = {*reach(starts, lambda source: (place for place, _ in readers[source]))}
         for place in places:
             place.constant = place not in changing
         waiting = [place for place in places if place.passing and not (place in odd or place.facts)]
-        while found := [p for p in waiting if not p.sudden and all(map(self.is_prompted, p.rules))]:
+        while found := [
+            place
+            for place in waiting
+            if not place.sudden and all(map(self.is_prompted, place.rules))
+        ]:
             for place in found:
                 place.sudden = True
 
@@ -371,10 +388,13 @@ class Normal(ABC):
             if system.closed:
                 self.nodes[name] = [f"{name}-{i}" for i in range(sizes[name])]
             else:
-                own = (replace(c, role=name) if c.role else c for c in program.collections)
+                own = (
+                    replace(collection, role=name) if collection.role else collection
+                    for collection in program.collections
+                )
                 programs[name] = replace(program, collections=tuple(own))
         self.programs = programs
-        self.roles = {name: Role(self, name, one) for name, one in programs.items()}
+        self.roles = {name: Role(self, name, program) for name, program in programs.items()}
         places = [place for role in self.roles.values() for place in role.places.values()]
         if fifo_logs:
             for place in places:
@@ -396,7 +416,9 @@ class Normal(ABC):
     def sent(self, channel: str) -> list[Place]:
         """Return, for each role that sends on `channel`, the place with the rows that it sends."""
         sends = (unit for unit in self.graph.producers[channel] if unit.op == "<~")
-        return [*dict.fromkeys(self.roles[u.role].places[head_name(u.rule)] for u in sends)]
+        return [
+            *dict.fromkeys(self.roles[unit.role].places[head_name(unit.rule)] for unit in sends)
+        ]
 
     def own(self, place: Place) -> Place:
         """Return the place of this normal form that has the same role and name as `place`."""
@@ -406,7 +428,10 @@ class Normal(ABC):
         """Return a normal form in which the places `sources` also count as sources."""
         if sources not in self._cuts:
             given = {
-                name: {*self.given.get(name, ()), *(p.name for p in sources if p.role is role)}
+                name: {
+                    *self.given.get(name, ()),
+                    *(source.name for source in sources if source.role is role),
+                }
                 for name, role in self.roles.items()
             }
             self._cuts[sources] = type(self)(
@@ -473,12 +498,18 @@ def interference(promised: Place, entry: str = "") -> str:
     def is_inside(place: Place) -> bool:
         """Return whether a place that feeds `promised` is internal to the protocol."""
         is_its_own = is_within(place.name, guard) and in_library(place.collection.span.file)
-        declaring = (one for one in place.role.written.guards if place.name in one.extensible)
+        declaring = (
+            declaring_guard
+            for declaring_guard in place.role.written.guards
+            if place.name in declaring_guard.extensible
+        )
         # Only a shipped protocol can declare the collection of a shipped protocol extensible.
-        if any(is_shipped(one) or not shipped for one in declaring):
+        if any(is_shipped(declaring_guard) or not shipped for declaring_guard in declaring):
             return False
         # The sender of one voice promises nothing, so its tables are judged like the user's.
-        is_promised = any(is_within(place.name, one) for one in place.role.written.guards)
+        is_promised = any(
+            is_within(place.name, declaring_guard) for declaring_guard in place.role.written.guards
+        )
         if place.table and not is_promised:
             return False
         return not shipped or (is_its_own and place.name != under(guard, entry))
@@ -511,12 +542,14 @@ def interference(promised: Place, entry: str = "") -> str:
     for place in reach([promised], behind):
         name = place.name.rstrip("~")
         is_named = place is promised or (shipped and place.is_sent)
-        removes = place is promised and any(r.op in REMOVING for r in place.makers + place.cut_off)
+        removes = place is promised and any(
+            rule.op in REMOVING for rule in place.makers + place.cut_off
+        )
         if removes or (not all(inner(place)) and (is_named or any(inner(place)))):
             return f"a rule changes {name}, for which a protocol answers"
         if shipped and place.table and place.facts:
-            stated = (one for one in place.role.written.facts if one.collection == name)
-            if not all(in_library(one.span.file) for one in stated):
+            stated = (facts for facts in place.role.written.facts if facts.collection == name)
+            if not all(in_library(facts.span.file) for facts in stated):
                 return f"a fact changes {name}, for which a protocol answers"
     return ""
 
@@ -530,7 +563,9 @@ def _entries(sealed: Place) -> Iterator[Place]:
         seals = (guard for _, _, guard in place.role.seals if is_shipped_seal(guard))
         return any(place.name == under(guard, name) for guard in seals for name in allowed)
 
-    for place in reach([sealed], lambda one: () if is_entry(one) else _behind(one) + one.senders):
+    for place in reach(
+        [sealed], lambda place: () if is_entry(place) else _behind(place) + place.senders
+    ):
         if is_entry(place):
             yield place
         elif place.makers and not (place.guard and is_shipped_seal(place.guard)):
@@ -559,4 +594,11 @@ def in_one_tick(places: Iterable[Place]) -> list[Place]:
 
 def upstream(place: Place) -> list[Place]:
     """Return a place and everything in any role that feeds it."""
-    return reach([place], lambda p: [*p.reads(), *([] if p.given else p.senders), *p.needs])
+    return reach(
+        [place],
+        lambda reached: [
+            *reached.reads(),
+            *([] if reached.given else reached.senders),
+            *reached.needs,
+        ],
+    )

@@ -44,7 +44,7 @@ def merge(place: Place, pause: int) -> Premises:
     node = Node(place.role)
     places = _awake(place)
     question = node.question
-    timers = [one for one in places if one.kind == "periodic"]
+    timers = [source for source in places if source.kind == "periodic"]
     settle: list[Batch] = [nothing] * pause
     for timer in timers:
         settle += [node.one_row([timer], TRUE), *[nothing] * pause]
@@ -89,12 +89,15 @@ def merge_states(place: Place, totals: bool) -> Premises:
     """
     node = Node(place.role)
     places = _awake(place)
-    require(not place.passing and not any(p.kind == "periodic" or p.volatile for p in places))
+    require(
+        not place.passing
+        and not any(source.kind == "periodic" or source.volatile for source in places)
+    )
     first, second = node.batch(), node.batch()
     apart = Tick(node, node.state, first).then(second)
     together = Tick(node, node.state, _together(first, second))
-    for one in filter(is_state, places):
-        for goal in _equal(node.question, one, apart.after(one), together.after(one)):
+    for source in filter(is_state, places):
+        for goal in _equal(node.question, source, apart.after(source), together.after(source)):
             if totals:
                 node.question.values.add_totals()
             yield goal
@@ -106,11 +109,11 @@ def _together(*batches: Batch) -> Batch:
 
 
 def _equal(
-    question: ObligationEncoder, place: Place, one: SymbolicRelation, other: SymbolicRelation
+    question: ObligationEncoder, place: Place, relation: SymbolicRelation, other: SymbolicRelation
 ) -> Premises:
     """Yield the goals that show that two relations have the same rows and cells."""
-    yield from question.below(place, one, other)
-    yield from question.below(place, other, one)
+    yield from question.below(place, relation, other)
+    yield from question.below(place, other, relation)
 
 
 def _awake(place: Place) -> list[Place]:
@@ -120,12 +123,12 @@ def _awake(place: Place) -> list[Place]:
     """
     role = place.role
     places = slice_of(place)
-    for one in places:
-        waits = any(rule.name in role.sleepless for rule in one.rules)
+    for source in places:
+        waits = any(rule.name in role.sleepless for rule in source.rules)
         require(not waits, "a rule waits for a tick without a message")
         # An event may leave a lattice value unchanged, so that the node goes to sleep.  But an
         # overwriting rule would have reset that value in the next empty tick.
-        staged = [rule for rule in one.rules if one.cells and rule.op in ("<+", "<+-")]
+        staged = [rule for rule in source.rules if source.cells and rule.op in ("<+", "<+-")]
         resets = any(rule.op == "<+-" and not role.is_prompted(rule) for rule in staged)
         raised = any(read.passing for rule in staged for read in role.positives(rule))
         require(not (resets and raised), "an overwrite waits for a tick without a message")
@@ -143,11 +146,13 @@ def pace(place: Place, within: bool, waits: bool) -> Premises:
     """
     ordered_rules(place)
     places = slice_of(place)
-    logs = [one for one in places if one.sequence and not one.restores]
+    logs = [source for source in places if source.sequence and not source.restores]
     busy = busy_of(logs[0]) if waits and len(logs) == 1 else None
     if busy is not None:
         ordered_rules(busy)
-        require({one.sequence for one in slice_of(busy) if one.arrives} == {logs[0].sequence})
+        require(
+            {source.sequence for source in slice_of(busy) if source.arrives} == {logs[0].sequence}
+        )
         places = [*dict.fromkeys(places + slice_of(busy))]
         yield logs[0].promise
     for is_first in (False, True):
@@ -162,8 +167,8 @@ def pace(place: Place, within: bool, waits: bool) -> Premises:
         if busy is not None:
             question.theory.assume(not_(question.rows(busy.collection, idle.content(busy)).some()))
             yield question.never(idle.then(nothing).content(busy).has(*question.row(busy)))
-        for one in filter(is_state, places):
-            yield from _equal(question, one, late.after(one), direct.after(one))
+        for source in filter(is_state, places):
+            yield from _equal(question, source, late.after(source), direct.after(source))
         if within:
             yield from _equal(question, place, late.content(place), direct.content(place))
         elif place.passing:
@@ -202,12 +207,16 @@ def rises(place: Place, number: int, reads: tuple[Place, ...], joins: bool) -> P
     role = place.role
     rule = place.rules[number]
     require(reads == bases(role, rule) and rule.op not in REMOVING and not is_volatile(rule))
-    require(not any(p.opaque or p.kind == "periodic" or (p.passing and not joins) for p in reads))
+    require(
+        not any(
+            read.opaque or read.kind == "periodic" or (read.passing and not joins) for read in reads
+        )
+    )
     node = Node(role)
     question = node.question
     later = node.any_state()
-    for one in reads:
-        _assume_below(question, one, node.state(one), later(one))
+    for read in reads:
+        _assume_below(question, read, node.state(read), later(read))
     for rows, complete, guard in role.seals:
         if rows in reads and complete in reads and not complete.cells:
             xs = question.variables(rows)
@@ -220,7 +229,9 @@ def rises(place: Place, number: int, reads: tuple[Place, ...], joins: bool) -> P
             _assume_below(question, rows, ended, node.state(rows))
             yield guard
     moments = (node.views(base, reads) for base in (node.state, later))
-    before, after = (question.union(place.collection, [node.clause(rule, m)]) for m in moments)
+    before, after = (
+        question.union(place.collection, [node.clause(rule, moment)]) for moment in moments
+    )
     yield from question.below(place, before, after)
 
 
@@ -235,21 +246,21 @@ def refresh(place: Place) -> Premises:
     """
     require(place.table and not (place.arrives or place.volatile))
     require(all(rule.op == "<+-" for rule in place.rules))
-    reads = dict.fromkeys(one for rule in place.rules for one in bases(place.role, rule))
-    require(not any(one.passing for one in reads))
+    reads = dict.fromkeys(base for rule in place.rules for base in bases(place.role, rule))
+    require(not any(read.passing for read in reads))
     yield from map(Fact.FUNCTION, reads)
     node = Node(place.role)
     question = node.question
     later = node.any_state()
-    for one in reads:
-        if one.table and one.loses_rows and all(rule.op != "<-" for rule in one.rules):
-            old, new = (question.rows(one.collection, rows(one)) for rows in (node.state, later))
-            stays = new.some(new.terms(one.key), old.terms(one.key))  # overwriting keeps a key
+    for read in reads:
+        if read.table and read.loses_rows and all(rule.op != "<-" for rule in read.rules):
+            old, new = (question.rows(read.collection, rows(read)) for rows in (node.state, later))
+            stays = new.some(new.terms(read.key), old.terms(read.key))  # overwriting keeps a key
             question.theory.assume(forall(old.variables, implies(old.condition, stays)))
         else:
-            yield Fact.KEEPS(one)
-            _assume_below(question, one, node.state(one), later(one))
-    key = [x for i, x in zip(place.plain, question.row(place), strict=True) if i in place.key]
+            yield Fact.KEEPS(read)
+            _assume_below(question, read, node.state(read), later(read))
+    key = [term for i, term in zip(place.plain, question.row(place), strict=True) if i in place.key]
 
     def derives(moment: State) -> Term:
         """Return the formula that some rule derives the key in the state `moment`."""
@@ -274,7 +285,9 @@ def _assume_below(
         if is_chain(type_) and atom:
             atom = [low.cells[i](*xs).term]
             free = []
-        mine, theirs = (values.has_atom(r.cells[i](*xs), type_, atom) for r in (low, high))
+        mine, theirs = (
+            values.has_atom(relation.cells[i](*xs), type_, atom) for relation in (low, high)
+        )
         theory.assume(forall(xs + free, implies(and_(low.has(*xs), mine), theirs)))
 
 
@@ -283,10 +296,13 @@ def _conflict(
 ) -> Term:
     """Return the formula that two different rows have the same key."""
     make = question.theory.variable if bound else question.theory.constant
-    one = [make(sort) for sort in question.sorts(place.collection)]
-    other = [x if i in place.key else make(x.sort) for i, x in zip(place.plain, one, strict=True)]
-    both = and_(has(*one), has(*other), not_(all_equal(one, other)))
-    return exists([*dict.fromkeys(one + other)], both) if bound else both
+    first = [make(sort) for sort in question.sorts(place.collection)]
+    second = [
+        term if i in place.key else make(term.sort)
+        for i, term in zip(place.plain, first, strict=True)
+    ]
+    both = and_(has(*first), has(*second), not_(all_equal(first, second)))
+    return exists([*dict.fromkeys(first + second)], both) if bound else both
 
 
 def conflicts_in(place: Place, tick: Tick, bound: bool = False) -> list[Term]:
@@ -317,9 +333,9 @@ def key_without_facts(place: Place) -> Premises:
     Reason: a row that contradicts a fact is rejected in every run, and no other row is.
     """
     require(place.table and not (place.arrives or place.opaque or place.is_copy))
-    for one in place.reads():
-        derived = one.makers or one.facts or one.senders or one.given or one.opaque
-        require(one.kind in ("input", "channel") and not derived and not one.cells)
+    for read in place.reads():
+        derived = read.makers or read.facts or read.senders or read.given or read.opaque
+        require(read.kind in ("input", "channel") and not derived and not read.cells)
     for rule in place.rules:
         require(rule.op == "<=" and len(rule.body) == 1 and is_positive(rule.body[0]))
         require(not is_volatile(rule) and not mentions(rule, ir.Aggregate, ir.Here))
@@ -345,7 +361,7 @@ def key_by_rules(place: Place, reads: Reads) -> Premises:
     node = Node(place.role)
     question = node.question
     passing = node.batch()
-    read = node.views(lambda one: passing(one)[0] if one.passing else node.state(one))
+    read = node.views(lambda source: passing(source)[0] if source.passing else node.state(source))
     clauses = [node.clause(rule, read) for rule in place.rules if rule.op != "<-"]
     clauses += [] if place.table and replaces else question.facts(place)
     yield question.never(_conflict(question, place, question.union(place.collection, clauses).has))
@@ -362,14 +378,14 @@ def key_by_tick(place: Place) -> Premises:
     """
     node = Node(place.role)
     places = slice_of(place)
-    steps = [one for one in places if one.sequence and not one.is_log]
-    if any(one.lanes for one in steps) and not keeps_lanes_apart(places):
-        steps = [one for one in steps if not one.lanes]
+    steps = [source for source in places if source.sequence and not source.is_log]
+    if any(step_place.lanes for step_place in steps) and not keeps_lanes_apart(places):
+        steps = [step_place for step_place in steps if not step_place.lanes]
     batch = node.batch()
     step = node.one_row(steps)
-    tick = Tick(node, node.state, lambda one: step(one) or batch(one))
+    tick = Tick(node, node.state, lambda source: step(source) or batch(source))
     yield from map(node.question.never, conflicts_in(place, tick))
-    yield from (Fact.KEY(rows) for one in steps for rows in one.needs if rows.is_copy)
+    yield from (Fact.KEY(rows) for step_place in steps for rows in step_place.needs if rows.is_copy)
 
 
 @proves(Fact.KEY)
@@ -380,7 +396,7 @@ def key_by_sender(place: Place) -> Premises:
     rows of FIFO logs are among those that their sender derives in one tick, from any state.
     Reason: by induction over the ticks.  A tick takes at most one message of each sender.
     """
-    logs = [one for one in slice_of(place) if one.is_fifo_log]
+    logs = [source for source in slice_of(place) if source.is_fifo_log]
     require(logs)
     node = Node(place.role)
     tick = Tick(node, node.state, node.messages(logs))
@@ -398,20 +414,30 @@ def goes_on(place: Place, depth: int) -> Premises:
     """
     yield from can_reject(in_one_tick([place, *place.reads()]))
     places = slice_of(place)
-    logs = [one for one in places if one.sequence and one.promise and not one.restores]
-    sequences = dict.fromkeys(one.sequence for one in logs) if is_ordered(place) else {}
-    keyed = [one for one in conflicts(place.role)[0] if one in places] if sequences else [place]
-    yield from (one.promise for one in logs if sequences)
+    logs = [
+        source for source in places if source.sequence and source.promise and not source.restores
+    ]
+    sequences = dict.fromkeys(log.sequence for log in logs) if is_ordered(place) else {}
+    keyed = (
+        [conflicting for conflicting in conflicts(place.role)[0] if conflicting in places]
+        if sequences
+        else [place]
+    )
+    yield from (log.promise for log in logs if sequences)
     # For the rows of one shard, the logs of the other shards deliver nothing.
     for sequence in sequences or [""]:
         node = Node(place.role)
-        own = [one for one in logs if one.sequence == sequence]
+        own = [log for log in logs if log.sequence == sequence]
         for length in range(depth + 1):
             state = node.state if length == depth else cache(node.start)
             fine = list[Term]()
             for _ in range(length):
                 good = Tick(node, state, node.slot(own) if own else node.batch())
-                fine += (not_(x) for one in keyed for x in conflicts_in(one, good, bound=True))
+                fine += (
+                    not_(term)
+                    for keyed_place in keyed
+                    for term in conflicts_in(keyed_place, good, bound=True)
+                )
                 state = good.after
             for conflict in conflicts_in(place, Tick(node, state, nothing)):
                 yield node.question.never(*fine, conflict)

@@ -76,7 +76,8 @@ class ObligationEncoder(Encoder):
         for i in place.cells:
             atom = [self.theory.constant(sort) for sort in self.values.atom_sorts(place.types[i])]
             has = [
-                self.values.has_atom(r.cells[i](*row), place.types[i], atom) for r in (low, high)
+                self.values.has_atom(relation.cells[i](*row), place.types[i], atom)
+                for relation in (low, high)
             ]
             yield self.never(low.has(*row), high.has(*row), has[0], not_(has[1]))
 
@@ -96,9 +97,11 @@ class ObligationEncoder(Encoder):
             return rows
         texts = (term.text for value in rows.row for term in (value.term, value.bottom))
         shown = {*re.findall(r"\w+", " ".join(texts))}
-        group = [x for x in rows.variables if x.text in shown]
-        has = self.theory.function((x.sort for x in group), "Bool")(*group)
-        some = f.exists([x for x in rows.variables if x not in group], rows.condition)
+        group = [variable for variable in rows.variables if variable.text in shown]
+        has = self.theory.function((term.sort for term in group), "Bool")(*group)
+        some = f.exists(
+            [variable for variable in rows.variables if variable not in group], rows.condition
+        )
         self.theory.assume(forall(rows.variables, implies(rows.condition, has)))
         self.theory.assume(forall(group, implies(has, some), [has]))
         return Clause(group, has, rows.row)
@@ -167,7 +170,7 @@ class ObligationEncoder(Encoder):
         for own, xs in lists:
             if carrier(own) == type_:
                 bound(
-                    or_(*(equal(w, self.values.constant(x, own).term) for x in xs)),
+                    or_(*(equal(w, self.values.constant(value, own).term) for value in xs)),
                     exactly(len(xs)),
                 )
         if type_ == INT:
@@ -240,7 +243,10 @@ class ObligationEncoder(Encoder):
                     yield clause._replace(variables=[*clause.variables, sender])
 
         with suppress(Unsupported):
-            ways = (c.where(focus(c.row)).some(c.terms(place.plain), row) for c in clauses())
+            ways = (
+                clause.where(focus(clause.row)).some(clause.terms(place.plain), row)
+                for clause in clauses()
+            )
             known.append(f.some_of(ways))
         return and_(*known)
 
@@ -272,11 +278,20 @@ class ObligationEncoder(Encoder):
             origin = partial(
                 self._origin, path=path, barred=barred, copies=copies if is_same else ()
             )
-            return SymbolicRelation(lambda *x: origin(below, node, [*own, *x[len(own) :]]))
+            return SymbolicRelation(lambda *terms: origin(below, node, [*own, *terms[len(own) :]]))
 
-        if mentions(rule, ir.Aggregate) and all(one.constant for one in role.read(rule)):
-            rules = (rule, *(r for one in reach(role.read(rule), Place.reads) for r in one.rules))
-            if not is_volatile(rule) and not any(mentions(one, ir.Here) for one in rules):
+        if mentions(rule, ir.Aggregate) and all(place.constant for place in role.read(rule)):
+            rules = (
+                rule,
+                *(
+                    source_rule
+                    for place in reach(role.read(rule), Place.reads)
+                    for source_rule in place.rules
+                ),
+            )
+            if not is_volatile(rule) and not any(
+                mentions(source_rule, ir.Here) for source_rule in rules
+            ):
                 return self._total(role, rule)  # exactly the rows that all nodes derive
         return self.clause(rule, Moment(role.checker, read, node, None))
 
@@ -286,14 +301,14 @@ class ObligationEncoder(Encoder):
         outside = place.kind in ("input", "channel") and not place.senders
         keyed = outside and not (place.makers or place.facts or (place.given and not place.promise))
         pairs = [(place.key, [*at], [node])] if keyed else []
-        for one, key, value in assumed(place):  # an assumption is about all nodes together
+        for assumption, key, value in assumed(place):  # an assumption is about all nodes together
             pairs.append((key, value, []))
-            self.promises.add(one)
+            self.promises.add(assumption)
         for key, value, where in pairs:
             for i in value:
                 if i not in key and at.keys() >= {i, *key}:
                     name = (place.role.name, place.name, bool(where), i, *key)
-                    args = [*where, *(at[k] for k in key)]
+                    args = [*where, *(at[position] for position in key)]
                     yield equal(at[i], self.theory.unknown(name, args, at[i].sort))
 
     def _fixed(self, place: Place, i: int, at: dict[int, Term], depth: int) -> Value | None:
@@ -301,11 +316,13 @@ class ObligationEncoder(Encoder):
 
         This also works for a place that only copies the collection which the `assume` names.
         """
-        for one, key, value in assumed(place):
+        for assumption, key, value in assumed(place):
             if i in value and at.keys() >= {*key}:
-                self.promises.add(one)
+                self.promises.add(assumption)
                 name = (place.role.name, place.name, i, *key)
-                return self.values.function_of(name, [at[k] for k in key], place.types[i])
+                return self.values.function_of(
+                    name, [at[position] for position in key], place.types[i]
+                )
         if place.arrives or place.facts or place.opaque or len(place.rules) != 1 or not depth:
             return None
         (rule,) = place.rules
@@ -346,7 +363,7 @@ class ObligationEncoder(Encoder):
 
         def key_of(row: Sequence[Term]) -> dict[int, Term]:
             """Return the terms of a row's key, by column."""
-            return {k: row[plain.index(k)] for k in key}
+            return {position: row[plain.index(position)] for position in key}
 
         def at(i: int, args: Sequence[Term]) -> Term:
             """Return the term for the plain column `i`, as a function of the key `args`."""
@@ -364,7 +381,7 @@ class ObligationEncoder(Encoder):
             )
 
         row = [ks[key.index(i)] if i in key else at(i, ks) for i in plain]
-        has = theory.function((k.sort for k in ks), "Bool")
+        has = theory.function((term.sort for term in ks), "Bool")
         theory.assume(forall(ks, implies(has(*ks), self.origin(place)(here, *row))))
         for i in place.cells:
             if not parts(carrier(place.types[i]), "SetUnion"):
@@ -376,7 +393,7 @@ class ObligationEncoder(Encoder):
                 forall(ks + x, implies(inside, self._origin(place, here, row, focus=focus)))
             )
         args = [*key_of(xs).values()]
-        rest = (equal(x, at(i, args)) for i, x in zip(plain, xs, strict=True) if i not in key)
+        rest = (equal(term, at(i, args)) for i, term in zip(plain, xs, strict=True) if i not in key)
         has_row = theory.define(xs, and_(has(*args), *rest))
         return SymbolicRelation(has_row, {i: partial(cell, i) for i in place.cells})
 
@@ -386,11 +403,13 @@ def assumed(place: Place) -> Iterator[tuple[ir.Assume, list[int], list[int]]]:
 
     Both are lists of columns of the place.
     """
-    for one in place.role.written.assumptions:
-        if one.collection == place.name and one.kind in ("fd", "injective"):
+    for assumption in place.role.written.assumptions:
+        if assumption.collection == place.name and assumption.kind in ("fd", "injective"):
             names = [column.name for column in place.collection.columns]
-            key, value = ([names.index(name) for name in part] for part in (one.key, one.value))
-            yield (one, key, value) if one.kind == "fd" else (one, value, key)
+            key, value = (
+                [names.index(name) for name in part] for part in (assumption.key, assumption.value)
+            )
+            yield (assumption, key, value) if assumption.kind == "fd" else (assumption, value, key)
 
 
 def _is_received(place: Place) -> bool:
@@ -415,16 +434,20 @@ def _may_be_none(place: Place, column: int) -> bool:
     It cannot if its values come from plain columns alone.
     """
     cells = [(place, column)]
-    for one, i in cells:
-        unknown = (one.arrives and not one.senders) or one.opaque or one.timed
-        if unknown or any(row[i] is None for row in one.facts):
+    for cell_place, i in cells:
+        unknown = (
+            (cell_place.arrives and not cell_place.senders) or cell_place.opaque or cell_place.timed
+        )
+        if unknown or any(row[i] is None for row in cell_place.facts):
             return True
-        found = [(sent, i) for sent in one.senders]
-        for rule in one.makers:
+        found = [(sent, i) for sent in cell_place.senders]
+        for rule in cell_place.makers:
             if rule.op == "<-":
                 continue
-            atoms = zip(filter(is_positive, rule.body), one.role.positives(rule), strict=True)
-            sources = {arg: (p, j) for atom, p in atoms for j, arg in enumerate(atom.args)}
+            atoms = zip(
+                filter(is_positive, rule.body), cell_place.role.positives(rule), strict=True
+            )
+            sources = {arg: (read, j) for atom, read in atoms for j, arg in enumerate(atom.args)}
             for part in walk(rule.args[i]):
                 if isinstance(part, ir.Var) and part in sources:
                     below, j = sources[part]

@@ -113,17 +113,17 @@ class Prover:
         The rule must not read one-tick rows.
         """
         reads = self._reads(place, number)
-        if place.opaque or any(one.passing for one in reads) or not all(map(self.keeps, reads)):
+        if place.opaque or any(read.passing for read in reads) or not all(map(self.keeps, reads)):
             return False
         return bool(self.prove(Fact.RISES(place, number, reads, False)))
 
     def unless_vacuous(self, proof: Proof) -> Proof:
         """Return `proof`, unless the solver refutes one of its assumptions: then return a gap."""
         for role in self.normal.roles.values():
-            for one in role.written.assumptions:
-                if one not in proof.promises:
+            for assumption in role.written.assumptions:
+                if assumption not in proof.promises:
                     continue
-                if self._is_refuted(place := role.places[one.collection], one):
+                if self._is_refuted(place := role.places[assumption.collection], assumption):
                     return missing("ASSUMED", place, "the solver refutes it")
         return proof
 
@@ -213,7 +213,7 @@ class Prover:
         self, claim: Claim, step: Step, *hints: object, steps: int = search.USUAL
     ) -> Proof:
         """Try a proof step that models whole ticks of all the rules that feed the place."""
-        too_long = any((step, one) in self._too_long for one in slice_of(claim.place))
+        too_long = any((step, place) in self._too_long for place in slice_of(claim.place))
         if too_long or search.is_large(claim.place):
             return _missing(claim, "limit reached")
         return self._by(claim, step, *hints, steps=lambda place: steps)
@@ -224,7 +224,7 @@ class Prover:
         If one of them may lose rows, replace each view by the places that it reads.
         """
         found = shape(place.role, place.rules[number])
-        if found and all(self.keeps(one) for one in found.reads if not one.passing):
+        if found and all(self.keeps(read) for read in found.reads if not read.passing):
             return found.reads
         return _bases(place, number)
 
@@ -235,12 +235,12 @@ class Prover:
             found += (reads := self._reads(place, i))
             formed = shape(place.role, place.rules[i])
             if (
-                any(p.passing for p in reads)
+                any(read.passing for read in reads)
                 and not joins
                 and not (formed and formed.reads == reads)
             ):
                 return None
-            if not all(self.keeps(one) for one in reads if not one.passing):
+            if not all(self.keeps(read) for read in reads if not read.passing):
                 return None
             if not self.prove(Fact.RISES(place, i, reads, joins)):
                 return None
@@ -287,14 +287,14 @@ class Prover:
         inner: dict[Place, None] = {}
         places = [claim.place]
         seen = {claim.place}
-        for one in places:
-            if one.constant or self._known.get(Fact.FUNCTION(one)):
+        for place in places:
+            if place.constant or self._known.get(Fact.FUNCTION(place)):
                 continue
-            if (reads := self._rising(one)) is not None:
-                inner[one] = None
+            if (reads := self._rising(place)) is not None:
+                inner[place] = None
                 places += (read for read in dict.fromkeys(reads) if read not in seen)
                 seen.update(reads)
-            elif not (found := self.function(one)):
+            elif not (found := self.function(place)):
                 return found
         return self._by(claim, facts.calm, inner, self._reads)
 
@@ -304,15 +304,17 @@ class Prover:
         Such a place is proved to be a FUNCTION, and the form of its rules shows that it only grows.
         """
 
-        def is_source(one: Place) -> bool:
-            if one is place or one.constant or one.arrives or one.passing:
+        def is_source(source: Place) -> bool:
+            if source is place or source.constant or source.arrives or source.passing:
                 return False
-            inner, outer = _views(one)
+            inner, outer = _views(source)
             promised = any(found.promises for view in inner for found in shapes(view) or ())
-            kept = not promised and all(p.table and not p.loses_rows for p in outer)
-            return kept and bool(self.function(one))
+            kept = not promised and all(
+                outer_place.table and not outer_place.loses_rows for outer_place in outer
+            )
+            return kept and bool(self.function(source))
 
-        near = reach([place], lambda one: () if is_source(one) else one.reads())
+        near = reach([place], lambda source: () if is_source(source) else source.reads())
         return frozenset(filter(is_source, near))
 
     def _merge(self, claim: Claim) -> Proof:
@@ -337,7 +339,7 @@ class Prover:
             yield self._by(claim, facts.grows, [place], self._reads)
             return
         inner, outer = _views(place)
-        if place in inner and not any(one.passing for one in (*inner, *outer)):
+        if place in inner and not any(source.passing for source in (*inner, *outer)):
             yield self._by(claim, facts.grows, inner, _formed)
         if found := self._by(claim, closing.closed):
             yield found
@@ -356,8 +358,8 @@ class Prover:
         That gives the solver smaller questions than a comparison of two whole ticks.
         """
         place = claim.place
-        below = [one for i in range(len(place.rules)) for one in _bases(place, i)]
-        if place.is_view and not any(one.passing or one is place for one in below):
+        below = [base for i in range(len(place.rules)) for base in _bases(place, i)]
+        if place.is_view and not any(base.passing or base is place for base in below):
             yield every(map(self.keeps, below)) and self._by(claim, facts.grows, [place], _bases)
 
     def _key(self, claim: Claim) -> Iterator[Proof]:
@@ -372,7 +374,7 @@ class Prover:
         prompted = any(map(place.role.is_prompted, place.rules))
         if place.table and not (place.arrives or place.loses_rows or prompted):
             reads = self._rising(place)
-            if reads is not None and not any(one.passing for one in reads):
+            if reads is not None and not any(read.passing for read in reads):
                 yield self._by(claim, keys.grouped, self._reads)
                 yield self._by(claim, obligations.key_by_rules, self._reads)
         if not search.is_overwritten(place):
@@ -398,7 +400,8 @@ class Prover:
         if stops_a_log(place):
             return _missing(claim, LATE_CONFLICT)
         deeper = (
-            self._by_ticks(claim, obligations.goes_on, n) for n in range(2, search.SETTLING + 1)
+            self._by_ticks(claim, obligations.goes_on, ticks)
+            for ticks in range(2, search.SETTLING + 1)
         )
         return next(filter(None, deeper), found)
 
@@ -419,8 +422,8 @@ class Prover:
             return self._by(claim, rest.spreads) if worth else _missing(claim)
         for sent in place.senders:
             if not all(to_all(sent.role, rule) == place.role.name for rule in sent.rules):
-                near = reach([sent], lambda one: () if one.table else one.reads())
-                listed = any(one.collection.role == place.role.name for one in near)
+                near = reach([sent], lambda source: () if source.table else source.reads())
+                listed = any(source.collection.role == place.role.name for source in near)
                 if not listed or sent.guard or search.is_large(sent):
                     return _missing(claim)
         return self._by(claim, rest.reaches_all)
@@ -435,16 +438,20 @@ class Prover:
         places = [claim.place]
         inner: dict[Place, None] = {}
         following = set()
-        for one in places:
-            reads = self._rising(one, joins=True) if one.passing and not one.given else None
+        for place in places:
+            reads = self._rising(place, joins=True) if place.passing and not place.given else None
             if reads is not None:
-                inner[one] = None
-                places += (p for p in dict.fromkeys((*reads, *one.senders)) if p not in places)
-            elif one is claim.place:
+                inner[place] = None
+                places += (
+                    source
+                    for source in dict.fromkeys((*reads, *place.senders))
+                    if source not in places
+                )
+            elif place is claim.place:
                 return _missing(claim)
-            elif not one.passing and self.prove(Fact.FOLLOWS(one, shared)):
-                following.add(one)
-            elif not (ends := self.ends(one)):
+            elif not place.passing and self.prove(Fact.FOLLOWS(place, shared)):
+                following.add(place)
+            elif not (ends := self.ends(place)):
                 return ends
         return self._by(claim, replicas.below, inner, self._reads, following)
 
@@ -468,10 +475,12 @@ def _views(place: Place) -> tuple[dict[Place, None], list[Place]]:
     these views read, and the views with one-tick rows.
     """
 
-    def formed(one: Place) -> list[Place] | None:
-        found = None if one.table else shapes(one)
-        return None if found is None else [read for each in found for read in each.reads]
+    def formed(source: Place) -> list[Place] | None:
+        found = None if source.table else shapes(source)
+        return (
+            None if found is None else [read for rule_shape in found for read in rule_shape.reads]
+        )
 
-    places = reach([place], lambda one: formed(one) or ())
-    inner = dict.fromkeys(one for one in places if formed(one) is not None)
-    return inner, [one for one in places if one not in inner or one.passing]
+    places = reach([place], lambda source: formed(source) or ())
+    inner = dict.fromkeys(source for source in places if formed(source) is not None)
+    return inner, [source for source in places if source not in inner or source.passing]

@@ -32,7 +32,7 @@ def is_refuted(place: Place, assumption: ir.Assume) -> bool:
     for maker in place.senders or [place]:
         if search.is_large(maker) or assumption.kind not in ("fd", "injective"):
             continue
-        sources = [[one] for one in slice_of(maker) if one.arrives and not one.given]
+        sources = [[source] for source in slice_of(maker) if source.arrives and not source.given]
         for arriving in ([], *sources):
             with suppress(Unsupported):
                 node = Node(maker.role)
@@ -57,8 +57,8 @@ def _first_rows(node: Node, place: Place, arriving: list[Place]) -> Iterator[Cla
 
 def _obeyed(node: Node, place: Place, assumption: ir.Assume, rows: list[Clause]) -> Iterator[Term]:
     """Yield formulas that say that `rows` obey an assumption: the key determines the values."""
-    for one, key, value in assumed(place):
-        columns = (i for i in value if one == assumption and {i, *key} <= {*place.plain})
+    for stated, key, value in assumed(place):
+        columns = (i for i in value if stated == assumption and {i, *key} <= {*place.plain})
         for i in columns:
             for row in rows:
                 given = node.question.theory.unknown(
@@ -73,15 +73,19 @@ def stops_a_log(place: Place) -> bool:
         return False
     places = slice_of(place)
     node = Node(place.role)
-    logs = [one for one in places if one.sequence and not one.restores]
-    keyed = [one for one in conflicts(place.role)[0] if one in places]
+    logs = [source for source in places if source.sequence and not source.restores]
+    keyed = [conflicting for conflicting in conflicts(place.role)[0] if conflicting in places]
     tick = Tick(node, cache(node.start), nothing)
     accepted = list[Term]()
     late = list[Term]()
     try:
         for _ in range(2):
             tick = tick.then(node.slot(logs))
-            accepted += (not_(x) for one in keyed for x in conflicts_in(one, tick, bound=True))
+            accepted += (
+                not_(term)
+                for keyed_place in keyed
+                for term in conflicts_in(keyed_place, tick, bound=True)
+            )
             for _ in range(max(1, search.delay(place))):
                 tick = tick.then(nothing)
                 late += conflicts_in(place, tick)

@@ -42,25 +42,25 @@ def same(place: Place, shared: Sources) -> Premises:
         return
     normal = place.role.normal
     own = normal.cut(shared).own(place)
-    places = reach([own], lambda one: [] if one.promise else one.reads() + one.needs)
+    places = reach([own], lambda source: [] if source.promise else source.reads() + source.needs)
     addressed = _address_columns(places)
-    require(not any(one.opaque for one in places) and addressed is not None)
-    require(own.kind == "channel" or not any(one is own for one, _ in addressed or ()))
-    for one in places:
-        if _is_agreed(one):
-            require(_snapshots_fit(one, places) and not _is_steered(one))
-            yield from _stalls_alike(normal.own(one))
-            yield one.promise
-        elif one.is_fifo_log:
-            (sent,) = one.senders
+    require(not any(source.opaque for source in places) and addressed is not None)
+    require(own.kind == "channel" or not any(addressee is own for addressee, _ in addressed or ()))
+    for source in places:
+        if _is_agreed(source):
+            require(_snapshots_fit(source, places) and not _is_steered(source))
+            yield from _stalls_alike(normal.own(source))
+            yield source.promise
+        elif source.is_fifo_log:
+            (sent,) = source.senders
             require(not sent.given)
-            require(all(to_all(sent.role, rule) == one.role.name for rule in sent.rules))
-        elif one.arrives and one.kind != "periodic" and (one.promise or not one.needs):
-            yield Fact.SHARED(normal.own(one))
-        yield one.collection if one.mixes else None
+            require(all(to_all(sent.role, rule) == source.role.name for rule in sent.rules))
+        elif source.arrives and source.kind != "periodic" and (source.promise or not source.needs):
+            yield Fact.SHARED(normal.own(source))
+        yield source.collection if source.mixes else None
     yield Fact.FUNCTION(own)
-    for one_1_ in places:
-        for needed in one_1_.needs:
+    for source in places:
+        for needed in source.needs:
             yield from (Fact.FUNCTION(needed), Fact.KEEPS(needed))
     for claim in accepts(map(normal.own, places)):
         differs = claim.fact is Fact.REJECTS and _address_columns(slice_of(claim.place)) is None
@@ -77,7 +77,9 @@ def _is_agreed(log: Place) -> bool:
     guard = log.promise
     if guard is None or not log.is_log:
         return False
-    if any(one.scope == guard.scope and LOCAL_ORDER in one.by for one in log.role.written.guards):
+    if any(
+        other.scope == guard.scope and LOCAL_ORDER in other.by for other in log.role.written.guards
+    ):
         return is_shipped(guard) and _follows_one_sender(log.role.places[under(guard, "submit")])
     return not (is_shipped(guard) and ONE_SLOT in guard.by) or under(guard, BUSY) in log.role.places
 
@@ -85,7 +87,7 @@ def _is_agreed(log: Place) -> bool:
 def _is_steered(log: Place) -> bool:
     """Return whether a rule of the program changes which commands a shipped log delivers."""
     entries = filter(None, (entry_of(log, name) for name in STEERING))
-    rules = (rule for one in entries for rule in one.makers + one.cut_off)
+    rules = (rule for place in entries for rule in place.makers + place.cut_off)
     return not all(in_library(rule.span.file) for rule in rules)
 
 
@@ -105,12 +107,12 @@ def _follows_one_sender(queued: Place) -> bool:
                 sent += role.places[name].senders
             case _:
                 return False
-    senders = {one.role for one in sent}
+    senders = {place.role for place in sent}
     return (
         not (queued.facts or queued.timed)
         and len(senders) == 1
         and not senders.pop().is_replicated
-        and all(to_all(one.role, rule) == role.name for one in sent for rule in one.makers)
+        and all(to_all(place.role, rule) == role.name for place in sent for rule in place.makers)
     )
 
 
@@ -124,11 +126,11 @@ def _stalls_alike(log: Place) -> Premises:
     busy = busy_of(log)
     if busy is None or keeps_awake(busy):
         return
-    viewed = reach([busy], lambda one: one.reads() if one.is_view else ())
-    require(busy.is_view and all(one.is_view or one.table for one in viewed))
+    viewed = reach([busy], lambda place: place.reads() if place.is_view else ())
+    require(busy.is_view and all(place.is_view or place.table for place in viewed))
     if not ends_empty(busy):
         places = slice_of(busy)
-        require({one.sequence for one in places if one.arrives} == {log.sequence})
+        require({place.sequence for place in places if place.arrives} == {log.sequence})
         require(_address_columns(places) is not None and _snapshots_fit(log, places))
         yield Fact.PACED(busy, True)
 
@@ -153,9 +155,9 @@ def _snapshots_fit(log: Place, places: Sequence[Place]) -> bool:
     if guard is None or not is_shipped(guard) or under(guard, INSTALLED) not in named:
         return True
     snapshots = named[under(guard, INSTALLED)]
-    restored = {one for one in places if snapshots in one.reads()}
-    fed = {one for one in places if one.table and log in slice_of(one)}
-    return fed <= restored and all(one.table and is_replaced(one, log) for one in restored)
+    restored = {place for place in places if snapshots in place.reads()}
+    fed = {place for place in places if place.table and log in slice_of(place)}
+    return fed <= restored and all(place.table and is_replaced(place, log) for place in restored)
 
 
 def _address_columns(places: Sequence[Place]) -> set[tuple[Place, int]] | None:
@@ -166,17 +168,17 @@ def _address_columns(places: Sequence[Place]) -> set[tuple[Place, int]] | None:
     then the same at two nodes that get the same rows, and so are the key conflicts.  The exception
     is `choose`: its pick depends on all values of its group, and so on the address.
     """
-    own = {(one, 0) for one in places if one.kind == "channel"}
-    rules = [(one, rule) for one in places for rule in one.rules]
+    own = {(place, 0) for place in places if place.kind == "channel"}
+    rules = [(place, rule) for place in places for rule in place.rules]
 
     def addresses(head: Place, rule: ir.Rule) -> list[ir.Expr]:
         """Return the arguments of a rule's atoms that stand in columns with the node's address."""
         read = zip(atoms_of(rule), head.role.read(rule), strict=True)
-        return [x for atom, one in read for i, x in enumerate(atom.args) if (one, i) in own]
+        return [arg for atom, place in read for i, arg in enumerate(atom.args) if (place, i) in own]
 
     def copies(head: Place, rule: ir.Rule) -> set[tuple[Place, int]]:
         """Return the columns of a head into which a rule copies the address."""
-        names = [ir.Here(), *(x for x in addresses(head, rule) if isinstance(x, ir.Var))]
+        names = [ir.Here(), *(expr for expr in addresses(head, rule) if isinstance(expr, ir.Var))]
         return {(head, i) for i, arg in enumerate(rule.args) if arg in names}
 
     while more := {column for pair in rules for column in copies(*pair)} - own:
@@ -192,15 +194,15 @@ def _address_columns(places: Sequence[Place]) -> set[tuple[Place, int]] | None:
         copied = [rule.args[i] for _, i in columns]
         if parts.count(ir.Here()) != (read + copied).count(ir.Here()):
             return None
-        for x in read:
-            if x == ir.Here() or is_ignored(rule, x):
+        for expr in read:
+            if expr == ir.Here() or is_ignored(rule, expr):
                 continue
-            if not isinstance(x, ir.Var) or parts.count(x) != (read + copied).count(x):
+            if not isinstance(expr, ir.Var) or parts.count(expr) != (read + copied).count(expr):
                 return None
     # Give up if a cursor or queue reads a column with the address. The rows that it passes on are
     # not tracked here.
-    handed = {other for one in places for other in one.needs}
-    return None if any(one in handed for one, _ in own) else own
+    handed = {other for place in places for other in place.needs}
+    return None if any(place in handed for place, _ in own) else own
 
 
 @proves(Fact.BELOW)
@@ -213,12 +215,23 @@ def below(
     places need no tick without a message.  No conflict loses an arrival.
     Reason: a tick has at most the final rows and all messages, and the rules are monotone in both.
     """
-    require(place in inner and all(one.passing and not one.given for one in inner))
+    require(
+        place in inner
+        and all(inner_place.passing and not inner_place.given for inner_place in inner)
+    )
     require(place.kind != "output" or place.name in place.role.events)  # a view takes rows back
     outer = yield from rising(inner, reads, joins=True)
-    for one in reach((p for p in outer if p.passing), lambda p: () if p.table else p.reads()):
-        negated = (a.collection for rule in one.rules for a in atoms_of(rule) if a.negated)
-        require(one.table or not any(one.role.places[name].passing for name in negated))
-    for one in (*outer, *(sent for p in inner for sent in p.senders if sent not in inner)):
-        yield Fact.FOLLOWS(one, shared) if one in following else Fact.ENDS(one)
-    yield from accepts([*inner, *(one for one in outer if one.passing)])
+    for source in reach(
+        (outer_place for outer_place in outer if outer_place.passing),
+        lambda reached: () if reached.table else reached.reads(),
+    ):
+        negated = (
+            atom.collection for rule in source.rules for atom in atoms_of(rule) if atom.negated
+        )
+        require(source.table or not any(source.role.places[name].passing for name in negated))
+    for source in (
+        *outer,
+        *(sent for inner_place in inner for sent in inner_place.senders if sent not in inner),
+    ):
+        yield Fact.FOLLOWS(source, shared) if source in following else Fact.ENDS(source)
+    yield from accepts([*inner, *(source for source in outer if source.passing)])

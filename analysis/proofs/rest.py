@@ -69,7 +69,9 @@ class Flow:
         if head.table and rule.op != "<-" and not head.cells:
             rule = without_own(rule)
         passing = [atom for atom in atoms_of(rule) if places[atom.collection].passing]
-        state = [one for one in node.role.read(rule) if not one.passing and not one.constant]
+        state = [
+            place for place in node.role.read(rule) if not place.passing and not place.constant
+        ]
         beneath = reach(state, lambda place: place.reads() if place.is_view else ())
         if is_volatile(rule) or not all(place.table or place.is_view for place in beneath):
             return
@@ -80,7 +82,9 @@ class Flow:
         elif len(passing) == 1 and _only_copies(node.role, rule, passing[0]):
             source = places[passing[0].collection]
             rows = self._rows(node, source, again or bool(state) or is_volatile(written), hops - 1)
-            yield node.clause(rule, lambda one: rows if one is source else self.at_rest[node](one))
+            yield node.clause(
+                rule, lambda place: rows if place is source else self.at_rest[node](place)
+            )
 
     def _rows(self, node: Node, place: Place, again: bool, hops: int) -> SymbolicRelation:
         """Return the one-tick rows that are certain to occur in a place."""
@@ -94,13 +98,17 @@ class Flow:
                     if sender.role is not sent.role:
                         continue
                     messages = [*self.derived(sender, sent, ("<=",), again, hops)]
-                    messages = [question.received(place, one) for one in messages]
+                    messages = [question.received(place, clause) for clause in messages]
                     messages += [] if again else _acknowledged(sent, sender, sender.state)
                     both = and_(
-                        *(question.is_node(one.role.name, one.here) for one in (node, sender))
+                        *(
+                            question.is_node(end_node.role.name, end_node.here)
+                            for end_node in (node, sender)
+                        )
                     )
                     clauses += (
-                        m.where(and_(both, equal(m.row[0].term, node.here))) for m in messages
+                        clause.where(and_(both, equal(clause.row[0].term, node.here)))
+                        for clause in messages
                     )
         return question.union(place.collection, clauses)
 
@@ -108,9 +116,19 @@ class Flow:
 def _acknowledged(sent: Place, node: Node, state: State) -> list[Clause]:
     """Return the messages in `sent` that must have arrived, because the sender stored a reply."""
     places = [] if sent.cells else slice_of(sent)
-    negated = {a.collection for p in places for r in p.rules for a in atoms_of(r) if a.negated}
-    tables = (one for one in places if one.name in negated and one.table and sent in upstream(one))
-    return [node.question.implied(sent, one, node.here, state(one)) for one in tables]
+    negated = {
+        atom.collection
+        for place in places
+        for rule in place.rules
+        for atom in atoms_of(rule)
+        if atom.negated
+    }
+    tables = (
+        place
+        for place in places
+        if place.name in negated and place.table and sent in upstream(place)
+    )
+    return [node.question.implied(sent, place, node.here, state(place)) for place in tables]
 
 
 def _only_copies(role: Role, rule: ir.Rule, atom: ir.Atom) -> bool:
@@ -168,19 +186,22 @@ def spreads(table: Place) -> Premises:
     Reason: at rest these messages change nothing, so the other node already has all these rows.
     """
     require(table.table and not (table.loses_rows or table.given or table.senders))
-    one = Node(table.role)
-    question = one.question
-    other = Node(table.role, one.question)
-    question.theory.assume(not_(equal(one.here, other.here)))
-    got = [*Flow([one, other], resent=False).derived(other, table, ("<=", "<+"))]
+    node = Node(table.role)
+    question = node.question
+    other = Node(table.role, node.question)
+    question.theory.assume(not_(equal(node.here, other.here)))
+    got = [*Flow([node, other], resent=False).derived(other, table, ("<=", "<+"))]
     got.append(question.rows(table.collection, other.state(table)))
-    own = one.state(table)
+    own = node.state(table)
     row = question.row(table)
     has = question.values.has_atom
 
     def lacks(clauses: Sequence[Clause]) -> Term:
         """Return the formula that the first node has `row`, and that none of `clauses` has it."""
-        return and_(own.has(*row), not_(or_(*(c.some(c.terms(table.plain), row) for c in clauses))))
+        return and_(
+            own.has(*row),
+            not_(or_(*(clause.some(clause.terms(table.plain), row) for clause in clauses))),
+        )
 
     yield question.never(lacks(got))
     for i in table.cells:
@@ -190,7 +211,9 @@ def spreads(table: Place) -> Premises:
         yield question.never(has(own.cells[i](*row), type_, atom), lower)
     places = (place for place in upstream(table) if place.role is table.role)
     yield from accepts(
-        p for p in places if p.senders or p.is_sent or p is table or p.kind == "periodic"
+        place
+        for place in places
+        if place.senders or place.is_sent or place is table or place.kind == "periodic"
     )
 
 
@@ -209,10 +232,10 @@ def reaches_all(channel: Place) -> Premises:
         node = Node(sent.role)
         question = node.question
         content = Tick(node, node.state, node.batch()).content
-        one, other = question.node(channel.role), question.node(channel.role)
+        term, other = question.node(channel.role), question.node(channel.role)
         known = [question.rows(sent.collection, content(sent)), *_acknowledged(sent, node, content)]
         sure = question.union(sent.collection, known)
-        yield from question.below(sent, _addressed(content(sent), one), _addressed(sure, other))
+        yield from question.below(sent, _addressed(content(sent), term), _addressed(sure, other))
 
 
 def _addressed(rows: SymbolicRelation, to: Term) -> SymbolicRelation:
@@ -220,7 +243,10 @@ def _addressed(rows: SymbolicRelation, to: Term) -> SymbolicRelation:
 
     The result ignores its first column, so that the messages for two nodes can be compared.
     """
-    cells = {i: partial(lambda cell, _, *row: cell(to, *row), c) for i, c in rows.cells.items()}
+    cells = {
+        i: partial(lambda cell, _, *row: cell(to, *row), cell_of)
+        for i, cell_of in rows.cells.items()
+    }
     return SymbolicRelation(lambda _, *row: rows.has(to, *row), cells)
 
 
@@ -235,7 +261,11 @@ def drains(table: Place) -> Premises:
     """
     role = table.role
     adding = [rule for rule in table.rules if rule.op != "<-"]
-    answers = {p for p in in_one_tick(p for p in table.reads("<-") if p.passing) if p.senders}
+    answers = {
+        place
+        for place in in_one_tick(place for place in table.reads("<-") if place.passing)
+        if place.senders
+    }
     require(table.table and answers and not table.arrives and not table.cells)
     require(answers.isdisjoint(in_one_tick(table.reads("<=", "<+"))))
     require(all(rule.op != "<+-" and role.is_prompted(rule) for rule in adding))
@@ -243,19 +273,20 @@ def drains(table: Place) -> Premises:
     question = node.question
     nodes = [node]
     row = question.row(table)
-    sends = [one for one in upstream(table) if one.is_sent]
-    named = [x for x, type_ in zip(row, table.types, strict=True) if type_ == ADDRESS]
-    for other in dict.fromkeys(one.role for one in sends):
+    sends = [place for place in upstream(table) if place.is_sent]
+    named = [term for term, type_ in zip(row, table.types, strict=True) if type_ == ADDRESS]
+    for other in dict.fromkeys(place.role for place in sends):
         nodes += [Node(other, question, here) for here in named] or [Node(other, question)]
         # The row contains no address.  So consider any node that the table's rows are sent to, if
         # such a node exists.
         if not named:
             alone = Flow([node], resent=True)
             x = question.theory.variable()
-            own = (one for one in sends if one.role is role and table in one.reads())
-            sent = [clause for one in own for clause in alone.derived(node, one, ("<=",))]
+            own = (place for place in sends if place.role is role and table in place.reads())
+            sent = [clause for place in own for clause in alone.derived(node, place, ("<=",))]
             some, it = (
-                or_(*(c.some(c.terms([0]), [y]) for c in sent)) for y in (x, nodes[-1].here)
+                or_(*(clause.some(clause.terms([0]), [term]) for clause in sent))
+                for term in (x, nodes[-1].here)
             )
             question.theory.assume(
                 forall([x], implies(and_(question.is_node(other.name, x), some), it))
@@ -265,8 +296,12 @@ def drains(table: Place) -> Premises:
     answered = question.union(table.collection, deleting).has(*row)
     stays = not_(question.union(table.collection, [*gone]).has(*row))
     stores = all(
-        (one := shape(role, rule))
-        and not (one.joins or one.promises or any(p.rules for p in one.reads))
+        (rule_shape := shape(role, rule))
+        and not (
+            rule_shape.joins
+            or rule_shape.promises
+            or any(place.rules for place in rule_shape.reads)
+        )
         for rule in adding
     )
     yield question.never(node.state(table).has(*row), stays, answered if stores else TRUE)

@@ -82,7 +82,9 @@ def _lists(place: Place, role: Role, depth: int = 3) -> bool:
     nodes = role.normal.nodes.get(role.name)
     if nodes and all((node,) in place.facts for node in nodes):
         return True
-    copies = (r for r in place.rules if len(r.body) == 1 and are_names(r.args) and depth)
+    copies = (
+        rule for rule in place.rules if len(rule.body) == 1 and are_names(rule.args) and depth
+    )
     return any(
         atom.args == rule.args and _lists(place.role.places[atom.collection], role, depth - 1)
         for rule in copies
@@ -140,11 +142,11 @@ class _End:
         for atom in filter(is_positive, rule.body):
             place = self.role.places[atom.collection]
             found.append((place, fixed := self._passed(place, rule, names, atom)))
-            adding = [one for one in place.rules if one.op != "<-"]
+            adding = [other for other in place.rules if other.op != "<-"]
             if adding and not (place.arrives or place.facts or place.timed or place in above):
                 each = [
-                    self._implied(one, self._named(place, one, fixed), (*above, place))
-                    for one in adding
+                    self._implied(addition, self._named(place, addition, fixed), (*above, place))
+                    for addition in adding
                 ]
                 found += (row for row in each[0] if all(row in other for other in each))
         return found
@@ -186,8 +188,11 @@ class _End:
         role = self.role
         names = self._named(head, rule, fixed)
         atoms = [(atom, role.places[atom.collection]) for atom in atoms_of(rule)]
-        parts = [(atom, one, self._passed(one, rule, names, atom)) for atom, one in atoms]
-        if rule.op == "<=" and any(not a.negated and self._is_over(p, x) for a, p, x in parts):
+        parts = [(atom, place, self._passed(place, rule, names, atom)) for atom, place in atoms]
+        if rule.op == "<=" and any(
+            not atom.negated and self._is_over(place, names_of_part)
+            for atom, place, names_of_part in parts
+        ):
             return True
         if rule.op != "<=" or is_volatile(rule):
             self.why = OVERTAKEN
@@ -206,16 +211,22 @@ class _End:
     def _is_over(self, place: Place, fixed: Fixed, depth: int = 6) -> bool:
         """Return whether a place is empty in later ticks, because its client has ended."""
         if place.kind == "input" and not place.given:
-            return any(self._is_ended(place, fixed, one) for one in self.role.written.assumptions)
+            return any(
+                self._is_ended(place, fixed, assumption)
+                for assumption in self.role.written.assumptions
+            )
         if not place.sudden or place.arrives or not depth:
             return False
 
         def is_silent(rule: ir.Rule) -> bool:
             """Return whether a rule needs a row that no longer comes."""
             names = self._named(place, rule, fixed)
-            read = ((a, self.role.places[a.collection]) for a in filter(is_positive, rule.body))
+            read = (
+                (atom, self.role.places[atom.collection]) for atom in filter(is_positive, rule.body)
+            )
             return any(
-                self._is_over(p, self._passed(p, rule, names, a), depth - 1) for a, p in read
+                self._is_over(read_place, self._passed(read_place, rule, names, atom), depth - 1)
+                for atom, read_place in read
             )
 
         return all(map(is_silent, place.rules))
@@ -267,7 +278,9 @@ class _End:
         columns = [column.name for column in place.collection.columns]
         for rows, complete, guard in self.role.seals:
             if place in (rows, complete) and not (rows.passing or complete.passing):
-                own = [fixed.get(columns.index(c.name)) for c in complete.collection.columns]
+                own = [
+                    fixed.get(columns.index(column.name)) for column in complete.collection.columns
+                ]
                 if None not in own and (complete, dict(enumerate(own))) in self.ended:
                     self.promises.add(guard)
                     return True

@@ -89,14 +89,19 @@ def has_order(role: Role) -> bool:
 
 def has_steps(place: Place) -> bool:
     """Return whether a cursor or a queue feeds a place within a tick."""
-    return any(one.needs and not one.promise for one in in_one_tick([place, *place.reads()]))
+    return any(
+        source.needs and not source.promise for source in in_one_tick([place, *place.reads()])
+    )
 
 
 def is_passed_on(table: Place) -> bool:
     """Return whether a table is gossiped: its rows are sent on a channel that also fills it."""
-    channels = reach(table.reads(), lambda one: one.reads() if one.passing else ())
-    sends = (sent for one in channels for sent in one.senders if sent.role is table.role)
-    return any(table in reach(one.reads(), lambda p: () if p.table else p.reads()) for one in sends)
+    channels = reach(table.reads(), lambda place: place.reads() if place.passing else ())
+    sends = (sent for place in channels for sent in place.senders if sent.role is table.role)
+    return any(
+        table in reach(place.reads(), lambda reached: () if reached.table else reached.reads())
+        for place in sends
+    )
 
 
 def is_overwritten(table: Place) -> bool:
@@ -107,26 +112,29 @@ def is_overwritten(table: Place) -> bool:
 def is_refreshed(table: Place) -> bool:
     """Return whether the rules of a table only overwrite it with rows of other state."""
     overwritten = all(rule.op == "<+-" for rule in table.rules)
-    return overwritten and not any(p.passing or table in slice_of(p) for p in table.reads())
+    return overwritten and not any(
+        place.passing or table in slice_of(place) for place in table.reads()
+    )
 
 
 def is_large(place: Place) -> bool:
-    return sum(len(one.rules) for one in slice_of(place)) > RULES
+    return sum(len(source.rules) for source in slice_of(place)) > RULES
 
 
 def is_unwieldy(place: Place) -> bool:
     """Return whether the rules that feed a place are recursive, or too large for the solver."""
     return is_large(place) or any(
-        not one.constant and one in reach(one.reads("<="), lambda p: p.reads("<="))
-        for one in slice_of(place)
+        not source.constant
+        and source in reach(source.reads("<="), lambda reached: reached.reads("<="))
+        for source in slice_of(place)
     )
 
 
 def grows_in_steps(place: Place) -> bool:
     """Return whether a place depends on a table that feeds itself over any number of ticks."""
-    below = (one for one in slice_of(place)[1:] if one.table and not one.loses_rows)
-    staged = ((one, rule) for one in below for rule in one.rules if rule.op == "<+")
-    return any(one in one.role.positives(rule) for one, rule in staged)
+    below = (source for source in slice_of(place)[1:] if source.table and not source.loses_rows)
+    staged = ((source, rule) for source in below for rule in source.rules if rule.op == "<+")
+    return any(source in source.role.positives(rule) for source, rule in staged)
 
 
 def delay(place: Place, path: tuple[Place, ...] = ()) -> int:
@@ -134,7 +142,7 @@ def delay(place: Place, path: tuple[Place, ...] = ()) -> int:
     longest = 0
     if place not in path and len(path) < 2 * SETTLING:
         for rule in place.rules:
-            below = (delay(one, (*path, place)) for one in place.role.read(rule))
+            below = (delay(read, (*path, place)) for read in place.role.read(rule))
             longest = max(longest, (rule.op != "<=") + max(below, default=0))
     return min(longest, SETTLING)
 
@@ -152,9 +160,9 @@ def keeps_the_best(place: Place) -> bool:
     return any(
         rule.op == "<+-"
         and any(_aggregates(rule, "min", "max", "argmin", "argmax"))
-        and one in reach(one.role.read(rule), Place.reads)
-        for one in slice_of(place)
-        for rule in one.rules
+        and source in reach(source.role.read(rule), Place.reads)
+        for source in slice_of(place)
+        for rule in source.rules
     )
 
 
@@ -164,7 +172,7 @@ def adds_up(place: Place) -> bool:
     That is a `<+-` rule that adds the count or sum of new rows to a stored number, without testing
     that number.
     """
-    rules = [rule for one in slice_of(place) for rule in one.rules]
+    rules = [rule for source in slice_of(place) for rule in source.rules]
     adding = (
         all(map(is_positive, rule.body))
         and any(isinstance(arg, ir.Binary) and arg.op in ("+", "-") for arg in rule.args)
@@ -172,7 +180,7 @@ def adds_up(place: Place) -> bool:
         if rule.op == "<+-"
     )
     new = any(atom.negated for rule in rules for atom in atoms_of(rule))
-    return new and any(adding) and any(any(_aggregates(r, "count", "sum")) for r in rules)
+    return new and any(adding) and any(any(_aggregates(rule, "count", "sum")) for rule in rules)
 
 
 def steps_to_rise(place: Place) -> int:
@@ -183,7 +191,7 @@ def _has_manifest(place: Place) -> bool:
     """Return whether a sender counts its rows, so that a receiver knows when all have come."""
     return place.guard is None and any(
         sent.is_sent and any(_aggregates(rule, "count"))
-        for sent in reach([place], lambda one: one.reads() + one.senders)
+        for sent in reach([place], lambda source: source.reads() + source.senders)
         for rule in sent.rules
     )
 
@@ -194,12 +202,12 @@ def stored_tests(place: Place) -> Iterator[Place]:
     A table counts only if a rule of `place` reads it and also has a `notin`.
     """
     negating = (rule for rule in place.rules if any(atom.negated for atom in atoms_of(rule)))
-    for rule_1_ in negating:
-        for table in place.role.positives(rule_1_):
+    for negating_rule in negating:
+        for table in place.role.positives(negating_rule):
             if not table.table:
                 continue
             if all(rule.op == "<=" for rule in table.rules) and table is not place:
-                views = (one for one in table.reads() if one.is_view and not one.constant)
+                views = (view for view in table.reads() if view.is_view and not view.constant)
                 if any(mentions(rule, ir.Aggregate) for view in views for rule in view.rules):
                     yield table
 
@@ -230,7 +238,7 @@ def _is_total(place: Place, column: int, depth: int = 3) -> bool:
 def _tests_nothing(rule: ir.Rule) -> bool:
     """Return whether a rule has one atom, and compares none of its columns with a number."""
     atoms = atoms_of(rule)
-    numbers = (x for x in atoms[0].args if isinstance(x, ir.Const) and type(x.value) is int)
+    numbers = (arg for arg in atoms[0].args if isinstance(arg, ir.Const) and type(arg.value) is int)
     return len(atoms) == 1 and not any(numbers) and not any(_tests(rule, "=="))
 
 
@@ -252,13 +260,20 @@ class Bounds(NamedTuple):
 def bounds(normal: Normal, rule: ir.Rule, column: int) -> Bounds:
     """Return the candidates for an upper bound on the count in `column` of a rule's head."""
     places = [place for role in normal.roles.values() for place in role.places.values()]
-    rules = [one for place in places for one in place.makers]
-    readers = [(r, a.args[column]) for r in rules for a in atoms_of(r) if _reads(a, rule)]
+    rules = [maker for place in places for maker in place.makers]
+    readers = [
+        (other, atom.args[column])
+        for other in rules
+        for atom in atoms_of(other)
+        if _reads(atom, rule)
+    ]
     compared = [arg for _, arg in readers]
     for reader, arg in readers:
         for test in _tests(reader, "==", "!="):
             compared += [b for a, b in (test, test[::-1]) if a == arg]
-    goals = sorted({x.value for x in compared if isinstance(x, ir.Const) and type(x.value) is int})
+    goals = sorted(
+        {expr.value for expr in compared if isinstance(expr, ir.Const) and type(expr.value) is int}
+    )
     lists = [
         (place.collection.columns[i].type, values)
         for place in places
@@ -266,7 +281,7 @@ def bounds(normal: Normal, rule: ir.Rule, column: int) -> Bounds:
         for i in place.plain
         if len(values := [*dict.fromkeys(row[i] for row in place.facts)]) in goals
     ]
-    ordered = (test for one in rules for test in _tests(one, "<", "<=", ">", ">="))
+    ordered = (test for other in rules for test in _tests(other, "<", "<=", ">", ">="))
     ranges = any(isinstance(a, ir.Var) and isinstance(b, ir.Var) for a, b in ordered)
     return Bounds(ranges, goals, lists)
 
@@ -277,4 +292,4 @@ def _reads(atom: ir.Atom, rule: ir.Rule) -> bool:
 
 def _tests(rule: ir.Rule, *ops: str) -> Iterator[tuple[ir.Expr, ir.Expr]]:
     found = walk(rule) if mentions(rule, ir.Binary) else ()
-    return ((x.left, x.right) for x in found if isinstance(x, ir.Binary) and x.op in ops)
+    return ((arg.left, arg.right) for arg in found if isinstance(arg, ir.Binary) and arg.op in ops)

@@ -23,18 +23,18 @@ from bloomish.ir.walk import atoms_of, conjuncts, mentions, walk
 def is_ordered(place: Place) -> bool:
     """Return whether a place follows from one sequence and from constants alone."""
     places = slice_of(place)
-    sources = [one for one in places if one.arrives]
-    sequences = {one.sequence for one in sources}
-    if not sources or "" in sequences or any(one.opaque or one.volatile for one in places):
+    sources = [source for source in places if source.arrives]
+    sequences = {source.sequence for source in sources}
+    if not sources or "" in sequences or any(source.opaque or source.volatile for source in places):
         return False
-    if any(one.lanes for one in sources):
+    if any(source.lanes for source in sources):
         return keeps_lanes_apart(places)
     return len(sequences) == 1 or _are_shards(places)
 
 
 def keeps_lanes_apart(places: Sequence[Place]) -> bool:
     """Return whether only one cursor feeds `places`, and no rule combines two of its lanes."""
-    source, *others = (one for one in places if one.arrives)
+    source, *others = (place for place in places if place.arrives)
     return not others and all(
         _keeps_keys_apart(places, {}, carrier(source.types[i]), {source: i}) for i in source.lanes
     )
@@ -42,10 +42,10 @@ def keeps_lanes_apart(places: Sequence[Place]) -> bool:
 
 def follows_a_log(place: Place) -> bool:
     """Return whether a place follows from one sequence of commands that a protocol orders."""
-    sources = [one for one in slice_of(place) if one.arrives]
-    if not is_ordered(place) or any(one.is_fifo_log or one.lanes for one in sources):
+    sources = [source for source in slice_of(place) if source.arrives]
+    if not is_ordered(place) or any(source.is_fifo_log or source.lanes for source in sources):
         return False
-    return all(one.promise or one.needs[0].promise for one in sources)
+    return all(source.promise or source.needs[0].promise for source in sources)
 
 
 class _Route(NamedTuple):
@@ -67,7 +67,7 @@ def _are_shards(places: Sequence[Place]) -> bool:
 
     `places[0]` is the place whose slice this is.
     """
-    logs = [one for one in places if one.arrives and not one.restores]
+    logs = [place for place in places if place.arrives and not place.restores]
     owners: dict[int, str] = {}
     items: dict[str, tuple[int, ...]] = {}
     choices = set()
@@ -125,11 +125,13 @@ def _route(box: Place, rule: ir.Rule) -> _Route | None:
     for test in reversed([*_tests(rule)]):
         match test:
             case ir.Binary("==", choice, ir.Const(int(shard))):
-                key = [*dict.fromkeys(x for x in walk(choice) if isinstance(x, ir.Var))]
+                key = [*dict.fromkeys(expr for expr in walk(choice) if isinstance(expr, ir.Var))]
                 local = is_volatile(rule) or mentions(choice, ir.Here, ir.Size)
-                if key and all(x in command for x in key) and not local:
+                if key and all(variable in command for variable in key) and not local:
                     items = tuple(map(command.index, key))
-                    types = tuple(carrier(box.role.checker.rule(rule)[x.name]) for x in key)
+                    types = tuple(
+                        carrier(box.role.checker.rule(rule)[variable.name]) for variable in key
+                    )
                     return _Route(label, _meaning(box, choice, key), types, items, shard)
     return None
 
@@ -140,16 +142,24 @@ def _meaning(box: Place, choice: ir.Expr, key: Sequence[ir.Var]) -> str:
     Two roles may have different functions with the same name.  They may be defined on different
     lines, or be made by one factory function.
     """
-    names: dict[ir.Expr, ir.Expr] = {x: ir.Var(str(i)) for i, x in enumerate(key)}
+    names: dict[ir.Expr, ir.Expr] = {variable: ir.Var(str(i)) for i, variable in enumerate(key)}
     functions = box.role.checker.schema.functions
-    called = (functions[x.function] for x in walk(choice) if isinstance(x, ir.Call))
-    sources = [(f.path, f.span.line, box.role.name * ("<locals>" in f.path)) for f in called]
+    called = (functions[expr.function] for expr in walk(choice) if isinstance(expr, ir.Call))
+    sources = [
+        (function.path, function.span.line, box.role.name * ("<locals>" in function.path))
+        for function in called
+    ]
     return repr((transform.expr(choice, names.get), sources))
 
 
 def _tests(rule: ir.Rule) -> Iterator[ir.Expr]:
     """Yield the conditions that hold in each match of a rule."""
-    return (x for one in rule.body if isinstance(one, ir.Condition) for x in conjuncts(one.test))
+    return (
+        conjunct
+        for literal in rule.body
+        if isinstance(literal, ir.Condition)
+        for conjunct in conjuncts(literal.test)
+    )
 
 
 def _keeps_keys_apart(
@@ -169,11 +179,11 @@ def _keeps_keys_apart(
         (head, rule)
         for head in places
         for rule in head.rules
-        if not head.constant and not any(one.restores for one in role.positives(rule))
+        if not head.constant and not any(place.restores for place in role.positives(rule))
     ]
     first = places[0]
     collects = first.passing and not first.cells and {*first.plain} <= {*first.key}
-    collects = collects and not any(first in one.reads() for one in places)
+    collects = collects and not any(first in place.reads() for place in places)
     while pending:
         left = []
         for head, rule in pending:
@@ -181,32 +191,34 @@ def _keeps_keys_apart(
                 (role.places[atom.collection], atom.args) for atom in atoms_of(rule)
             ]
             sides = [side for side in sides if not side[0].constant]
-            if any(one.arrives and one not in known for one, _ in sides):
+            if any(place.arrives and place not in known for place, _ in sides):
                 alone = len(sides) == 1
                 keys = _delivered_keys(rule, sides[0][1], items) if alone else []
                 sides = []
             else:
                 both = (*sides, (head, rule.args))
-                keys = [args[columns[one]] for one, args in both if one in columns]
+                keys = [args[columns[place]] for place, args in both if place in columns]
                 keys = [key for key in keys if isinstance(key, ir.Var) or not sides]
             if not keys:
                 left.append((head, rule))
                 continue
-            ranks = (x for x in rule.args if isinstance(x, ir.Aggregate) and x.name == "index")
+            ranks = (
+                arg for arg in rule.args if isinstance(arg, ir.Aggregate) and arg.name == "index"
+            )
             if any(rank.by != keys[0] for rank in ranks):
                 return False  # the rank would count the rows of other keys
             by_key = keys[0] in rule.args or not mentions(rule, ir.Aggregate)
             if not (head is first and collects and by_key):
                 sides.append((head, rule.args))
-            for one, args in sides:
-                at = [i for i in one.key if args[i] == keys[0]]
-                if not at or columns.setdefault(one, at[0]) not in at:
+            for place, args in sides:
+                at = [i for i in place.key if args[i] == keys[0]]
+                if not at or columns.setdefault(place, at[0]) not in at:
                     return False
         if len(left) == len(pending):
             return False
         pending = left
     # A column of another type could convert two keys to the same value.
-    return all(carrier(one.types[i]) == type_ for one, i in columns.items())
+    return all(carrier(place.types[i]) == type_ for place, i in columns.items())
 
 
 def _delivered_keys(
@@ -219,5 +231,9 @@ def _delivered_keys(
                 negates = any(atom.negated for atom in atoms_of(rule))
                 if label in items and delivered[-1] == command and not negates:
                     fields = (arg for arg in rule.args if isinstance(arg, ir.Field))
-                    return [x for x in fields if (x.of, x.place) == (command, items[label])]
+                    return [
+                        field_expr
+                        for field_expr in fields
+                        if (field_expr.of, field_expr.place) == (command, items[label])
+                    ]
     return []

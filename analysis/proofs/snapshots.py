@@ -34,7 +34,9 @@ def is_replaced(table: Place, log: Place) -> bool:
     installed = under(guard, INSTALLED)
     copying = under(guard, COPYING)
     own = [rule for rule in rules if rule.head == table.name]
-    restoring = [rule for rule in own if any(a.collection == installed for a in atoms_of(rule))]
+    restoring = [
+        rule for rule in own if any(atom.collection == installed for atom in atoms_of(rule))
+    ]
     adding = [rule for rule in restoring if rule.op != "<-"]
     if len(adding) != 1 or (label := _loaded_label(adding[0], installed)) is None:
         return False
@@ -61,7 +63,7 @@ def _loaded_label(rule: ir.Rule, installed: str) -> str | None:
             ir.Condition(ir.Binary("==", ir.Field(named, 0), ir.Const(str(label)))),
             ir.Each((ir.Var() as row,), source),
         ] if (name, source, named) == (installed, parts, row) and row != parts:
-            fields = all(isinstance(x, ir.Field) and x.of == row for x in rule.args)
+            fields = all(isinstance(arg, ir.Field) and arg.of == row for arg in rule.args)
             return label if fields and rule.op != "<=" else None
     return None
 
@@ -84,10 +86,12 @@ def _all_rows(rule: ir.Rule, signal: str, table: Place) -> tuple[Sequence[ir.Exp
         return None
     when, rows = atoms
     tests = [literal.test for literal in rule.body if isinstance(literal, ir.Condition)]
-    is_plain = len(tests) + 2 == len(rule.body) and not any(a.negated or a.at for a in atoms)
+    is_plain = len(tests) + 2 == len(rule.body) and not any(
+        atom.negated or atom.at for atom in atoms
+    )
     if not is_plain or not are_names(rows.args) or {*when.args} != {ir.Wild()}:
         return None
-    columns: dict[ir.Expr, ir.Expr] = {x: ir.Var(str(i)) for i, x in enumerate(rows.args)}
+    columns: dict[ir.Expr, ir.Expr] = {arg: ir.Var(str(i)) for i, arg in enumerate(rows.args)}
     return rows.args, frozenset(transform.expr(test, columns.get) for test in tests)
 
 
@@ -96,7 +100,7 @@ def _carries(saving: ir.Rule, adding: ir.Rule, row: Sequence[ir.Expr]) -> bool:
     match saving.args:
         case (ir.TupleExpr(items),) if saving.op == "<=" and _saved_label(saving) is not None:
             places = (arg.place for arg in adding.args if isinstance(arg, ir.Field))
-            return [items[place : place + 1] for place in places] == [(x,) for x in row]
+            return [items[place : place + 1] for place in places] == [(expr,) for expr in row]
     return False
 
 

@@ -102,10 +102,10 @@ class Node:
 
         That is one command, or any number if the log lets commands share a tick.
         """
-        one = self.one_row(logs)
+        rows_of = self.one_row(logs)
         many = self.batch()
         sharing = [log for log in logs if log.is_fifo_log or entry_of(log, TOUCHED)]
-        return lambda place: many(place) if place in sharing else one(place)
+        return lambda place: many(place) if place in sharing else rows_of(place)
 
     def messages(self, channels: Sequence[Place]) -> Batch:
         """Return the batch that the FIFO `channels` deliver in one tick.
@@ -122,7 +122,7 @@ class Node:
         def sending(role: Role) -> Tick:
             """Return an arbitrary tick of a role's only node."""
             sender = Node(role, question)
-            logs = [one for one in role.places.values() if one.sequence and one.promise]
+            logs = [place for place in role.places.values() if place.sequence and place.promise]
             slot = sender.slot(logs)
             others = sender.batch()
 
@@ -152,7 +152,7 @@ def bases(role: Role, rule: ir.Rule) -> tuple[Place, ...]:
     """Return the places that a rule reads, directly or through views."""
     sealed = {place for seal in role.seals for place in seal[:2]}
     inlined = cache(lambda place: place not in sealed and _is_inlined(place))
-    found = reach(role.read(rule), lambda one: one.reads() if inlined(one) else ())
+    found = reach(role.read(rule), lambda place: place.reads() if inlined(place) else ())
     return tuple(place for place in found if not place.constant and not inlined(place))
 
 
@@ -162,11 +162,13 @@ def _is_inlined(place: Place) -> bool:
     That holds for a view without recursion, and for a table that only selects sealed rows.
     """
     if place.is_view:
-        return place not in reach(place.reads(), lambda one: one.reads() if one.is_view else ())
+        return place not in reach(
+            place.reads(), lambda source: source.reads() if source.is_view else ()
+        )
     sealed = [rows for rows, _, _ in place.role.seals if rows.given and not rows.cells]
     return (
         bool(place.table and place.rules and not (place.arrives or place.opaque or place.volatile))
-        and all(one.constant or one in sealed for one in place.reads())
+        and all(read.constant or read in sealed for read in place.reads())
         and all(rule.op == "<=" and not mentions(rule, ir.Aggregate) for rule in place.rules)
         and not any(atom.negated for rule in place.rules for atom in atoms_of(rule))
     )
@@ -190,7 +192,11 @@ class Tick:
 
     def _derived(self, place: Place, op: str) -> list[Clause]:
         """Return the rows that the rules of `place` with the operator `op` derive in this tick."""
-        return [self.node.clause(r, self.content, self._number) for r in place.rules if r.op == op]
+        return [
+            self.node.clause(rule, self.content, self._number)
+            for rule in place.rules
+            if rule.op == op
+        ]
 
     def _content(self, place: Place) -> SymbolicRelation:
         """Return the rows of a place in this tick: its state, arrivals, facts and `<=` rules."""
