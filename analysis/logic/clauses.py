@@ -113,12 +113,14 @@ class Match(NamedTuple):
 
 def plain_places(collection: ir.Collection) -> list[int]:
     """Return the indices of the columns that are no lattices."""
-    return [i for i, c in enumerate(collection.columns) if not isinstance(c.type, ir.Lattice)]
+    return [
+        i for i, column in enumerate(collection.columns) if not isinstance(column.type, ir.Lattice)
+    ]
 
 
 def cell_places(collection: ir.Collection) -> list[int]:
     """Return the indices of the lattice columns."""
-    return [i for i, c in enumerate(collection.columns) if isinstance(c.type, ir.Lattice)]
+    return [i for i, column in enumerate(collection.columns) if isinstance(column.type, ir.Lattice)]
 
 
 class Encoder:
@@ -251,30 +253,34 @@ class Encoder:
         bottom = theory.define((), FALSE)
         copied = len(clauses) == 1 and keys[0] == [*clauses[0].variables] and not total
         if copied and cells[0].atoms is None:
-            term, bottom = (theory.define(keys[0], x) for x in (cells[0].term, cells[0].bottom))
+            term, bottom = (
+                theory.define(keys[0], cell_term) for cell_term in (cells[0].term, cells[0].bottom)
+            )
         elif type_ == ir.Lattice("Bool"):
             term = theory.define(xs, somewhere(lambda cell: cell.term))
         elif is_chain(type_) and isinstance(type_, ir.Lattice):
-            known = [c.where(not_(cell.bottom)) for c, cell in zip(clauses, cells, strict=True)]
+            known = [
+                clause.where(not_(cell.bottom)) for clause, cell in zip(clauses, cells, strict=True)
+            ]
             matches = [*zip(known, keys, (cell.term for cell in cells), strict=True)]
             term = self._best(matches, xs, values.sort(type_), least=type_.name == "Min")
             if total or any(cell.bottom != FALSE for cell in cells):
                 bottom = theory.define(xs, not_(somewhere(lambda cell: not_(cell.bottom))))
         elif entry := parts(plain, "MapUnion"):  # a map merges as a table of its entries does
-            term = theory.function((x.sort for x in xs), "Real")
+            term = theory.function((variable.sort for variable in xs), "Real")
             entries = []
             longer = []
             for clause, cell, key in zip(clauses, cells, keys, strict=True):
-                for one in self._entries(cell):
-                    variables = [*clause.variables, *one.variables]
-                    entries.append(Clause(variables, clause.condition, one.row))
-                    longer.append([*key, one.row[0].term])
+                for entry_clause in self._entries(cell):
+                    variables = [*clause.variables, *entry_clause.variables]
+                    entries.append(Clause(variables, clause.condition, entry_clause.row))
+                    longer.append([*key, entry_clause.row[0].term])
             ys = [*xs, theory.variable(values.sort(entry[0]))]
             inner = self._cell(entry[1], 1, entries, longer, ys, total=True)(*ys)
             found = values.entry(Value(term(*xs), plain), ys[-1])
             theory.assume(forall(ys, values.same(found, inner)))
         else:
-            term = theory.function((x.sort for x in xs), "Real")
+            term = theory.function((variable.sort for variable in xs), "Real")
             atom = theory.variables(values.atom_sorts(type_))
             merged = values.has_atom(Value(term(*xs), plain), type_, atom)
             given = somewhere(lambda cell: values.has_atom(cell, type_, atom))
@@ -303,12 +309,14 @@ class Encoder:
 
         No match has a better value, and some match has this value.
         """
-        best = self.theory.function((x.sort for x in xs), sort)
+        best = self.theory.function((term.sort for term in xs), sort)
         for clause, group, value in matches:
             bounds = compare("<=" if least else ">=", best(*group), value)
             self.theory.assume(forall(clause.variables, implies(clause.condition, bounds)))
         there = or_(*(clause.some(group, xs) for clause, group, _ in matches))
-        has = or_(*(c.some([*group, value], [*xs, best(*xs)]) for c, group, value in matches))
+        has = or_(
+            *(clause.some([*group, value], [*xs, best(*xs)]) for clause, group, value in matches)
+        )
         self.theory.assume(forall(xs, implies(there, has)))
         return best
 
@@ -318,7 +326,7 @@ class Encoder:
         """Return the matches of a rule's body; raise Unsupported."""
         if any(isinstance(literal, ir.Atom) and literal.at is not None for literal in rule.body):
             raise Unsupported("it reads a collection at a tick")
-        if any(isinstance(one, ir.Each) for one in rule.body) and mentions(rule, ir.Random):
+        if any(isinstance(literal, ir.Each) for literal in rule.body) and mentions(rule, ir.Random):
             raise Unsupported("it has both `random()` and `each`")
         try:
             types = moment.checker.rule(rule)
@@ -365,7 +373,7 @@ class Encoder:
         # If several columns bind a variable, prefer the one with a specific type that is never
         # None.
         for _, arg, value, _ in sorted(
-            given, key=lambda g: (g[2].type == ANY, g[2].bottom != FALSE)
+            given, key=lambda candidate: (candidate[2].type == ANY, candidate[2].bottom != FALSE)
         ):
             if isinstance(arg, ir.Var):
                 scope.bound.setdefault(arg.name, value)
@@ -397,7 +405,7 @@ class Encoder:
                 and variables_of(literal.source) <= scope.bound.keys()
             ]
             if ready:
-                place, name, expr = max(ready, key=lambda one: firmness(one[2]))
+                place, name, expr = max(ready, key=lambda binding: firmness(binding[2]))
                 scope.bound[name] = scope.value(expr)
                 holds[place] = TRUE
             elif each:
@@ -426,7 +434,7 @@ class Encoder:
         if not element and not entry:
             row = [Value(self.theory.variable(), ANY) for _ in range(count)]
             there = values.unknown("each", [source, *row], BOOL).term
-            return Clause([one.term for one in row], there, row)
+            return Clause([value.term for value in row], there, row)
         type_ = (element or entry)[0]
         x = Value(self.theory.variable(values.sort(type_)), type_)
         if element:
@@ -469,7 +477,9 @@ class Encoder:
         head = moment.checker.schema.collections[rule.head]
         aggregates = [arg for arg in rule.args if isinstance(arg, ir.Aggregate)]
         if moment.tick is not None and FALSE in holds.values():
-            row = [self.values.of_type(c.type, self.theory.constant) for c in head.columns]
+            row = [
+                self.values.of_type(column.type, self.theory.constant) for column in head.columns
+            ]
             return Clause((), FALSE, row)
 
         def fresh(sort: Sort) -> Term:
@@ -501,29 +511,38 @@ class Encoder:
         values = self.values
         arg = rule.args[place]
         assert isinstance(arg, ir.Aggregate)
-        plain = [scope.value(one) for one in rule.args if not isinstance(one, ir.Aggregate)]
+        plain = [
+            scope.value(head_arg)
+            for head_arg in rule.args
+            if not isinstance(head_arg, ir.Aggregate)
+        ]
         group = [term for value in plain for term in values.terms(value)]
         xs = theory.variables(term.sort for term in group)
-        operands = [scope.value(one) for one in (arg.value, arg.by) if one is not None]
-        exact = all(one.is_certain for one in operands)
+        operands = [scope.value(expr) for expr in (arg.value, arg.by) if expr is not None]
+        exact = all(operand.is_certain for operand in operands)
         if arg.name == "index":
             if not exact or not self.lean:
                 raise Unsupported("it uses `index`")
-            return self._rank(matches, *(one.term for one in operands))
+            return self._rank(matches, *(operand.term for operand in operands))
         # Unlike `min_` and `max_`, `argmin` and `argmax` sort None as they do any value.
-        sorts_all = all(x.bottom == FALSE and not isinstance(x.type, ir.Lattice) for x in operands)
+        sorts_all = all(
+            operand.bottom == FALSE and not isinstance(operand.type, ir.Lattice)
+            for operand in operands
+        )
         if (exact and arg.name in ("min", "max")) or (
             arg.name in ("argmin", "argmax") and (exact or (self.lean and sorts_all))
         ):
-            for one in reversed(operands):  # first the best `by`, then the best value among these
+            for operand in reversed(
+                operands
+            ):  # first the best `by`, then the best value among these
                 least = arg.name.endswith("min")
-                key = (matches.condition, one.term, least, *matches.variables, *group)
+                key = (matches.condition, operand.term, least, *matches.variables, *group)
                 # `max_` and `argmax` share the function.
                 if not self.lean or key not in self._bests:
-                    found = [(matches, group, one.term)]
-                    self._bests[key] = self._best(found, xs, one.term.sort, least)
+                    found = [(matches, group, operand.term)]
+                    self._bests[key] = self._best(found, xs, operand.term.sort, least)
                 best = self._bests[key](*group)
-                matches = matches.where(equal(best, one.term))
+                matches = matches.where(equal(best, operand.term))
             return Value(best, operands[0].type)
         element = [term for value in operands for term in values.terms(value)]
         if not operands or arg.name in ("sum", "avg"):
@@ -532,17 +551,21 @@ class Encoder:
             # Sets are encoded as real numbers, and different numbers must mean different sets.
             # That needs infinitely many possible elements, so add a number to the bools.
             element.append(number(0))
-        bag = theory.function((x.sort for x in xs), "Real")
+        bag = theory.function((term.sort for term in xs), "Real")
         ws = theory.variables(term.sort for term in element)
         member = theory.unknown("in", [bag(*xs), *ws], "Bool")
         theory.assume(forall(xs + ws, equal(member, matches.some(group + element, xs + ws))))
-        sorts = [w.sort for w in ws]
+        sorts = [term.sort for term in ws]
         if arg.name == "count" and exact and operands and len(ws) == 1:
-            ints = [x for x, term in zip(xs, group, strict=True) if Value(term, INT) in plain]
+            ints = [
+                variable
+                for variable, term in zip(xs, group, strict=True)
+                if Value(term, INT) in plain
+            ]
             counted = Clause(xs, member, [Value(ws[0], operands[0].type)])
-            limits = [Clause((), TRUE, [Value(x, INT)]) for x in ints]
-            for one_1_ in _limits(rule, arg.value):
-                limit = scope.value(one_1_)
+            limits = [Clause((), TRUE, [Value(term, INT)]) for term in ints]
+            for expr in _limits(rule, arg.value):
+                limit = scope.value(expr)
                 if limit.type == INT and limit.is_certain and limit not in plain:
                     limits.append(matches.where(all_equal(group, xs))._replace(row=[limit]))
             self.bound_count(rule, place, counted, values.total("size", bag(*xs), sorts), limits)
@@ -554,11 +577,16 @@ class Encoder:
             return Value(values.total(type_, bag(*group), sorts), type_)
         if self.lean and arg.name == "avg" and exact and operands[0].type in (INT, FLOAT):
             type_ = FLOAT
-        key = (scope.checker.schema.program.name, rule, place, *(one.type for one in operands))
-        result = theory.function(["Real", *(x.sort for x in xs)], values.sort(type_), key)
+        key = (
+            scope.checker.schema.program.name,
+            rule,
+            place,
+            *(operand.type for operand in operands),
+        )
+        result = theory.function(["Real", *(term.sort for term in xs)], values.sort(type_), key)
         if theory.first_time((key, *sorts)):
             i, j = theory.variables(["Real", "Real"])
-            differ = not_(equal(*(theory.unknown("in", [one, *ws], "Bool") for one in (i, j))))
+            differ = not_(equal(*(theory.unknown("in", [term, *ws], "Bool") for term in (i, j))))
             trigger = [result(i, *xs), result(j, *xs)]
             theory.assume(forall([i, j, *xs], or_(equal(i, j), exists(ws, differ)), trigger))
         if arg.name == "choose" and exact:
@@ -572,7 +600,7 @@ class Encoder:
             raise Unsupported("it uses `index` on bools")
         theory = self.theory
         *xs, x, w = theory.variables(term.sort for term in (*per, value, value))
-        bag = theory.function((one.sort for one in (*xs, x)), "Real")
+        bag = theory.function((term.sort for term in (*xs, x)), "Real")
         less = and_(compare("<", w, x), matches.some([*per, value], [*xs, w]))
         theory.assume(
             forall([*xs, x, w], equal(theory.unknown("in", [bag(*xs, x), w], "Bool"), less))
@@ -590,7 +618,7 @@ class Encoder:
 
 def _limits(rule: ir.Rule, value: ir.Expr | None) -> Iterator[ir.Expr]:
     """Yield each variable `x` for which the rule has a condition such as `value <= x`."""
-    tests = (one.test for one in rule.body if isinstance(one, ir.Condition))
+    tests = (literal.test for literal in rule.body if isinstance(literal, ir.Condition))
     for whole in tests:
         for test in conjuncts(whole):
             if isinstance(test, ir.Binary) and test.op in ("<", "<=", ">", ">="):

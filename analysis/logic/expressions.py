@@ -62,12 +62,16 @@ class Scope:
         if isinstance(expr, ir.SetExpr) and (element := parts(plain, "SetUnion")):
             return values.set_of([self.column(item, element[0]) for item in expr.items], plain)
         if isinstance(expr, ir.MapExpr) and (entry := parts(plain, "MapUnion")):
-            pairs = [(self.column(k, entry[0]), self.column(v, entry[1])) for k, v in expr.items]
+            pairs = [
+                (self.column(key_expr, entry[0]), self.column(value_expr, entry[1]))
+                for key_expr, value_expr in expr.items
+            ]
 
             def atoms(key: Term, *atom: Term) -> Term:
                 """Return the formula that the map has this key, with this atom in its value."""
                 has = (
-                    and_(equal(key, k.term), values.has_atom(v, entry[1], atom)) for k, v in pairs
+                    and_(equal(key, value.term), values.has_atom(entry_key, entry[1], atom))
+                    for value, entry_key in pairs
                 )
                 return or_(*has)
 
@@ -124,12 +128,14 @@ class Scope:
                 return values.tuple_of([*map(self.value, items)])
             case ir.SetExpr(items):
                 elements = [*map(self.value, items)]
-                kinds = {(one.type, one.bottom) for one in elements}
+                kinds = {(element.type, element.bottom) for element in elements}
                 if len(kinds) == 1 and elements[0].is_certain:
                     return values.set_of(elements, ir.Lattice("SetUnion", (elements[0].type,)))
                 return values.unknown("set", elements, ANY)
             case ir.MapExpr(pairs):
-                return values.unknown("map", [self.value(x) for pair in pairs for x in pair], ANY)
+                return values.unknown(
+                    "map", [self.value(side) for pair in pairs for side in pair], ANY
+                )
             case ir.Wild():
                 raise Unsupported("`_` inside an expression")
             case _:
@@ -158,7 +164,9 @@ class Scope:
         merged = values.unknown(("|", type_), sides, type_, is_ordered(plain))
         if not isinstance(plain, ir.Lattice):
             return merged
-        return merged._replace(atoms=lambda *x: or_(*(values.has_atom(s, plain, x) for s in sides)))
+        return merged._replace(
+            atoms=lambda *atom: or_(*(values.has_atom(value, plain, atom) for value in sides))
+        )
 
     def _binary(self, op: str, left: Value, right: Value) -> Value:
         """Return a comparison or a result of arithmetic.  It is exact only on ordered types."""
@@ -191,15 +199,17 @@ class Scope:
         adds = op in ("+", "-")
         if op == "*" and is_positive_number(left.term):
             left, right = right, left
-        one, other = (getattr(value.type, "name", "") for value in (left, right))
-        whole = one == other == "int" and op != "/"
-        numbers = {one, other} <= {"int", "float"}
-        result = "int" if whole else "float" if numbers else ARITHMETIC.get((one, op, other))
+        left_name, right_name = (getattr(value.type, "name", "") for value in (left, right))
+        whole = left_name == right_name == "int" and op != "/"
+        numbers = {left_name, right_name} <= {"int", "float"}
+        result = (
+            "int" if whole else "float" if numbers else ARITHMETIC.get((left_name, op, right_name))
+        )
         if not result or not (adds or (op in ("*", "/", "//") and is_positive_number(right.term))):
             return None
         if whole and op != "//":
             return Value(apply(op, left.term, right.term, sort="Real"), INT)
-        key = (op, one, other, adds or right.term)
+        key = (op, left_name, right_name, adds or right.term)
         function = theory.function(["Real", "Real"], "Real", key)
         if theory.first_time(key):
             x, y, *rest = theory.variables(["Real"] * (4 if adds else 2))
@@ -207,7 +217,7 @@ class Scope:
             less = and_(compare("<=", x, y), compare(">=" if op == "-" else "<=", v, w))
             both = [function(x, v), function(y, w)]
             theory.assume(forall([x, y, *rest], implies(less, compare("<=", *both)), both))
-            if adds and result == one:
+            if adds and result == left_name:
                 moves = compare("<=" if op == "-" else ">=", both[0], x)
                 theory.assume(forall([x, v], implies(compare(">=", v, number(0)), moves), both[:1]))
         return Value(function(left.term, right.term), ir.Plain(result))
@@ -228,7 +238,7 @@ class Scope:
             element = parts(own.type, "SetUnion")
             entry = parts(own.type, "MapUnion")
             first = own.type if is_ordered(own.type) else (*element, *entry, ANY)[0]
-            fits = [(one.type, one.bottom) for one in given] == [(first, FALSE)]
+            fits = [(value.type, value.bottom) for value in given] == [(first, FALSE)]
             if is_ordered(own.type) and name in ("value", "when_true"):
                 return own
             if is_ordered(own.type) and name in OPERATORS and fits:
@@ -246,18 +256,22 @@ class Scope:
         key = (self.checker if isinstance(declared, ir.Lattice) else None, name, declared)
         rises = values.whole == "Real" and self._rises(name, declared, own, given, result)
         optional = is_ordered(carrier(result)) and not (rises and result == ir.Lattice("Bool"))
-        optional &= not (is_ordered(declared) and all(one.is_certain for one in (own, *given)))
+        optional &= not (is_ordered(declared) and all(value.is_certain for value in (own, *given)))
         marked = self.checker.schema.lattices.get(getattr(declared, "name", ""))
         if rises and marked and name in dict(marked.methods):
             values.marks.add(marked)
-        if rises and values.theory.first_time((key, *(one.type for one in given))):
-            types = [own.type, own.type, *(one.type for one in given)]
+        if rises and values.theory.first_time((key, *(value.type for value in given))):
+            types = [own.type, own.type, *(value.type for value in given)]
             low, high, *rest = every = [
-                Value(values.theory.variable(values.sort(t)), t) for t in types
+                Value(values.theory.variable(values.sort(type_)), type_) for type_ in types
             ]
-            before, after = (values.unknown(key, [x, *rest], result, optional) for x in (low, high))
+            before, after = (
+                values.unknown(key, [value, *rest], result, optional) for value in (low, high)
+            )
             law = implies(values.below(low, high, own.type), values.below(before, after, result))
-            values.theory.assume(forall([x.term for x in every], law, [before.term, after.term]))
+            values.theory.assume(
+                forall([value.term for value in every], law, [before.term, after.term])
+            )
         return values.unknown(key, [own, *given], result, optional)
 
     def _rises(
@@ -267,7 +281,7 @@ class Scope:
         if not isinstance(declared, ir.Lattice) or not isinstance(result, ir.Lattice):
             return False
         exact = isinstance(own.type, ir.Lattice) and own.type == carrier(declared)
-        plain = not has_any(declared) and all(one.bottom == FALSE for one in given)
+        plain = not has_any(declared) and all(value.bottom == FALSE for value in given)
         lattices = self.checker.schema.lattices
         return exact and plain and method_of(lattices, declared, name).kind != "plain"
 

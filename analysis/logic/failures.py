@@ -36,7 +36,9 @@ def fails(encoder: Encoder, rule: ir.Rule, moment: Moment) -> Term:
     """Return the formula that a rule fails in a moment; raise Unsupported."""
     variables, holds, scope = encoder.match(rule, moment)
     sources: dict[str, ir.Expr] = {}
-    in_rows = {name for one in rule.body if isinstance(one, ir.Atom) for name in ranged(one)}
+    in_rows = {
+        name for literal in rule.body if isinstance(literal, ir.Atom) for name in ranged(literal)
+    }
     for place, literal in enumerate(rule.body):
         if isinstance(literal, ir.Each):
             sources |= dict.fromkeys(ranged(literal) - in_rows, literal.source)

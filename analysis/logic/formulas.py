@@ -27,7 +27,7 @@ TRUE, FALSE = Term("true"), Term("false")
 
 def apply(symbol: str, *args: Term, sort: Sort = "Bool") -> Term:
     """Return a symbol of SMT-LIB, or of a theory, applied to arguments."""
-    return Term(f"({symbol} {' '.join(a.text for a in args)})" if args else symbol, sort)
+    return Term(f"({symbol} {' '.join(term.text for term in args)})" if args else symbol, sort)
 
 
 def number(value: int | Fraction, sort: Sort = "Real") -> Term:

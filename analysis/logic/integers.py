@@ -120,10 +120,14 @@ class IntegerScope(Scope):
     def _binary(self, op: str, left: Value, right: Value) -> Value:
         """Return a comparison or arithmetic.  A `T | None` equals only the same T, or None."""
         if op == "==":
-            for one, other in ((left, right), (right, left)):
-                if inner := _inside_optional(one.type):
-                    if other.type in (inner, one.type) or other == self.values.constant(None, ANY):
-                        return Value(equal(one.term, self.values.cast(other, one.type).term), BOOL)
+            for value, other in ((left, right), (right, left)):
+                if inner := _inside_optional(value.type):
+                    if other.type in (inner, value.type) or other == self.values.constant(
+                        None, ANY
+                    ):
+                        return Value(
+                            equal(value.term, self.values.cast(other, value.type).term), BOOL
+                        )
         return super()._binary(op, left, right)
 
     def arithmetic(self, op: str, left: Value, right: Value) -> Value | None:
@@ -133,7 +137,7 @@ class IntegerScope(Scope):
         a, b = left.term, right.term
         if op in ("+", "-", "*"):
             return Value(_int(op, a, b), INT)
-        top, low = (if_(compare("<", b, ZERO), _int("-", x), x) for x in (a, b))
+        top, low = (if_(compare("<", b, ZERO), _int("-", term), term) for term in (a, b))
         down = _int("div", top, low)
         if op == "div":
             up = _int("-", _int("div", _int("-", top), low))

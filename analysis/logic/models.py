@@ -25,7 +25,9 @@ class Model:
 
         script = self._theory.script(apply("=", term, term) for term in terms)
         parsed = z3.parse_smt2_string(script, ctx=self._model.ctx)
-        return [_python(self._model.eval(one.arg(0), model_completion=True)) for one in parsed]
+        return [
+            _python(self._model.eval(equation.arg(0), model_completion=True)) for equation in parsed
+        ]
 
     def numbers(self) -> list[Fraction]:
         """Return the numerals in the model, sorted: candidates for the values of its rows."""

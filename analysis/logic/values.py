@@ -180,7 +180,9 @@ class Values:
             if len(value) == len(plain.items):
                 return self.tuple_of([*map(self.constant, value, plain.items)])
         if isinstance(value, frozenset) and (element := parts(plain, "SetUnion")):
-            return self.set_of([self.constant(x, element[0]) for x in sorted(value)], plain)
+            return self.set_of(
+                [self.constant(member, element[0]) for member in sorted(value)], plain
+            )
         if plain == ANY and is_ordered(own := type_of(value)):
             return self.cast(self.constant(value, own), ANY)
         if is_ordered(plain):
@@ -210,7 +212,9 @@ class Values:
         if theory.first_time(key):
             xs = theory.variables(arg.sort for arg in args)
             made = theory.unknown(key, xs, "Real")
-            back = [theory.unknown((key, place), [made], x.sort) for place, x in enumerate(xs)]
+            back = [
+                theory.unknown((key, place), [made], term.sort) for place, term in enumerate(xs)
+            ]
             theory.assume(forall(xs, all_equal(back, xs), [made]))
         return theory.unknown(key, args, "Real")
 
@@ -266,7 +270,7 @@ class Values:
             left, right = self.cast(left, ANY), self.cast(right, ANY)
         if isinstance(left.type, ir.Lattice) and left.term != right.term:
             atom = self.theory.variables(self.atom_sorts(left.type))
-            has = (self.has_atom(one, left.type, atom) for one in (left, right))
+            has = (self.has_atom(value, left.type, atom) for value in (left, right))
             return forall(atom, equal(*has))
         alike = equal(left.term, right.term)
         if left.items is not None and right.items is not None and is_ordered(left.type):
@@ -303,7 +307,7 @@ class Values:
     def below(self, low: Value, high: Value, type_: ir.Type) -> Term:
         """Return the formula `low <= high` in a lattice: `high` has each atom of `low`."""
         atom = self.theory.variables(self.atom_sorts(type_))
-        return forall(atom, implies(*(self.has_atom(one, type_, atom) for one in (low, high))))
+        return forall(atom, implies(*(self.has_atom(value, type_, atom) for value in (low, high))))
 
     def is_bottom(self, value: Value, type_: ir.Type) -> Term:
         """Return the formula that a value of a lattice has no atom."""
@@ -320,7 +324,9 @@ class Values:
     def set_of(self, elements: Sequence[Value], type_: ir.Type) -> Value:
         """Return the set that has just these elements."""
         name = self.unknown("set", elements, type_)
-        return name._replace(atoms=lambda x: or_(*(equal(x, one.term) for one in elements)))
+        return name._replace(
+            atoms=lambda atom: or_(*(equal(atom, element.term) for element in elements))
+        )
 
     def total(self, name: Hashable, bag: Term, sorts: Sequence[Sort]) -> Term:
         """Return a total of `bag`, which is a finite set of tuples.
@@ -334,17 +340,19 @@ class Values:
             self._totals += [(total, sorts)] if name in ("size", "sum") else []
             i, j = theory.variables(["Real", "Real"])
             w = theory.variables(sorts)
-            in_i, in_j = (theory.unknown("in", [one, *w], "Bool") for one in (i, j))
+            in_i, in_j = (theory.unknown("in", [term, *w], "Bool") for term in (i, j))
             zero = number(0, self.whole)
-            one = number(1, self.whole)
+            term = number(1, self.whole)
             lost = and_(in_i, not_(in_j))
             both = [total(i), total(j)]
             theory.assume(forall([i], or_(equal(total(i), zero), exists(w, in_i)), both[:1]))
             if name == "size":
-                grown = compare("<=", apply("+", total(i), one, sort=self.whole), total(j))
+                grown = compare("<=", apply("+", total(i), term, sort=self.whole), total(j))
                 theory.assume(forall([i, j], or_(equal(i, j), grown, exists(w, lost)), both))
                 trigger = [in_i, total(i)] if self.whole == "Real" else []
-                theory.assume(forall([i, *w], implies(in_i, compare(">=", total(i), one)), trigger))
+                theory.assume(
+                    forall([i, *w], implies(in_i, compare(">=", total(i), term)), trigger)
+                )
             else:
                 falls = or_(lost, and_(in_j, not_(in_i), compare("<", w[-1], zero)))
                 theory.assume(forall([i, j], or_(compare("<=", *both), exists(w, falls)), both))
@@ -360,7 +368,7 @@ class Values:
                 i = theory.variable()
                 v = theory.variables(sorts)
                 w = theory.variables(sorts)
-                both = (theory.unknown("in", [i, *one], "Bool") for one in (v, w))
+                both = (theory.unknown("in", [i, *candidate], "Bool") for candidate in (v, w))
                 two = exists(v + w, and_(*both, not_(all_equal(v, w))))
                 small = compare("<=", total(i), number(1, self.whole))
                 theory.assume(forall([i], or_(small, two), [total(i)]))
@@ -372,7 +380,7 @@ class Values:
             total, sorts = self._totals.pop()
             sets = theory.variables(["Real"] * 3)
             w = theory.variables(sorts)
-            in_i, in_j, in_both = (theory.unknown("in", [one, *w], "Bool") for one in sets)
+            in_i, in_j, in_both = (theory.unknown("in", [term, *w], "Bool") for term in sets)
             other = exists(w, or_(and_(in_i, in_j), not_(equal(in_both, or_(in_i, in_j)))))
             i, j, both = map(total, sets)
             adds = equal(apply("+", i, j, sort=self.whole), both)
