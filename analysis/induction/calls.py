@@ -49,7 +49,9 @@ class Calls:
         *parameters, result = relation.layout
         if isinstance(type_ := result.declared.type, ir.Lattice) and type_.name != "SetUnion":
             raise Untranslatable("a function that may return a bottom")
-        given = terms_in(self._values.fit(list(arguments), [one.shape for one in parameters]))
+        given = terms_in(
+            self._values.fit(list(arguments), [parameter.shape for parameter in parameters])
+        )
         sorts = enumerate(sorts_in(result.shape))
         terms = [theory.unknown(("calls", name, at), given, sort) for at, sort in sorts]
         return Call(shaped(result.shape, iter(terms)), relation.has(*given, *terms))

@@ -60,10 +60,10 @@ class Size(NamedTuple):
         """Return the number of values of each sort."""
         sorts = system.sorts
         bounds = {
-            one: self.ordered + max(sorts.constants(one) - 1, 0)
-            if sorts.is_ordered(one)
+            sort: self.ordered + max(sorts.constants(sort) - 1, 0)
+            if sorts.is_ordered(sort)
             else self.unordered
-            for one in sorts.all()
+            for sort in sorts.all()
         }
         return bounds | {NODE: self.nodes + len(system.roles) - 1 + sorts.constants(NODE)}
 
@@ -76,8 +76,12 @@ class Search:
         theory = transition.theory
         elements = {sort: theory.elements(sort) for sort in (*theory.sorts.all(), "Bool")}
         self._expansion = Expansion(elements, theory.variable_sorts)
-        formulas = [*(one.formula for one in theory.known), *_named_in_order(transition), *premises]
-        expanded = [self._expansion.commands(one) for one in dict.fromkeys(formulas)]
+        formulas = [
+            *(axiom.formula for axiom in theory.known),
+            *_named_in_order(transition),
+            *premises,
+        ]
+        expanded = [self._expansion.commands(formula) for formula in dict.fromkeys(formulas)]
         self._commands = [command for commands, _ in expanded for command in commands]
         self.size = sum(size for _, size in expanded)
         """The size of the formulas once their quantifiers are expanded."""
@@ -116,7 +120,7 @@ class Search:
             self.add(not_(theory.role(role)(node)))
         for sort, rank in theory.ranks.items():
             if theory.sorts.kind(sort) == "int":
-                ranks = [rank(one) for one in theory.elements(sort)]
+                ranks = [rank(element) for element in theory.elements(sort)]
                 self.add(compare(">=", ranks[0], number(0, "Int")))
                 self.add(compare("<=", ranks[-1], number(max(SMALL_INT, len(ranks)), "Int")))
 
@@ -132,7 +136,10 @@ class Search:
 
     def _only(self, relation: SymbolicRows, keys: Keys) -> Term:
         key = self.transition.relations.key_of(relation.layout)
-        return every(key, implies(relation.has(*key), or_(*(all_equal(key, one) for one in keys))))
+        return every(
+            key,
+            implies(relation.has(*key), or_(*(all_equal(key, other_key) for other_key in keys))),
+        )
 
 
 def _named_in_order(transition: Transition) -> Iterator[Term]:
@@ -143,7 +150,7 @@ def _named_in_order(transition: Transition) -> Iterator[Term]:
     def is_a(role: str, node: Term) -> Term:
         if role in roles:
             return theory.role(role)(node)
-        return not_(or_(*(theory.role(one)(node) for one in roles)))
+        return not_(or_(*(theory.role(name)(node) for name in roles)))
 
     nodes = theory.elements(NODE)
     if "" in theory.literals.get(NODE, {}):
@@ -155,7 +162,7 @@ def _named_in_order(transition: Transition) -> Iterator[Term]:
 
 def _keys(transition: Transition, solver: ModelSearch, relation: SymbolicRows) -> Keys:
     """Return the plain columns of the rows that a relation has in the model."""
-    sorts = [one.sort for one in transition.relations.key_of(relation.layout)]
+    sorts = [term.sort for term in transition.relations.key_of(relation.layout)]
     possible = product(*map(transition.theory.elements, sorts))
     return [key for key in possible if solver.value(relation.has(*key)) == TRUE.text]
 
@@ -171,7 +178,7 @@ class _Reader:
         self._values: dict[str, Any] = {"true": True, "false": False}
         """Maps the solver's name for each element of a sort to a Python value."""
         for sort in self._theory.sorts.all():
-            names = (one.text for one in self._theory.elements(sort))
+            names = (element.text for element in self._theory.elements(sort))
             self._values |= zip(names, self._named(sort), strict=True)
 
     def candidate(self) -> Candidate:
@@ -201,14 +208,18 @@ class _Reader:
     def _cell(self, column: Column, value: Value) -> Any:
         if isinstance(value, Members):
             possible = product(*map(self._theory.elements, sorts_in(value.shape)))
-            elements = (one for one in possible if self._value(value.has(one)))
-            return frozenset(self._value(shaped(value.shape, iter(one))) for one in elements)
+            elements = (candidate for candidate in possible if self._value(value.has(candidate)))
+            return frozenset(
+                self._value(shaped(value.shape, iter(element))) for element in elements
+            )
         if column.form in ("chain", "container"):
             return self._value(value)
         system = self._transition.system
         for part in (*system.roles.values(), system.judge):
             lattices = Lattices(part.source.program.lattices, part.source.externals.lattices)
-            if any(column.declared in one.columns for one in part.collections.values()):
+            if any(
+                column.declared in collection.columns for collection in part.collections.values()
+            ):
                 assert isinstance(column.declared.type, ir.Lattice)
                 return lattices.operations(column.declared.type).bottom
         return None
@@ -235,7 +246,12 @@ class _Reader:
         }
         if not entries:
             return frozenset(found)
-        return tuple(sorted(((key, self._value(one)) for key, one in found.items()), key=order_key))
+        return tuple(
+            sorted(
+                ((key, self._value(entry_value)) for key, entry_value in found.items()),
+                key=order_key,
+            )
+        )
 
     def _named(self, sort: Sort) -> list[Any]:
         """Return real values for the elements of a sort, in the same order if that is possible."""
@@ -244,12 +260,12 @@ class _Reader:
         kind = theory.sorts.kind(sort)
         elements = theory.elements(sort)
         if kind == "int" and sort in theory.ranks:
-            return [int(solver.value(theory.ranks[sort](one))) for one in elements]
+            return [int(solver.value(theory.ranks[sort](element))) for element in elements]
         literals = theory.literals.get(sort, {})
         written = {solver.value(symbol()): value for value, symbol in literals.items()}
         values: list[Any] = []
         for place, element in enumerate(elements):
-            later = [written[one.text] for one in elements[place:] if one.text in written]
+            later = [written[term.text] for term in elements[place:] if term.text in written]
             if sort == NODE:
                 values.append(self._node(element, written, [*values, *literals]))
             elif element.text in written:
@@ -267,11 +283,17 @@ class _Reader:
         holds = (role for role in self._rosters if self._value(self._theory.role(role)(element)))
         role = next(holds, STRANGER)
         names = (f"{role}-{place}" for place in count())
-        name = written.get(element.text, next(one for one in names if one not in taken))
+        name = written.get(
+            element.text, next(candidate for candidate in names if candidate not in taken)
+        )
         self._rosters.get(role, []).append(name)
         return name
 
 
 def _text_between(low: str, later: Sequence[str]) -> str:
-    letters = (one for one in ascii_lowercase if low < one and all(one < high for high in later))
+    letters = (
+        letter
+        for letter in ascii_lowercase
+        if low < letter and all(letter < high for high in later)
+    )
     return next(letters, f"{low}'")

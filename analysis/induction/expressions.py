@@ -97,7 +97,12 @@ class Expressions:
             case ir.SetExpr(items):
                 return Listed([self.value(item, bound) for item in items])
             case ir.MapExpr(pairs):
-                return ListedMap([(self.value(k, bound), self.value(v, bound)) for k, v in pairs])
+                return ListedMap(
+                    [
+                        (self.value(key_expr, bound), self.value(value_expr, bound))
+                        for key_expr, value_expr in pairs
+                    ]
+                )
             case ir.Field(of, place, type_):
                 whole = self._values.opened(self.value(of, bound))
                 if self._values.is_any(whole) and place >= 0 and not self._is_python:
@@ -119,7 +124,9 @@ class Expressions:
                 return self._values.choice(self.test(test, bound), *sides)
             case ir.Size(str(roster)):
                 collections = self._source.program.collections
-                return self._sizes.of_role(next(c.role for c in collections if c.name == roster))
+                return self._sizes.of_role(
+                    next(collection.role for collection in collections if collection.name == roster)
+                )
             case ir.Size(of) if not isinstance(of, str):
                 return self._size(self.value(of, bound))
             case ir.Method(_, receiver, args):
@@ -151,7 +158,9 @@ class Expressions:
         raise Untranslatable(f"a conversion to {type_text(type_)}")
 
     def _call(self, name: str, arguments: Sequence[Value]) -> Value:
-        declared = next(one for one in self._source.program.functions if one.name == name)
+        declared = next(
+            function for function in self._source.program.functions if function.name == name
+        )
         python = self._source.externals.functions[name]
         if (call := self._calls.call(python, arguments)) is not None:
             self.returned.append(call.returned)
@@ -168,7 +177,9 @@ class Expressions:
             return self._combined("union", values.members(left), values.members(right))
         if op not in ("==", "!=", "<", "<=", ">", ">="):
             return self._arithmetic(op, left, right)
-        quotients = sum(isinstance(one, Term) and one.sort == "Real" for one in (left, right))
+        quotients = sum(
+            isinstance(operand, Term) and operand.sort == "Real" for operand in (left, right)
+        )
         if quotients == 1:  # rounding could change how two quotients compare
             symbol = {"==": "=", "!=": "distinct"}.get(op, op)
             return compare(symbol, values.number(left), values.number(right))
@@ -216,7 +227,7 @@ class Expressions:
         A small constant may also be added to a quotient.  Raise Untranslatable for anything else.
         """
         first, second = self._values.number(left), self._values.number(right)
-        quotients = [one for one in (first, second) if one.sort == "Real"]
+        quotients = [term for term in (first, second) if term.sort == "Real"]
         if op in ("+", "-") and len(quotients) == 1:
             if self._may_round(quotients[0], right if first.sort == "Real" else left):
                 raise Untranslatable(f"`{op}` on a quotient of `/`, which may round")
@@ -269,7 +280,9 @@ class Expressions:
                 return not_(some(terms_in(element), self._values.contains(receiver, element)))
             case "SetUnion", "contains_all", [other]:
                 element = self._values.fresh(_element_shape(receiver, other))
-                inside, outside = (self._values.contains(one, element) for one in (other, receiver))
+                inside, outside = (
+                    self._values.contains(operand, element) for operand in (other, receiver)
+                )
                 return every(terms_in(element), implies(inside, outside))
         raise Untranslatable(f"the method `{expr.name}`")
 
@@ -279,7 +292,7 @@ class Expressions:
 
         def has(terms: Sequence[Term]) -> Term:
             element = shaped(shape, iter(terms))
-            first, second = (self._values.contains(one, element) for one in (left, right))
+            first, second = (self._values.contains(operand, element) for operand in (left, right))
             if how == "union":
                 return or_(first, second)
             return and_(first, second if how == "intersect" else not_(second))
@@ -290,9 +303,9 @@ class Expressions:
 
 
 def _element_shape(*sets: Value) -> Shape:
-    for one in sets:
-        if isinstance(one, Members):
-            return one.shape
+    for set_value in sets:
+        if isinstance(set_value, Members):
+            return set_value.shape
     raise refusal(*sets)
 
 

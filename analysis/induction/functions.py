@@ -38,7 +38,7 @@ def body_of(declared: ir.FunctionDecl, python: Callable[..., Any]) -> tuple[list
         raise refusal from None
     if not isinstance(definition, ast.FunctionDef) or python.__code__.co_freevars:
         raise refusal
-    names = [one.arg for one in (*definition.args.posonlyargs, *definition.args.args)]
+    names = [parameter.arg for parameter in (*definition.args.posonlyargs, *definition.args.args)]
     match definition.body[ast.get_docstring(definition) is not None :]:
         case [ast.Return(ast.expr() as returned)] if len(names) == len(declared.params):
             parameters = dict(zip(names, declared.params, strict=True))
@@ -98,7 +98,7 @@ class _Reader:
             case ast.IfExp(test, then, otherwise):
                 return ir.When(read(test), read(then), read(otherwise))
             case ast.Call(ast.Name(name), arguments, []) if name not in parameters:
-                return self._call(name, [read(one) for one in arguments])
+                return self._call(name, [read(argument) for argument in arguments])
         raise self._refusal
 
     def _call(self, name: str, arguments: list[ir.Expr]) -> ir.Expr:

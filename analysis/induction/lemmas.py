@@ -25,7 +25,7 @@ LEMMA_ATTEMPTS = (
     Attempt(True, 4 * MILLION),
 )
 FOR_STEPS = Stage(LEMMA_ATTEMPTS, (), 0)
-FOR_STATES = Stage(sorted(LEMMA_ATTEMPTS, key=lambda one: one.focused), (), 0)
+FOR_STATES = Stage(sorted(LEMMA_ATTEMPTS, key=lambda attempt: attempt.focused), (), 0)
 """The stage for a lemma that follows from others in the same state.  Such a lemma uses laws that
 steps seldom need, such as the law that any two quorums intersect."""
 
@@ -33,7 +33,7 @@ steps seldom need, such as the law that any two quorums intersect."""
 def known_in(transition: Transition, name: str, premises: Premises) -> list[Term]:
     """Return the formulas from which a step must be shown to keep the lemma `name`."""
     before = transition.premises(list(dict.fromkeys((name, *premises.before))))
-    return [*before, *(transition.holds_after[one] for one in premises.after)]
+    return [*before, *(transition.holds_after[premise] for premise in premises.after)]
 
 
 class LemmaProver(Prover):
@@ -49,9 +49,15 @@ class LemmaProver(Prover):
         invariants = self._claims.invariants
         failed = {answer.invariant: answer for answer in self.failures()}
         causes = {name: [name] for name in failed}
-        while news := [n for n in invariants if n not in causes and causes.keys() & self._used(n)]:
+        while news := [
+            invariant
+            for invariant in invariants
+            if invariant not in causes and causes.keys() & self._used(invariant)
+        ]:
             for name in news:
-                found = (cause for one in self._used(name) for cause in causes.get(one, ()))
+                found = (
+                    cause for used_name in self._used(name) for cause in causes.get(used_name, ())
+                )
                 causes[name] = list(dict.fromkeys(found))
                 failed[name] = InvariantResult(name, "unknown", needs=causes[name])
         return Proof(
@@ -78,7 +84,9 @@ class LemmaProver(Prover):
         premises = self._premises(name)
         if premises.is_implied:
             state = self._transition(Step("start"))  # the state before this step is arbitrary
-            known = [state.holds[one] for one in (*premises.after, *self._claims.assumptions)]
+            known = [
+                state.holds[premise] for premise in (*premises.after, *self._claims.assumptions)
+            ]
             known = [*state.given, *known]
             if self._refutes(state, not_(state.holds[name]), known, FOR_STATES):
                 return None

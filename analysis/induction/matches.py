@@ -74,7 +74,7 @@ def _rows_first(body: Sequence[ir.Literal], place: int, bound: Names) -> bool:
     The atom must bind `x`, because its row may hold 1.0 where the equality has 1.
     """
     assignment = assigned(body[place], bound)
-    return assignment is None or not any(assignment[0] in ranged(one) for one in body)
+    return assignment is None or not any(assignment[0] in ranged(literal) for literal in body)
 
 
 class Matches:
@@ -95,8 +95,16 @@ class Matches:
         self._expressions = Expressions(
             relations.values, relations.sizes, calls, source, rule, here
         )
-        self._rosters = {c.name: c.role for c in source.program.collections if c.kind == "roster"}
-        self._channels = {c.name for c in source.program.collections if c.kind == "channel"}
+        self._rosters = {
+            collection.name: collection.role
+            for collection in source.program.collections
+            if collection.kind == "roster"
+        }
+        self._channels = {
+            collection.name
+            for collection in source.program.collections
+            if collection.kind == "channel"
+        }
         self._rule = rule
         self._read = read
         self._here = here
@@ -117,7 +125,9 @@ class Matches:
             body = (*self._rule.body, *also)
             for place in order(body, partial(_rows_first, body)):
                 self._literal(body[place])
-            if any(isinstance(a, ir.Aggregate) and a.name != "index" for a in self._rule.args):
+            if any(
+                isinstance(arg, ir.Aggregate) and arg.name != "index" for arg in self._rule.args
+            ):
                 return self._aggregated(layout)
             return self._done([self._head(*at) for at in zip(self._rule.args, layout, strict=True)])
         except Untranslatable as missing:
@@ -136,7 +146,7 @@ class Matches:
         """Return the matches so far as rows with these values, and reset the state."""
         variables = self._variables
         theory = self._theory
-        unknown = [theory.gap(variables, "Bool", self._gap(one)) for one in self._missing]
+        unknown = [theory.gap(variables, "Bool", self._gap(reason)) for reason in self._missing]
         test = and_(*self._tests, *unknown)
         for box, meaning in self._boxes:
             symbol = box.text.lstrip("(").split()[0]
@@ -146,7 +156,7 @@ class Matches:
         if self._here is not None:
             for returned in self._expressions.returned:
                 results = uses_in(returned.text) - {
-                    (one.text, s) for one in variables for s in (True, False)
+                    (variable.text, sign) for variable in variables for sign in (True, False)
                 }
                 called = (returned.text.lstrip("(").split()[0], True)
                 theory.know(every(variables, implies(test, returned)), *(results - {called}))
@@ -267,10 +277,10 @@ class Matches:
         if not isinstance(source, Members) or len(entry) != is_map:
             raise Untranslatable("this `each`, which is over no set, no map and no `Any`")
         shapes = [source.shape, *(values.sorts.entries(terms_in(whole)[0].sort) for _ in entry)]
-        for one, shape in zip(literal.items, shapes, strict=True):
-            is_loose = isinstance(one, ir.Const) and not isinstance(one.value, str)
+        for expr, shape in zip(literal.items, shapes, strict=True):
+            is_loose = isinstance(expr, ir.Const) and not isinstance(expr.value, str)
             if is_loose and any(
-                values.sorts.is_any(s) or s in values.sorts.wholes for s in sorts_in(shape)
+                values.sorts.is_any(sort) or sort in values.sorts.wholes for sort in sorts_in(shape)
             ):
                 raise Untranslatable("a constant in `each` over values of type Any")  # 1 == 1.0
         if (element := self._argument(item, source.shape)) is None:
@@ -289,7 +299,11 @@ class Matches:
 
         The term is a function of the variables in `computed`, so each match has its own value.
         """
-        used = [one for one in self._variables if (one.text, True) in uses_in(computed.text)]
+        used = [
+            variable
+            for variable in self._variables
+            if (variable.text, True) in uses_in(computed.text)
+        ]
         box = self._theory.over(used, sort)(*used)
         self._boxes.append((box, equal(self._theory.rank(sort)(box), computed)))
         return box
@@ -300,7 +314,7 @@ class Matches:
         if column.form != "set":
             return self._values.fit(value, column.shape, self._box)
         if isinstance(value, Listed):
-            return Listed([self._values.fit(one, column.shape, self._box) for one in value.items])
+            return Listed([self._values.fit(item, column.shape, self._box) for item in value.items])
         self._values.contains(value, self._values.fresh(column.shape))  # raises if it does not fit
         return value
 
@@ -313,7 +327,9 @@ class Matches:
         sorts = self._theory.sorts
         keys = sorts.keys(sort)
         entries = sorts.entries(sort)
-        pairs = value.items if isinstance(value, ListedMap) else [(one, []) for one in value.items]
+        pairs = (
+            value.items if isinstance(value, ListedMap) else [(item, []) for item in value.items]
+        )
         fit = partial(self._values.fit, box=self._box)
         return ListedMap([(fit(key, keys), fit(entry, entries)) for key, entry in pairs])
 
@@ -428,24 +444,24 @@ class Matches:
         if arg.value is None:
             if self._has_hidden_rows:
                 raise Untranslatable("`count()` of rows with a lattice")
-            value = [one for one in self._variables if one not in group]
+            value = [variable for variable in self._variables if variable not in group]
         else:
             value = self._expressions.value(arg.value, self._bound)
         if arg.name == "count":
             counted = terms_in(value)
-            if any(one.sort in NUMERIC for one in counted):
+            if any(term.sort in NUMERIC for term in counted):
                 raise Untranslatable("`count` of computed numbers")
-            shape: Shape = [one.sort for one in counted]
+            shape: Shape = [term.sort for term in counted]
             return replace(column, form="set", shape=shape), Listed([list(counted)])
         if self._values.is_any(value := self._stored(value, column)) and arg.name in ("min", "max"):
             raise Untranslatable("the order of Any")  # `min_` and `max_` skip None
         compared = terms_in(value)
         if arg.by is not None:
             compared = [*terms_in(self._expressions.value(arg.by, self._bound)), *compared]
-        if any(one.sort == "Real" for one in compared):
+        if any(term.sort == "Real" for term in compared):
             raise Untranslatable("an aggregate of quotients")
         rising = () if arg.name == "choose" else ("max" in arg.name,) * len(compared)
-        sorts: Shape = [one.sort for one in compared]
+        sorts: Shape = [term.sort for term in compared]
         return replace(column, form="chain", shape=sorts, rising=rising), list(compared)
 
     def _result(self, arg: ir.Aggregate, merged: Value, column: Column) -> Value:

@@ -40,7 +40,11 @@ class Moment:
     def scratches(self) -> dict[str, SymbolicRows]:
         """Return the scratches that were translated so far."""
         collections = self._part.collections
-        return {name: one for name, one in self._now.items() if collections[name].kind == "scratch"}
+        return {
+            name: relation
+            for name, relation in self._now.items()
+            if collections[name].kind == "scratch"
+        }
 
     def now(self, name: str) -> SymbolicRows:
         """Return the rows of a collection when the `<=` rules are done."""
@@ -126,8 +130,8 @@ class Moment:
         for leaving, is_key in ((deleted, False), (replacing, True)):
             if leaving:
                 columns = tuple(
-                    one if one.declared.key or not is_key else replace(one, form="hidden")
-                    for one in layout
+                    column if column.declared.key or not is_key else replace(column, form="hidden")
+                    for column in layout
                 )
                 keys = [rows.case(columns) for rows in leaving]
                 gone = relations.theory.defined(relations.key_of(columns), keys, remote=False)
@@ -137,8 +141,11 @@ class Moment:
     def _deleted(self, rule: ir.Rule) -> Rows:
         """Return the rows that `<-` deletes.  All columns must match, including lattice columns."""
         layout = self._part.layout(rule.head)
-        keys = tuple(one if one.form == "plain" else replace(one, form="hidden") for one in layout)
-        if all(one.form == "plain" for one in layout):
+        keys = tuple(
+            column if column.form == "plain" else replace(column, form="hidden")
+            for column in layout
+        )
+        if all(column.form == "plain" for column in layout):
             return self.derived(rule, layout)
         args = tuple(arg for arg in rule.args if not isinstance(arg, ir.Aggregate))
         if len(args) < len(rule.args):

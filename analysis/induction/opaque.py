@@ -59,7 +59,7 @@ class Opaque:
         `parts` are its accessor functions, one for each term.
         """
         theory = self._theory
-        sorts = [one.sort for one in terms]
+        sorts = [term.sort for term in terms]
         make = self._symbol(key, sorts, sort)
         if theory.bounds is None and theory.first_time(("opaque", key, sort, *sorts)):
             items = theory.variables(sorts)
@@ -75,7 +75,9 @@ class Opaque:
     def field_symbols(self, sort: Sort) -> list[Function]:
         """Return the functions that give the terms of a record, from left to right."""
         fields = sorts_in(self._sorts.fields(sort))
-        return [self._symbol(("field", at), [sort], one) for at, one in enumerate(fields)]
+        return [
+            self._symbol(("field", at), [sort], field_sort) for at, field_sort in enumerate(fields)
+        ]
 
     def record(self, sort: Sort, terms: Sequence[Term]) -> Term:
         """Return the record that consists of these terms."""
@@ -130,7 +132,7 @@ class Opaque:
     def entry(self, container: Term, key: Sequence[Term]) -> list[Term]:
         """Return the terms of the value that a map has for a key.  A set has none."""
         sorts = enumerate(sorts_in(self._sorts.entries(container.sort)))
-        return [self._theory.unknown(("opaque", at), [container, *key], one) for at, one in sorts]
+        return [self._theory.unknown(("opaque", at), [container, *key], sort) for at, sort in sorts]
 
     def _size_symbol(self, sort: Sort) -> Function:
         return self._symbol("size", [sort], "Int")
@@ -149,13 +151,13 @@ class Opaque:
         theory = self._theory
         any_ = self._sorts.any
         for place in self._node_places:
-            one, other, members, member, node = theory.variables([sort, sort, any_, any_, NODE])
+            term, other, members, member, node = theory.variables([sort, sort, any_, any_, NODE])
             named = self._reader(NODE)(member if place is None else self.item(member, place))
             stranger = every([member], not_(and_(self.has(members, [member]), equal(named, node))))
-            inside = [self.has(one, [node]), self.has(other, [node])]
+            inside = [self.has(term, [node]), self.has(other, [node])]
             witness = some([node], or_(and_(*inside), and_(or_(*inside), stranger)))
-            sizes = [self.size(one), self.size(other), self.size(members)]
+            sizes = [self.size(term), self.size(other), self.size(members)]
             larger = compare(">", apply("+", *sizes[:2], sort="Int"), sizes[2])
-            law = forall([one, other, members], implies(larger, witness), sizes)
+            law = forall([term, other, members], implies(larger, witness), sizes)
             uses = [true(self._size_symbol(sort)), true(self._size_symbol(any_))]
             theory.know(law, *uses, remote=True)

@@ -51,7 +51,7 @@ class PartialValues:
         """Yield the rows that a relation is known to have."""
         layout = relation.layout
         cells = relation.cells
-        plain = [one.shape for one in layout if one.form == "plain"]
+        plain = [column.shape for column in layout if column.form == "plain"]
         for key in self._holding(relation.has, plain):
             terms = iter(key)
             yield [
@@ -65,7 +65,7 @@ class PartialValues:
             return f"({', '.join(map(self.text, value))})"
         if isinstance(value, Members):
             found = self._holding(lambda *terms: value.has(terms), value.shape)
-            return _set_text(self.text(shaped(value.shape, iter(one))) for one in found)
+            return _set_text(self.text(shaped(value.shape, iter(arguments))) for arguments in found)
         if not isinstance(value, Term):
             return value_text(value.value) if isinstance(value, Constant) else OPEN
         element = self._element(value)
@@ -93,10 +93,14 @@ class PartialValues:
     def _holding(self, predicate: Function, shape: Shape) -> list[list[Term]]:
         """Return the arguments for which a predicate is known to hold."""
         sorts = sorts_in(shape)
-        pattern = parsed(predicate(*(Term(BLANK, one) for one in sorts)).text)
+        pattern = parsed(predicate(*(Term(BLANK, sort) for sort in sorts)).text)
         symbol, *places = [pattern] if isinstance(pattern, str) else pattern
         keys = dict.fromkeys(
-            tuple(one for one, place in zip(arguments, places, strict=True) if place == BLANK)
+            tuple(
+                argument
+                for argument, place in zip(arguments, places, strict=True)
+                if place == BLANK
+            )
             for arguments in self._points.get(str(symbol), {})
         )
         found = (list(map(Term, key, sorts)) for key in keys)
@@ -141,7 +145,7 @@ class PartialValues:
 
     def _known(self, parts: Iterable[tuple[str, Value]]) -> str:
         """Return, in parentheses, the parts of a value that the solver has chosen."""
-        texts = [f"{name}={text}" for name, one in parts if (text := self.text(one)) != OPEN]
+        texts = [f"{name}={text}" for name, part in parts if (text := self.text(part)) != OPEN]
         return f"({', '.join(texts)})" if texts else ""
 
     def _rank(self, term: Term) -> int | None:

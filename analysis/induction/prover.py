@@ -153,7 +153,9 @@ class Prover:
                 else:
                     broken.add(answer.invariant)
                     yield answer
-        for name, (step, _, goal) in {one.goal.invariant: one for one in reversed(left)}.items():
+        for name, (step, _, goal) in {
+            step_goal.goal.invariant: step_goal for step_goal in reversed(left)
+        }.items():
             if name not in broken and name not in implied:
                 yield self._unknown(step, goal, self._transition(step).premises(invariants))
 
@@ -174,11 +176,12 @@ class Prover:
         ]
 
     def _shown(self, questions: Sequence[StepGoal], words: str) -> Iterator[StepGoal]:
-        for done, one in enumerate(questions, 1):
+        for done, step_goal in enumerate(questions, 1):
             self._show(
-                f"{words} {one.step} keep {one.goal.invariant}? ({done} of {len(questions)})"
+                f"{words} {step_goal.step} keep {step_goal.goal.invariant}? ({done} of "
+                f"{len(questions)})"
             )
-            yield one
+            yield step_goal
 
     def _is_kept(
         self, question: StepGoal, held: Sequence[str], stage: Stage, implied: set[str]
@@ -196,10 +199,10 @@ class Prover:
         if self._refutes(transition, question.goal.violated, transition.premises(held), stage):
             return True
         state = self._transition(Step("start"))  # the state before this step is arbitrary
-        others = [one for one in held if one != name and one not in implied]
+        others = [other for other in held if other != name and other not in implied]
         premises = [
             *state.given,
-            *(state.holds[one] for one in (*others, *self._claims.assumptions)),
+            *(state.holds[premise] for premise in (*others, *self._claims.assumptions)),
         ]
         if self._refutes(state, and_(not_(state.holds[name]), *premises), (), STAGES[0]):
             implied.add(name)
@@ -210,7 +213,7 @@ class Prover:
         transition = self._transition(question.step)
         goal = question.goal.violated
         premises = transition.premises(self._claims.invariants)
-        return any(self._refutes(transition, goal, premises, one, recall) for one in stages)
+        return any(self._refutes(transition, goal, premises, stage, recall) for stage in stages)
 
     def _refutes(
         self,
@@ -239,9 +242,11 @@ class Prover:
         """Return a counterexample to a goal that the reference evaluator confirms, or None."""
         step, number, _ = question
         too_large: list[Size] = []
-        for one_1_ in STAGES[: stage + 1]:
-            for size in one_1_.sizes:
-                if (question, size) in self._tried or any(all(map(ge, size, x)) for x in too_large):
+        for earlier_stage in STAGES[: stage + 1]:
+            for size in earlier_stage.sizes:
+                if (question, size) in self._tried or any(
+                    all(map(ge, size, large_size)) for large_size in too_large
+                ):
                     continue
                 if (search := self._search(step, size)).size > STAGES[stage].largest:
                     too_large.append(size)
@@ -270,10 +275,14 @@ class Prover:
         if not claims.assumptions:
             return
         read = self._system.judge.behind(claims.assumptions)
-        inputs = [one.name for one in claims.inputs if one.name in read and not one.is_twin]
+        inputs = [
+            observed.name
+            for observed in claims.inputs
+            if observed.name in read and not observed.is_twin
+        ]
         for name in ("", *inputs):
             if not self._may_happen(name):
-                names = ", ".join(f"`{one}`" for one in claims.assumptions)
+                names = ", ".join(f"`{assumption}`" for assumption in claims.assumptions)
                 what = f"with a row of `{name}`" if name else "at its start"
                 raise ProgramError(
                     self._system.judge.collections[claims.assumptions[0]].span,

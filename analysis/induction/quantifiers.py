@@ -23,16 +23,16 @@ def every(variables: Sequence[Term], body: Term, asked: Sequence[Term] = ()) -> 
     fires.  Without that trigger, the solver would also work backwards, and invent ever more rows.
     The terms `asked` are added to the trigger.
     """
-    others = [one for one in variables if one.sort != "Bool"]
-    premises = [*_premises(parsed(body.text)), *(parsed(one.text) for one in asked)]
+    others = [variable for variable in variables if variable.sort != "Bool"]
+    premises = [*_premises(parsed(body.text)), *(parsed(term.text) for term in asked)]
     trigger = [Term(text) for text in dict.fromkeys(map(_text, filter(_is_pattern, premises)))]
-    wanted = {(one.text, True) for one in others}
-    trigger = [one for one in trigger if wanted & uses_in(one.text)]
-    is_complete = wanted <= {use for one in trigger for use in uses_in(one.text)}
+    wanted = {(term.text, True) for term in others}
+    trigger = [term for term in trigger if wanted & uses_in(term.text)]
+    is_complete = wanted <= {use for term in trigger for use in uses_in(term.text)}
     formula = forall(others, body, trigger if is_complete else ())
-    for one in variables:
-        if one.sort == "Bool":
-            formula = and_(let([(one, TRUE)], formula), let([(one, FALSE)], formula))
+    for variable in variables:
+        if variable.sort == "Bool":
+            formula = and_(let([(variable, TRUE)], formula), let([(variable, FALSE)], formula))
     return formula
 
 
@@ -61,10 +61,10 @@ def _text(tree: Tree) -> str:
 
 def some(variables: Sequence[Term], body: Term) -> Term:
     """Return an existential formula, in which both cases of each bool are spelled out."""
-    for one in variables:
-        if one.sort == "Bool":
-            body = or_(let([(one, TRUE)], body), let([(one, FALSE)], body))
-    return exists([one for one in variables if one.sort != "Bool"], body)
+    for variable in variables:
+        if variable.sort == "Bool":
+            body = or_(let([(variable, TRUE)], body), let([(variable, FALSE)], body))
+    return exists([variable for variable in variables if variable.sort != "Bool"], body)
 
 
 @lru_cache(1 << 14)
@@ -158,12 +158,22 @@ class Expansion:
                         continue
                     symbol = f"q{self._defined}"
                     self._defined = self._defined + 1
-                    parameters = " ".join(f"({one} {self._sorts[one]})" for one in free)
+                    parameters = " ".join(
+                        f"({variable} {self._sorts[variable]})" for variable in free
+                    )
                     commands.append(f"(define-fun {symbol} ({parameters}) Bool {_text(body)})")
                     elements = self._elements[self._sorts[name]]
                     body = ["and" if quantifier == "forall" else "or"]
                     for element in elements:
-                        body.append([symbol, *(element.text if x == name else x for x in free)])
+                        body.append(
+                            [
+                                symbol,
+                                *(
+                                    element.text if variable == name else variable
+                                    for variable in free
+                                ),
+                            ]
+                        )
                     size *= len(elements)
                 return body, size
         parts = [self._expanded(part, commands) for part in tree]
@@ -176,6 +186,8 @@ class Expansion:
                 yield from [tree] if tree in self._sorts else []
             case ["let", list(pairs), body]:
                 yield from (name for pair in pairs for name in self._free(pair[1]))
-                yield from (name for name in self._free(body) if all(name != p[0] for p in pairs))
+                yield from (
+                    name for name in self._free(body) if all(name != pair[0] for pair in pairs)
+                )
             case _:
                 yield from (name for part in tree for name in self._free(part))

@@ -96,7 +96,9 @@ class Relations:
 
     def key_of(self, layout: Layout) -> list[Term]:
         """Return new variables for the plain columns."""
-        return self.theory.variables(sorts_in([c.shape for c in layout if c.form == "plain"]))
+        return self.theory.variables(
+            sorts_in([column.shape for column in layout if column.form == "plain"])
+        )
 
     def rows(self, relation: SymbolicRows) -> Rows:
         """Return the rows of a relation, as if a rule copied them."""
@@ -147,9 +149,9 @@ class Relations:
     def one_row_per_key(self, relation: SymbolicRows) -> Term:
         """Return the formula that no two rows conflict."""
         plain = [column for column in relation.layout if column.form == "plain"]
-        keyed = any(one.declared.key for one in plain if one is not NODE_COLUMN)
-        merged = any(isinstance(one.declared.type, ir.Lattice) for one in plain)
-        others = tuple(one for one in plain if (keyed or merged) and not one.declared.key)
+        keyed = any(column.declared.key for column in plain if column is not NODE_COLUMN)
+        merged = any(isinstance(column.declared.type, ir.Lattice) for column in plain)
+        others = tuple(column for column in plain if (keyed or merged) and not column.declared.key)
         key = self.key_of(tuple(plain[: len(plain) - len(others)]))
         first, second = self.key_of(others), self.key_of(others)
         both = and_(relation.has(*key, *first), relation.has(*key, *second))
@@ -167,7 +169,9 @@ class Relations:
             elif column.form == "container":
                 cells[place] = self._merged(layout, has, column, given, remote)
             elif column.form == "set":
-                elements = [rows for one in given for rows in self._elements(column.shape, *one)]
+                elements = [
+                    rows for source in given for rows in self._elements(column.shape, *source)
+                ]
                 like = [*self.key_of(layout), *self.theory.variables(sorts_in(column.shape))]
                 member = self.theory.defined(like, elements, remote, lazy=True)
                 cells[place] = self._set_cell(column.shape, member)
@@ -192,7 +196,7 @@ class Relations:
         symbols = [theory.over(key, sort) for sort in sorts_in(column.shape)]
         cell = _chain_cell(column.shape, symbols)
         best = [*key, *terms_in(cell(key))]
-        sources = (_extended(rows, one).gives(best) for rows, one in given)
+        sources = (_extended(rows, given_value).gives(best) for rows, given_value in given)
         laws = [every(key, implies(has(*key), or_(*sources)))]
         if column.rising:
             for rows, value in given:
@@ -227,8 +231,8 @@ class Relations:
         laws = []
         sources = []
         for pair in given:
-            for one_1_ in self._entries(*pair):
-                rows, inner, entry = one_1_
+            for entry_case in self._entries(*pair):
+                rows, inner, entry = entry_case
                 whole = merge(*rows.terms)
                 kept = self._is_below(entry, opaque.entry(whole, inner), column)
                 laws.append(
@@ -238,16 +242,16 @@ class Relations:
         whole = merge(*key)
         inner = terms_in(self.values.fresh(theory.sorts.keys(sort)))
         wanted = [*key, *inner, *opaque.entry(whole, inner)]
-        was_given = or_(*(one.gives(wanted) for one in sources))
+        was_given = or_(*(source.gives(wanted) for source in sources))
         laws.append(
             every([*key, *inner], implies(and_(has(*key), opaque.has(whole, inner)), was_given))
         )
         # A set that merges with no other set keeps its value, and therefore its size.
         if len(given) == 1 and isinstance(given[0][1], Term) and not column.rising:
             source = _extended(*given[0])
-            one, other = (theory.over(key, sort)(*key) for _ in range(2))
-            two = and_(source.gives([*key, other]), not_(equal(one, other)))
-            alone = and_(source.gives([*key, one]), or_(equal(one, whole), two))
+            term, other = (theory.over(key, sort)(*key) for _ in range(2))
+            two = and_(source.gives([*key, other]), not_(equal(term, other)))
+            alone = and_(source.gives([*key, term]), or_(equal(term, whole), two))
             laws.append(every(key, implies(has(*key), alone)))
         for law in laws:
             theory.know(law, true(merge), remote=remote)

@@ -55,7 +55,7 @@ def scene_of(claims: CompiledClaims, invariant: str, candidate: Candidate, repla
         "" if kind == "start" else candidate.node,
         candidate.step.taken_by(candidate.node),
         candidate.rosters,
-        dict(sorted(before.items(), key=lambda one: (one[0] in (SENT, REMEMBERED), one[0]))),
+        dict(sorted(before.items(), key=lambda item: (item[0] in (SENT, REMEMBERED), item[0]))),
         _lines(candidate.arrivals),
         removed,
         added,
@@ -72,7 +72,7 @@ def _lines(tables: Tables) -> list[str]:
 
 
 def _by_place(claims: CompiledClaims, state: Tables) -> dict[str, list[str]]:
-    kinds = {one.name: one.kind for one in claims.observed}
+    kinds = {observed.name: observed.kind for observed in claims.observed}
     places: dict[str, list[str]] = {}
     for name, rows in state.items():
         for row in _sorted(rows):
@@ -91,7 +91,7 @@ def _without(
     places: Mapping[str, Sequence[str]], others: Mapping[str, Sequence[str]]
 ) -> dict[str, list[str]]:
     left = {
-        at: [one for one in rows if one not in others.get(at, ())] for at, rows in places.items()
+        at: [row for row in rows if row not in others.get(at, ())] for at, rows in places.items()
     }
     return {place: rows for place, rows in left.items() if rows}
 
@@ -100,18 +100,26 @@ def assumed(claims: CompiledClaims) -> list[str]:
     """Return a sentence for each assumption on which the proofs rest."""
     program = claims.source.program
     own = [
-        f"no run has a row of `{one.name}` ({where(one.span)})"
-        for one in program.collections
-        if one.name in claims.assumptions
+        f"no run has a row of `{collection.name}` ({where(collection.span)})"
+        for collection in program.collections
+        if collection.name in claims.assumptions
     ]
     own += [
-        f"no calls give a row of the contract `{one.name}` ({where(one.span)}); it was tested"
-        for one in program.collections
-        if one.name in claims.guidance.contracts
+        f"no calls give a row of the contract `{collection.name}` ({where(collection.span)}); it "
+        "was tested"
+        for collection in program.collections
+        if collection.name in claims.guidance.contracts
     ]
-    if functions := [f"`{one.declared.name}`" for one in claims.guidance.calls.values()]:
+    if functions := [f"`{called.declared.name}`" for called in claims.guidance.calls.values()]:
         own.append(f"equal arguments give equal results in {', '.join(functions)}")
-    losing = sorted({role for one in claims.observed if one.view == "lost" for role in one.sources})
+    losing = sorted(
+        {
+            role
+            for observed in claims.observed
+            if observed.view == "lost"
+            for role in observed.sources
+        }
+    )
     disks = "no disk is lost"
     if losing:
         disks = f"only nodes of {', '.join(losing)} lose disks, and no disk is an older copy"
@@ -119,19 +127,19 @@ def assumed(claims: CompiledClaims) -> list[str]:
         "each role has at least one node, and the rosters do not change",
         f"{disks}; a crash takes the other tables back to their facts",
     ]
-    if any(one.view == "synced" for one in claims.observed):
+    if any(observed.view == "synced" for observed in claims.observed):
         own.append("a crash takes all regained tables back to one tick, and no other durable row")
     return [*own, *ALWAYS_ASSUMED]
 
 
 def left_out(cluster: CompiledCluster, claims: CompiledClaims) -> list[str]:
     """Return the invariants of single nodes that the claims do not look at."""
-    observed = {pair for one in claims.observed for pair in one.sources.items()}
+    observed = {pair for collection in claims.observed for pair in collection.sources.items()}
     names = (
-        one.name
+        collection.name
         for role in cluster.deployment.roles
-        for one in role.program.collections
-        if one.kind == "invariant" and (role.name, one.name) not in observed
+        for collection in role.program.collections
+        if collection.kind == "invariant" and (role.name, collection.name) not in observed
     )
     return list(dict.fromkeys(names))
 
@@ -151,7 +159,7 @@ def text_lines(
     target: str, cluster: CompiledCluster, claims: CompiledClaims, proof: Proof
 ) -> Iterator[str]:
     """Yield the report for people."""
-    width = max(len(one.invariant) for one in proof.answers)
+    width = max(len(answer.invariant) for answer in proof.answers)
     for answer in proof.answers:
         yield f"{answer.word:<8} {answer.invariant:<{width}}  {why(answer)}".rstrip()
     for answer in proof.answers:
@@ -167,7 +175,7 @@ def text_lines(
             yield from _unknown_lines(answer)
     if proof.status == 1:
         yield from ("", f"help: {ADVICE[0]}", *(f"      {line}" for line in ADVICE[1:]))
-    proved = sum(one.word == "proved" for one in proof.answers)
+    proved = sum(answer.word == "proved" for answer in proof.answers)
     total = counted(len(proof.answers), "invariant")
     yield from ("", f"{target}: {proved} of {total} proved for any number of nodes")
     if proved:
@@ -184,7 +192,9 @@ def _rule(span: ir.Span) -> Iterator[str]:
 def _unknown_lines(answer: InvariantResult) -> Iterator[str]:
     if answer.writers:
         yield "  These rules of the nodes change what it reads:"
-        yield from (f"    {where(one)}: {one.text.partition(chr(10))[0]}" for one in answer.writers)
+        yield from (
+            f"    {where(writer)}: {writer.text.partition(chr(10))[0]}" for writer in answer.writers
+        )
     if answer.sketch is not None:
         yield from (f"  {line}" for line in SKETCH)
         yield from (f"  {line}" for line in _scene_lines(answer.sketch))
@@ -228,7 +238,7 @@ def report_data(
     return {
         "target": target,
         "status": proof.status,
-        "invariants": [_answer_data(claims, one) for one in proof.answers],
+        "invariants": [_answer_data(claims, answer) for answer in proof.answers],
         "assumed": assumed(claims),
         "untranslated": [str(gap) for gap in proof.gaps],
         "not_looked_at": left_out(cluster, claims),
@@ -240,7 +250,7 @@ def _answer_data(claims: CompiledClaims, answer: InvariantResult) -> dict[str, A
     if answer.word != "proved":
         data |= {"why": why(answer), "rule": where(answer.rule), "needs": list(answer.needs)}
         data |= {"untranslated": [str(gap) for gap in answer.gaps]}
-        data |= {"changed_by": [where(one) for one in answer.writers]}
+        data |= {"changed_by": [where(writer) for writer in answer.writers]}
     if answer.sketch is not None:
         data["sketch"] = vars(answer.sketch)
     if answer.counterexample is not None:

@@ -123,5 +123,5 @@ class Proof:
     @property
     def status(self) -> int:
         """The exit status: 0 if all is proved, 1 if something is broken, else 3."""
-        words = {one.word for one in self.answers}
+        words = {answer.word for answer in self.answers}
         return 1 if "broken" in words else 0 if words == {"proved"} else 3

@@ -85,7 +85,7 @@ class Sizes:
             ones = (if_(member(*key, *element), ONE, ZERO) for element in possible)
             return apply("+", ZERO, *ones, sort="Int")
         if name not in self._families:
-            keys = [one.sort for one in key]
+            keys = [term.sort for term in key]
             size = theory.function(keys, "Int")
             self._families[name] = Family(keys, elements, member, size, is_roster)
         return self._families[name].size(*key)
@@ -112,66 +112,72 @@ class Sizes:
     def _state(
         self, law: Term, sets: Sequence[_Set], families: Sequence[Family], remote: bool = False
     ) -> None:
-        variables = [term for one in sets for term in one.key]
-        formula = forall(variables, law, [one.size for one in sets if one.key])
+        variables = [term for set_ in sets for term in set_.key]
+        formula = forall(variables, law, [set_.size for set_ in sets if set_.key])
         about = [true(family.size) for family in families if not family.is_roster]
         self._theory.know(
-            formula, *(true(one.size) for one in families), remote=remote, about=about
+            formula, *(true(family.size) for family in families), remote=remote, about=about
         )
 
     def _about_one(self, family: Family) -> None:
-        one = self._any_of(family)
+        first_set = self._any_of(family)
         least = ONE if family.is_roster else ZERO
-        law = forall(one.key, compare(">=", one.size, least), [one.size])
+        law = forall(first_set.key, compare(">=", first_set.size, least), [first_set.size])
         self._theory.know(law, true(family.size))
         empty = _Set((), lambda element: FALSE, ZERO)
         first, second = (self._theory.variables(family.elements) for _ in range(2))
-        two = and_(one.has(first), one.has(second), not_(all_equal(first, second)))
+        second_set = and_(
+            first_set.has(first), first_set.has(second), not_(all_equal(first, second))
+        )
         for law in (
-            *self._differences(one, empty, family.elements),
-            implies(some(first, one.has(first)), compare(">", one.size, ZERO)),
-            implies(some([*first, *second], two), compare(">", one.size, ONE)),
+            *self._differences(first_set, empty, family.elements),
+            implies(some(first, first_set.has(first)), compare(">", first_set.size, ZERO)),
+            implies(some([*first, *second], second_set), compare(">", first_set.size, ONE)),
         ):
-            self._state(law, [one], [family], remote=True)
+            self._state(law, [first_set], [family], remote=True)
 
     def _about_two(self, family: Family, other_family: Family) -> None:
-        one = self._any_of(family)
-        other = self._any_of(other_family)
+        first = self._any_of(family)
+        second = self._any_of(other_family)
         both = [family, other_family]
-        by_one, by_two = self._differences(one, other, family.elements)
-        self._state(by_one, [one, other], both, remote=family.is_roster)
-        self._state(by_two, [one, other], both, remote=True)
+        by_one, by_two = self._differences(first, second, family.elements)
+        self._state(by_one, [first, second], both, remote=family.is_roster)
+        self._state(by_two, [first, second], both, remote=True)
         # A subset that is not smaller is the whole set.
         element = self._theory.variables(family.elements)
-        inside = every(element, implies(one.has(element), other.has(element)))
-        covers = every(element, implies(other.has(element), one.has(element)))
-        law = implies(and_(inside, compare(">=", one.size, other.size)), covers)
-        self._state(law, [one, other], both, remote=not other_family.is_roster)
+        inside = every(element, implies(first.has(element), second.has(element)))
+        covers = every(element, implies(second.has(element), first.has(element)))
+        law = implies(and_(inside, compare(">=", first.size, second.size)), covers)
+        self._state(law, [first, second], both, remote=not other_family.is_roster)
 
-    def _differences(self, one: _Set, other: _Set, sorts: Sequence[Sort]) -> Iterator[Term]:
-        """Yield two laws about the sets `one` and `other`.
+    def _differences(
+        self, first_set: _Set, second_set: _Set, sorts: Sequence[Sort]
+    ) -> Iterator[Term]:
+        """Yield two laws about the sets `first_set` and `second_set`.
 
-        If `one` is larger, it has an element that `other` lacks.  If it is larger by two or more,
+        If `first_set` is larger, it has an element that `second_set` lacks.  If it is larger by two or more,
         it has two such elements.
         """
         first, second = self._theory.variables(sorts), self._theory.variables(sorts)
 
         def own(element: Sequence[Term]) -> Term:
-            return and_(one.has(element), not_(other.has(element)))
+            return and_(first_set.has(element), not_(second_set.has(element)))
 
-        yield implies(compare(">", one.size, other.size), some(first, own(first)))
+        yield implies(compare(">", first_set.size, second_set.size), some(first, own(first)))
         two = some([*first, *second], and_(own(first), own(second), not_(all_equal(first, second))))
-        yield implies(compare(">", one.size, apply("+", other.size, ONE, sort="Int")), two)
+        yield implies(
+            compare(">", first_set.size, apply("+", second_set.size, ONE, sort="Int")), two
+        )
 
     def _intersection(self, family: Family, other_family: Family, roster: Family) -> None:
         """State that two sets intersect if their sizes add up to more than the roster's size.
 
         The exception is that one of them has a node outside the roster.
         """
-        one, other = self._any_of(family), self._any_of(other_family)
+        first, second = self._any_of(family), self._any_of(other_family)
         node = self._theory.variables([NODE])
-        stranger = and_(or_(one.has(node), other.has(node)), not_(roster.member(*node)))
-        together = apply("+", one.size, other.size, sort="Int")
-        witness = some(node, or_(and_(one.has(node), other.has(node)), stranger))
+        stranger = and_(or_(first.has(node), second.has(node)), not_(roster.member(*node)))
+        together = apply("+", first.size, second.size, sort="Int")
+        witness = some(node, or_(and_(first.has(node), second.has(node)), stranger))
         law = implies(compare(">", together, roster.size()), witness)
-        self._state(law, [one, other], [family, other_family, roster])
+        self._state(law, [first, second], [family, other_family, roster])

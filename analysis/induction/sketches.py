@@ -50,7 +50,7 @@ def sketch(
     if not search.add("", STEPS):
         return None
     for wishes in _wishes(transition, nodes, question):
-        any(search.add(f"(assert {one.text})", SHRINK_STEPS) for one in wishes)
+        any(search.add(f"(assert {term.text})", SHRINK_STEPS) for term in wishes)
     return _scene(transition, PartialValues(transition, search.points()), rows, is_step)
 
 
@@ -63,7 +63,7 @@ def _wishes(
     """
     yield [and_(*_ints_between(transition, low, high)) for low, high in INT_RANGES]
     yield [and_(*_only_nodes(transition, nodes[: size + 1])) for size in range(len(nodes))]
-    symbols = {symbol for one in question for symbol, _ in uses_in(one.text)}
+    symbols = {symbol for term in question for symbol, _ in uses_in(term.text)}
     groups = (transition.arrivals, transition.before, transition.local, transition.scratches)
     for group in groups:
         for relation in group.values():
@@ -80,20 +80,20 @@ def _wishes(
 def _only_nodes(transition: Transition, nodes: Sequence[Term]) -> Iterator[Term]:
     node = transition.theory.variable(NODE)
     for role in map(transition.theory.role, transition.system.roles):
-        yield every([node], implies(role(node), or_(*(equal(node, one) for one in nodes))))
+        yield every([node], implies(role(node), or_(*(equal(node, term) for term in nodes))))
 
 
 def _ints_between(transition: Transition, low: int, high: int) -> Iterator[Term]:
     theory = transition.theory
     for sort, rank in theory.ranks.items():
         if theory.sorts.kind(sort) == "int":
-            value = rank(one := theory.variable(sort))
+            value = rank(term := theory.variable(sort))
             above = compare(">=", value, number(low, "Int"))
-            yield forall([one], and_(above, compare("<=", value, number(high, "Int"))), [value])
+            yield forall([term], and_(above, compare("<=", value, number(high, "Int"))), [value])
 
 
 def _scene(transition: Transition, values: PartialValues, rows: Rows, is_step: bool) -> Scene:
-    kinds = {one.name: one.kind for one in transition.system.claims.observed}
+    kinds = {observed.name: observed.kind for observed in transition.system.claims.observed}
 
     def by_place(relations: Mapping[str, SymbolicRows]) -> Places:
         places: Places = {}
@@ -107,7 +107,11 @@ def _scene(transition: Transition, values: PartialValues, rows: Rows, is_step: b
         return places
 
     def lines(relations: Mapping[str, SymbolicRows]) -> list[str]:
-        return [_line(name, row) for name, one in relations.items() for row in values.rows(one)]
+        return [
+            _line(name, row)
+            for name, relation in relations.items()
+            for row in values.rows(relation)
+        ]
 
     node = values.text(transition.here) if is_step and transition.step.role else ""
     matched = [f"{name} = {values.text(value)}" for name, value in rows.bound.items()]
@@ -115,9 +119,9 @@ def _scene(transition: Transition, values: PartialValues, rows: Rows, is_step: b
     after = by_place(transition.after) if is_step else {}
     if node:
         before.setdefault(node, []).extend(lines(transition.local))
-        derived = [f"{one} in this tick" for one in lines(transition.scratches)]
+        derived = [f"{line} in this tick" for line in lines(transition.scratches)]
         after[node] = derived + after.get(node, [])
-    added = {at: [one for one in new if one not in before.get(at, ())] for at, new in after.items()}
+    added = {at: [row for row in new if row not in before.get(at, ())] for at, new in after.items()}
     step = transition.step.taken_by(node) if is_step else ""
     arrives = lines(transition.arrivals)
     return Scene(node, step, values.roles, _filled(before), arrives, {}, _filled(added), matched)
@@ -129,5 +133,5 @@ def _line(name: str, row: Sequence[str]) -> str:
 
 def _filled(places: Places) -> Places:
     """Return the places that have rows, beginning with the places of nodes."""
-    in_order = sorted(places, key=lambda one: (one in (SENT, REMEMBERED), one))
-    return {one: places[one] for one in in_order if places[one]}
+    in_order = sorted(places, key=lambda place: (place in (SENT, REMEMBERED), place))
+    return {place: places[place] for place in in_order if places[place]}

@@ -177,11 +177,11 @@ class Sorts:
             return [self._of_chain((place, at), part) for at, part in enumerate(type_.args)]
         return self.shape(place, chain_carrier(type_) or type_)
 
-    def unify(self, one: Sort, other: Sort) -> None:
+    def unify(self, left: Sort, right: Sort) -> None:
         """Make two sorts the same."""
-        if self.kind(one) != self.kind(other):
-            raise Untranslatable(f"a {self.kind(one)} that meets a {self.kind(other)}")
-        first, second = sorted((self._root(one), self._root(other)))  # `NODE` comes first
+        if self.kind(left) != self.kind(right):
+            raise Untranslatable(f"a {self.kind(left)} that meets a {self.kind(right)}")
+        first, second = sorted((self._root(left), self._root(right)))  # `NODE` comes first
         if first != second:
             self._merged_into[second] = first
             self.version += 1

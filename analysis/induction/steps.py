@@ -69,7 +69,11 @@ def infer_sorts(system: System) -> list[Gap]:
                 raise
             continue
         if version == system.sorts.version:
-            return list(dict.fromkeys(g for one in transitions for g in one.theory.gaps.values()))
+            return list(
+                dict.fromkeys(
+                    gap for transition in transitions for gap in transition.theory.gaps.values()
+                )
+            )
 
 
 class Transition:
@@ -96,15 +100,23 @@ class Transition:
         self.arrivals: dict[str, SymbolicRows] = {}
         self.scratches: dict[str, SymbolicRows] = {}
         """The scratches of the node `here` on which the step depends."""
-        self.before = {one.name: self._any_state(one) for one in system.claims.observed}
+        self.before = {
+            observed.name: self._any_state(observed) for observed in system.claims.observed
+        }
         """The state before the step: the collections that the claims observe, and the claims' own
         tables."""
         judge = system.judge
-        tables = [name for name, one in judge.collections.items() if one.kind == "table"]
+        tables = [
+            name for name, collection in judge.collections.items() if collection.kind == "table"
+        ]
         self.before |= {name: self.relations.free(judge.layout(name)) for name in tables}
         called = self.calls.relations
-        earlier = self._moment(judge, lambda one: (called | self.before).get(one.name), None)
-        later = self._moment(judge, lambda one: (called | self.after).get(one.name), None)
+        earlier = self._moment(
+            judge, lambda collection: (called | self.before).get(collection.name), None
+        )
+        later = self._moment(
+            judge, lambda collection: (called | self.after).get(collection.name), None
+        )
         self.after = self.before | dict(self._observed_after(whole))
         for name in tables:
             self.after[name] = earlier.initial(name) if step.kind == "start" else earlier.next(name)
@@ -121,11 +133,15 @@ class Transition:
         self.given = [*self._roles(), *_hold(later, system.claims.assumptions).values()]
         """The formulas that hold of the step even if no invariant is assumed."""
         for name, holds in _hold(earlier, system.claims.guidance.contracts).items():
-            for one in called:
-                if one in judge.behind([name]):
-                    self.theory.know(holds, true(called[one].has))  # only for questions with a call
+            for called_name in called:
+                if called_name in judge.behind([name]):
+                    self.theory.know(
+                        holds, true(called[called_name].has)
+                    )  # only for questions with a call
         lemmas = system.claims.guidance.lemmas.values()
-        used = dict.fromkeys(name for one in lemmas if not one.is_implied for name in one.after)
+        used = dict.fromkeys(
+            name for lemma in lemmas if not lemma.is_implied for name in lemma.after
+        )
         self.holds_after = _hold(later, used)
         """For each invariant that lemmas use after the step: the formula that it has no row
         then."""
@@ -154,8 +170,8 @@ class Transition:
         node = self.theory.variable(NODE)
         for role in self.system.roles:
             yield theory.role(role)(self.here if role == self.step.role else theory.constant(NODE))
-        for one, other in combinations(map(theory.role, self.system.roles), 2):
-            yield every([node], not_(and_(one(node), other(node))))
+        for is_first_role, is_second_role in combinations(map(theory.role, self.system.roles), 2):
+            yield every([node], not_(and_(is_first_role(node), is_second_role(node))))
 
     # ------------------------------------------------------------ before the step
 
@@ -201,7 +217,10 @@ class Transition:
     def _observed_after(self, whole: bool) -> Iterator[tuple[str, SymbolicRows]]:
         """Yield the observed collections that the step may change."""
         if self.step.kind == "start":
-            yield from ((one.name, self._at_start(one)) for one in self.system.claims.observed)
+            yield from (
+                (observed.name, self._at_start(observed))
+                for observed in self.system.claims.observed
+            )
             return
         part = self.system.roles[self.step.role]
         tick = self._moment(part, self._at_tick_start, self.here)
@@ -232,7 +251,7 @@ class Transition:
         if observed.kind == "table":
             for role, name in observed.sources.items():
                 node = self.theory.variable(NODE)
-                moment = self._moment(self.system.roles[role], lambda one: None, node)
+                moment = self._moment(self.system.roles[role], lambda _: None, node)
                 rows = self.relations.rows(moment.initial(name))
                 test = and_(self.theory.role(role)(node), rows.test)
                 parts.append(Rows([node, *rows.variables], test, [node, *rows.values]))
@@ -274,8 +293,10 @@ class Transition:
                     and table not in regained
                 ):
                     both = self.before[shown.name].at(self.here), tick.next(table)
-                    for one, other in permutations(both):
-                        self.theory.know(or_(syncs(), self._is_within(one, other)), false(syncs))
+                    for relation, other in permutations(both):
+                        self.theory.know(
+                            or_(syncs(), self._is_within(relation, other)), false(syncs)
+                        )
         new, old = map(relations.rows, (tick.next(name), self.before[observed.name].at(self.here)))
         parts = [
             replace(new, test=and_(syncs(), new.test)),
@@ -283,17 +304,17 @@ class Transition:
         ]
         return relations.union(part.layout(name), parts)
 
-    def _is_within(self, one: SymbolicRows, other: SymbolicRows) -> Term:
-        """Return the formula that each row of `one` is in `other`, ignoring hidden columns."""
-        key = self.relations.key_of(one.layout)
+    def _is_within(self, relation: SymbolicRows, other: SymbolicRows) -> Term:
+        """Return the formula that each row of `relation` is in `other`, ignoring hidden columns."""
+        key = self.relations.key_of(relation.layout)
         values = self.relations.values
         same = (
             TRUE
-            if one.layout[at].form == "hidden"
+            if relation.layout[at].form == "hidden"
             else values.equal(cell(key), other.cells[at](key))
-            for at, cell in one.cells.items()
+            for at, cell in relation.cells.items()
         )
-        return every(key, implies(one.has(*key), and_(other.has(*key), *same)))
+        return every(key, implies(relation.has(*key), and_(other.has(*key), *same)))
 
     def _changed_here(self, old: SymbolicRows, new: SymbolicRows) -> SymbolicRows:
         """Return the table of all nodes, in which the node `here` has new rows."""
@@ -340,7 +361,7 @@ class Transition:
         assert new_size is not None and old_size is not None
         return Members(
             old.shape,
-            lambda one: or_(and_(test, new.has(one)), and_(not_(test), old.has(one))),
+            lambda key: or_(and_(test, new.has(key)), and_(not_(test), old.has(key))),
             lambda: if_(test, new_size(), old_size()),
         )
 
@@ -373,7 +394,7 @@ class Transition:
         rules = part.rules(name, "<~")
         program = part.source.program
         layout: Layout = part.event_layout(name)
-        if rule := next((one for one in rules if one.name in part.flattening), None):
+        if rule := next((other for other in rules if other.name in part.flattening), None):
             gap = Gap(name, rule.span, "a set in a column of `Any`, which arrives as a tuple")
             return [any_rows(self.relations, layout, gap)]
         has_container = _has_container(part, name)
@@ -381,8 +402,8 @@ class Transition:
             tick.derived(rule, part.layout(name) if has_container else layout) for rule in rules
         ]
         if not rules or not any(
-            one.form == "plain" and merged.form in ("chain", "container")
-            for one, merged in zip(layout, part.layout(name), strict=True)
+            column.form == "plain" and merged.form in ("chain", "container")
+            for column, merged in zip(layout, part.layout(name), strict=True)
         ):
             return parts
         # Rows with the same key merge before they are sent, but events and standing sends merge
@@ -402,12 +423,18 @@ class Transition:
 
 def _has_container(part: Part, name: str) -> bool:
     """Return whether the only lattice of a collection is a container."""
-    return [one.form for one in part.layout(name) if one.form != "plain"] == ["container"]
+    return [column.form for column in part.layout(name) if column.form != "plain"] == ["container"]
 
 
 def _as_events(rows: Rows, layout: Layout) -> Rows:
     pairs = zip(rows.values, layout, strict=True)
-    return replace(rows, values=[hidden(c) if c.form == "hidden" else one for one, c in pairs])
+    return replace(
+        rows,
+        values=[
+            hidden(column) if column.form == "hidden" else cell_value
+            for cell_value, column in pairs
+        ],
+    )
 
 
 def _none(rules: Iterable[tuple[ir.Span, Rows]]) -> Term:

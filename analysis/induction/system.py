@@ -35,13 +35,17 @@ class Part:
         self.source = source
         self.observed = observed
         self.arbitrary = arbitrary
-        self.collections = {one.name: one for one in source.program.collections}
+        self.collections = {
+            collection.name: collection for collection in source.program.collections
+        }
         self._sorts = sorts
         self._reads = nx.DiGraph()
         """An edge leads from a collection to each one that its `<=` rules read."""
         self._reads.add_nodes_from(self.collections)
         now = [rule for rule in source.program.rules if rule.op == "<="]
-        self._reads.add_edges_from((r.head, atom.collection) for r in now for atom in atoms_of(r))
+        self._reads.add_edges_from(
+            (rule.head, atom.collection) for rule in now for atom in atoms_of(rule)
+        )
         self.recursive = {
             rule.name
             for rule in now
@@ -56,11 +60,11 @@ class Part:
 
     def behind(self, names: Iterable[str]) -> set[str]:
         """Return these collections, and the collections that feed them within one tick."""
-        return {one for name in names for one in (name, *nx.descendants(self._reads, name))}
+        return {reached for name in names for reached in (name, *nx.descendants(self._reads, name))}
 
     def _is_remote(self, name: str) -> bool:
         sources = self.behind([name])
-        has_table = any(self.collections[one].kind == "table" for one in sources)
+        has_table = any(self.collections[source].kind == "table" for source in sources)
         return bool(self.observed) and has_table and sources.isdisjoint(self.observed)
 
     def rules(self, head: str, *operators: ir.Operator) -> list[ir.Rule]:
@@ -78,7 +82,9 @@ class Part:
         for head in found:
             is_kept = head in self.observed
             rules = (
-                r for r in self.source.program.rules if r.head == head and (is_kept or r.op == "<=")
+                rule
+                for rule in self.source.program.rules
+                if rule.head == head and (is_kept or rule.op == "<=")
             )
             read = dict.fromkeys(atom.collection for rule in rules for atom in atoms_of(rule))
             found += [name for name in read if name not in found and name not in self.arbitrary]
@@ -101,7 +107,9 @@ class Part:
             owner = ("channel", collection.wire)
         elif name in self.observed:
             owner = ("observed", self.observed[name].name)
-        return tuple(self._sorts.column((*owner, one.name), one) for one in collection.columns)
+        return tuple(
+            self._sorts.column((*owner, column.name), column) for column in collection.columns
+        )
 
     def event_layout(self, name: str) -> Layout:
         """Return the columns of a collection, for a history in which rows do not merge.
@@ -111,9 +119,11 @@ class Part:
         merged when it arrives.
         """
         layout = self.layout(name)
-        lattices = [one.form for one in layout if one.form != "plain"]
+        lattices = [column.form for column in layout if column.form != "plain"]
         form: Form = "plain" if lattices in (["chain"], ["container"]) else "hidden"
-        return tuple(one if one.form == "plain" else replace(one, form=form) for one in layout)
+        return tuple(
+            column if column.form == "plain" else replace(column, form=form) for column in layout
+        )
 
 
 class System:
@@ -130,9 +140,9 @@ class System:
                 Compiled(role.program, cluster.externals[role.name]),
                 self.sorts,
                 {
-                    one.sources[role.name]: one
-                    for one in claims.observed
-                    if role.name in one.sources and not one.is_twin
+                    observed.sources[role.name]: observed
+                    for observed in claims.observed
+                    if role.name in observed.sources and not observed.is_twin
                 },
                 claims.guidance.arbitrary[role.name],
             )
@@ -164,5 +174,7 @@ class System:
         rules = self.judge.source.program.rules
         atoms = (atom for rule in rules if rule.span == claim for atom in atoms_of(rule))
         read = self.judge.behind(atom.collection for atom in atoms)
-        heads = {one.sources.get(role) for one in self.claims.observed if one.name in read}
+        heads = {
+            observed.sources.get(role) for observed in self.claims.observed if observed.name in read
+        }
         return [rule.span for rule in part.source.program.rules if rule.head in heads]

@@ -63,7 +63,7 @@ class Case:
                 given[term] = other
             else:
                 tests.append(equal(term, other))
-        rest = [one for one in self.variables if one not in given]
+        rest = [variable for variable in self.variables if variable not in given]
         return let(list(given.items()), some(rest, and_(*tests)))
 
 
@@ -149,7 +149,7 @@ class StepTheory(Theory):
 
     def over(self, arguments: Sequence[Term], result: Sort = "Bool") -> Function:
         """Return a new function symbol whose parameters have the sorts of `arguments`."""
-        return self.function((one.sort for one in arguments), result)
+        return self.function((term.sort for term in arguments), result)
 
     def gap(self, arguments: Sequence[Term], result: Sort, gap: Gap) -> Term:
         """Return a new symbol of which nothing is known, applied to arguments."""
@@ -174,9 +174,11 @@ class StepTheory(Theory):
             self.sorts.note_ordered(sort)
             rank = self.ranks[sort] = self.function([sort], "Int")
             if self.bounds is None:
-                one = self.variable(sort)
+                term = self.variable(sort)
                 inverse = self.function(["Int"], sort)
-                self.know(forall([one], equal(inverse(rank(one)), one), [rank(one)]), true(rank))
+                self.know(
+                    forall([term], equal(inverse(rank(term)), term), [rank(term)]), true(rank)
+                )
             elif self.sorts.kind(sort) == "int":
                 for low, high in pairwise(self.elements(sort)):
                     self.know(compare("<", rank(low), rank(high)))
@@ -195,8 +197,8 @@ class StepTheory(Theory):
             if isinstance(value, int):
                 self.know(equal(rank(new()), number(value, "Int")), true(new), true(rank))
             elif value == "":
-                one = self.variable(sort)
-                least = forall([one], compare("<=", rank(new()), rank(one)))
+                term = self.variable(sort)
+                least = forall([term], compare("<=", rank(new()), rank(term)))
                 self.know(least, true(new), true(rank))
             for other, old in others.items():
                 low, high = (new(), old()) if value < other else (old(), new())
@@ -211,13 +213,13 @@ class StepTheory(Theory):
         The variables in `free` become constants.
         """
         sorts = map(self._declaration, self.sorts.all())
-        constants = (f"(declare-const {one.text} {one.sort})" for one in free)
+        constants = (f"(declare-const {term.text} {term.sort})" for term in free)
         return "\n".join((*sorts, *constants, super().script(formulas)))
 
     def _declaration(self, sort: Sort) -> str:
         if self.bounds is None:
             return f"(declare-sort {sort} 0)"
-        values = " ".join(f"({one.text})" for one in self.elements(sort))
+        values = " ".join(f"({element.text})" for element in self.elements(sort))
         return f"(declare-datatype {sort} ({values}))"
 
     def question(self, goal: Term, premises: Sequence[Term], focused: bool) -> list[Term]:
@@ -226,19 +228,21 @@ class StepTheory(Theory):
         Leaving out an axiom can lose a proof, but never gives a wrong one.  Most questions need
         only one direction of a definition.
         """
-        goal, *premises = (self._demanding(one, True) for one in (goal, *premises))
+        goal, *premises = (self._demanding(term, True) for term in (goal, *premises))
         axioms = self.known
         if focused:
-            axioms = [one for one in axioms if not one.remote]
-            near, _ = _closure([goal], [one for one in axioms if not one.about])
-            axioms = [one for one in axioms if not one.about or one.about & near]
+            axioms = [axiom for axiom in axioms if not axiom.remote]
+            near, _ = _closure([goal], [axiom for axiom in axioms if not axiom.about])
+            axioms = [axiom for axiom in axioms if not axiom.about or axiom.about & near]
         _, needed = _closure([goal, *premises], axioms)
         return [*needed, *premises, goal]
 
     def gaps_behind(self, goal: Term) -> list[Gap]:
         """Return the parts without a translation on which a formula depends."""
         goal = self._demanding(goal, True)
-        uses, _ = _closure([goal], [one for one in self.known if one.uses and not one.about])
+        uses, _ = _closure(
+            [goal], [axiom for axiom in self.known if axiom.uses and not axiom.about]
+        )
         symbols = {symbol for symbol, _ in uses}
         return list(dict.fromkeys(gap for name, gap in self.gaps.items() if name in symbols))
 
@@ -251,8 +255,8 @@ def _closure(formulas: Sequence[Term], axioms: Sequence[Axiom]) -> tuple[set[Use
     uses: set[Use] = set()
     needed: list[Term] = []
     while formulas:
-        uses.update(*(uses_in(one.text) for one in formulas))
-        formulas = [one.formula for one in axioms if one.uses <= uses]
-        axioms = [one for one in axioms if not one.uses <= uses]
+        uses.update(*(uses_in(formula.text) for formula in formulas))
+        formulas = [axiom.formula for axiom in axioms if axiom.uses <= uses]
+        axioms = [axiom for axiom in axioms if not axiom.uses <= uses]
         needed += formulas
     return uses, needed

@@ -182,7 +182,9 @@ class Values:
     def opened(self, value: Value) -> Value:
         """Return an opaque record as the list of its fields, and any other value as it is."""
         if isinstance(value, Term) and (fields := self.sorts.fields(value.sort)):
-            return shaped(fields, (one(value) for one in self.opaque.field_symbols(value.sort)))
+            return shaped(
+                fields, (symbol(value) for symbol in self.opaque.field_symbols(value.sort))
+            )
         return value
 
     def _as_any(self, value: Value, box: Box | None) -> Term:
@@ -235,16 +237,16 @@ class Values:
         """
         theory = self.theory
         symbols = self.opaque.field_symbols(sort)
-        one, other = theory.variables([sort, sort])
-        if not symbols or not all(self.sorts.has_order(field(one).sort) for field in symbols):
+        term, other = theory.variables([sort, sort])
+        if not symbols or not all(self.sorts.has_order(field(term).sort) for field in symbols):
             return
         if theory.bounds is not None:
             for low, high in pairwise(theory.elements(sort)):
                 theory.know(self.less(self.opened(low), self.opened(high)))
             return
-        firsts = symbols[0](one), symbols[0](other)
-        law = implies(self.less(one, other, True), self.less(*firsts, True))
-        theory.know(forall([one, other], law, firsts), true(symbols[0]), true(theory.rank(sort)))
+        firsts = symbols[0](term), symbols[0](other)
+        law = implies(self.less(term, other, True), self.less(*firsts, True))
+        theory.know(forall([term, other], law, firsts), true(symbols[0]), true(theory.rank(sort)))
 
     def number(self, value: Value) -> Term:
         """Return an int, or a quotient, as a term of arithmetic."""
@@ -257,13 +259,13 @@ class Values:
 
     def _alike(self, left: Value, right: Value) -> tuple[Term, Term]:
         """Return two scalar values as terms that can be compared."""
-        terms = [one for one in (left, right) if isinstance(one, Term)]
-        if any(one.sort == "Real" for one in terms):
+        terms = [operand for operand in (left, right) if isinstance(operand, Term)]
+        if any(term.sort == "Real" for term in terms):
             raise Untranslatable("a quotient outside of a comparison")  # 2.0 is not the value 2
-        if any(self.is_any(one) or self.type_of(one) for one in terms):
+        if any(self.is_any(term) or self.type_of(term) for term in terms):
             if len(terms) < 2 or terms[0].sort != terms[1].sort:
                 raise Untranslatable(f"a {self.kind(left)} that meets a {self.kind(right)}")
-        if any(one.sort == "Int" for one in terms) or not terms and self.kind(left) == "int":
+        if any(term.sort == "Int" for term in terms) or not terms and self.kind(left) == "int":
             return self.number(left), self.number(right)
         shape = terms[0].sort if terms else self.sorts.shape(repr(left), ir.Plain(self.kind(left)))
         first, second = terms_in([self.fit(left, shape), self.fit(right, shape)])
@@ -273,9 +275,9 @@ class Values:
         """Return the formula that two values are the same."""
         if isinstance(left, list) or isinstance(right, list):
             return and_(*(self.equal(*pair) for pair in self._pairs(left, right)))
-        for one in (left, right):
-            if isinstance(one, Members):
-                element = self.fresh(one.shape)
+        for operand in (left, right):
+            if isinstance(operand, Members):
+                element = self.fresh(operand.shape)
                 sides = [self.contains(side, element) for side in (left, right)]
                 return and_(
                     *(every(terms_in(element), implies(*two)) for two in (sides, sides[::-1]))
@@ -297,7 +299,7 @@ class Values:
         if kind == "bool":
             return or_(not_(first), second) if or_equal else and_(not_(first), second)
         if first.sort not in NUMERIC:
-            first, second = (self.theory.rank(one.sort)(one) for one in (first, second))
+            first, second = (self.theory.rank(term.sort)(term) for term in (first, second))
         return compare(symbol, first, second)
 
     def in_order(self, pairs: Sequence[tuple[Value, Value]], or_equal: bool) -> Term:
