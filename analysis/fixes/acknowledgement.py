@@ -76,7 +76,9 @@ class _Widening:
 
     def names(self, taken: Collection[str]) -> list[str]:
         """Return a name for each missing column.  A name that is in `taken` gets an underscore."""
-        names = [self.system.nodes[self.sending.head].columns[n].name for n in self.missing]
+        names = [
+            self.system.nodes[self.sending.head].columns[position].name for position in self.missing
+        ]
         return [f"{name}_" if name in taken else name for name in names]
 
     def edits(self) -> Iterator[Edit]:

@@ -17,7 +17,11 @@ def with_lattices(system: System, id: str, lattices: Mapping[int, ir.Type]) -> I
         for number, column in enumerate(system.nodes[id].columns)
     )
     if not system.nodes[id].keys:  # without a declared key, all plain columns are the key
-        plain = (n for n, column in enumerate(columns) if not isinstance(column.type, ir.Lattice))
+        plain = (
+            position
+            for position, column in enumerate(columns)
+            if not isinstance(column.type, ir.Lattice)
+        )
         columns = _keyed(columns, frozenset(plain))
     yield from _with_columns(system, id, columns)
 

@@ -14,7 +14,9 @@ def apply(target: ir.Program | ir.Deployment, edits: Sequence[Edit]) -> ir.Progr
     if isinstance(target, ir.Program):
         return _edited(target, edits)
     roles = (
-        replace(role, program=_edited(role.program, (e for e in edits if e.role == role.name)))
+        replace(
+            role, program=_edited(role.program, (edit for edit in edits if edit.role == role.name))
+        )
         for role in target.roles
     )
     return replace(target, roles=tuple(roles))

@@ -27,7 +27,9 @@ def merge_all(system: System, unit: Unit) -> Iterator[Fix]:
     own = [use for use in unit.negatives if use.node == unit.head]
     if unit.op not in ("<+", "<+-") and not own:
         return
-    body = tuple(part for n, part in enumerate(unit.body) if n not in {use.index for use in own})
+    body = tuple(
+        part for index, part in enumerate(unit.body) if index not in {use.index for use in own}
+    )
     names = " and ".join(node.columns[number].name for number in node.lattices)
     without = "".join(f", without `{Writer().literal(use.atom)}`" for use in own)
     yield Fix(
@@ -68,7 +70,9 @@ def keep_deletions(system: System, unit: Unit) -> Iterator[Fix]:
     places = [place for place, arg in enumerate(own.args) if variables_of(arg) <= known]
     columns = tuple(replace(table.columns[place], key=False) for place in places)
     gone = replace(table, name=f"{table.name}_gone", columns=columns, doc="")
-    taken = any(one.name == gone.name for one in system.program(unit.role).collections)
+    taken = any(
+        collection.name == gone.name for collection in system.program(unit.role).collections
+    )
     if taken or not places or any(isinstance(column.type, ir.Lattice) for column in columns):
         return
     atom = ir.Atom(gone.name, tuple(own.args[place] for place in places))

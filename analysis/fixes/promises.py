@@ -130,7 +130,11 @@ def _names(args: Iterable[ir.HeadArg]) -> frozenset[str]:
 
 def _places(args: Iterable[ir.HeadArg], names: frozenset[str]) -> set[int]:
     """Return the indices of the arguments in `args` that are among the variables `names`."""
-    return {n for n, arg in enumerate(args) if isinstance(arg, ir.Var) and arg.name in names}
+    return {
+        position
+        for position, arg in enumerate(args)
+        if isinstance(arg, ir.Var) and arg.name in names
+    }
 
 
 def _sources(
@@ -150,7 +154,11 @@ def _sources(
             arrives = system.nodes[use.node].kind in ("input", "channel")
             if use.node not in copies and (arrives or node.kind == "channel"):
                 found = _sources(system, use.node, _places(use.atom.args, named), copies)
-                yield from (one for one in found if arrives or one[0] in system.external)
+                yield from (
+                    declaration
+                    for declaration in found
+                    if arrives or declaration[0] in system.external
+                )
     first = 1 if node.kind == "channel" else 0
     keys = {key for key in keys if key >= first}
     if 0 < len(keys) < len(node.columns) - first and node.kind in ("table", "input", "channel"):

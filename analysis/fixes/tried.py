@@ -97,14 +97,14 @@ def _without_keys(
             if point.id not in asked:
                 continue
             choices = dict.fromkeys([(head,), tuple(races)])
-            settled = (one for one in choices if _kind(point) not in left(one))
+            settled = (choice for choice in choices if _kind(point) not in left(choice))
             if heads := next(settled, None):
                 yield point.id, _confirmed(drop_keys(system, heads), report, point, left(heads))
 
 
 def _confirmed(fix: Fix, report: Report, point: Point, left: Container[Kind]) -> Fix:
     """Return a fix that settles a point, with the other points that are `left` after it."""
-    leaves = (one.id for one in report.rivals(point) if _kind(one) in left)
+    leaves = (rival.id for rival in report.rivals(point) if _kind(rival) in left)
     return replace(fix, confirmed=True, leaves=tuple(leaves))
 
 
@@ -122,7 +122,7 @@ def _delivering(
     losing = {(unit.role, unit.rule.name) for unit in units}
     if (point.role, point.rule) in losing:
         return fix
-    left = {one for one in _kinds(report) if one[2] != point.kind or one[:2] in losing}
+    left = {kind for kind in _kinds(report) if kind[2] != point.kind or kind[:2] in losing}
     return _confirmed(fix, report, point, left)
 
 
@@ -169,7 +169,7 @@ def _settling(
 def _edited(system: System, fix: Fix) -> Inference | None:
     """Return the inference for the program with a fix, or None if that is not well formed."""
     edited = apply(system.target, fix.edits)
-    roles = [edited] if isinstance(edited, ir.Program) else [r.program for r in edited.roles]
+    roles = [edited] if isinstance(edited, ir.Program) else [role.program for role in edited.roles]
     try:
         for program in roles:
             check(program)
@@ -191,10 +191,13 @@ def _tried(system: System, report: Report, point: Point, fix: Fix) -> Fix | None
         return None
     evidence = Evidence(after.system, report.replicas)
     # Reject the fix early where possible, which saves most questions to the solver.
-    for one in after.conclusions:
-        if settled in {(one.unit.role, one.unit.rule.name, f.kind.value) for f in one.findings}:
-            may_be_proved = one.unit.op == "<~" or (fix.promises and len(fix.edits) == 1)
-            if not (may_be_proved and evidence.mode(one.unit.head)):
+    for conclusion in after.conclusions:
+        if settled in {
+            (conclusion.unit.role, conclusion.unit.rule.name, finding.kind.value)
+            for finding in conclusion.findings
+        }:
+            may_be_proved = conclusion.unit.op == "<~" or (fix.promises and len(fix.edits) == 1)
+            if not (may_be_proved and evidence.mode(conclusion.unit.head)):
                 return None
     left = _kinds(Judge(after, evidence, labelled=False).report())
     return _confirmed(fix, report, point, left) if left <= _kinds(report) - {settled} else None
