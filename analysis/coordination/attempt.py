@@ -150,7 +150,7 @@ class Attempt:
     @property
     def interfering(self) -> list[Point]:
         """Return the points that are not flagged, but need their rows one at a time."""
-        return [one for one in self.result.agreed if self.ladder.interferes(*place_of(one))]
+        return [point for point in self.result.agreed if self.ladder.interferes(*place_of(point))]
 
     @property
     def echoing(self) -> list[Point]:
@@ -179,14 +179,16 @@ class Attempt:
         """
         before = result = self.result
         for refusal in reversed(step.refusals):
-            self.refuse(next(one for one in points if one.id == refusal.point), refusal.why)
+            self.refuse(next(point for point in points if point.id == refusal.point), refusal.why)
         if step.insertions:
             deployed = without_unused_channels(before.deployed, step.deployed)
             result = analysed(deployed, self.request.proved)
         if not _helps(before, result, points):
             self.given_up.update(map(place_of, points))
             return False
-        self.insertions = [one for one in self.insertions if not _is_replaced(one, result)]
+        self.insertions = [
+            insertion for insertion in self.insertions if not _is_replaced(insertion, result)
+        ]
         self.insertions += step.insertions
         self.result = result
         return True
@@ -245,12 +247,12 @@ def _helps(before: Analysed, after: Analysed, points: Sequence[Point]) -> bool:
     flagged = _flagged(after.report)
     known = _flagged(before.report)
     hidden = {
-        (one.unit.role, one.unit.rule.name)
-        for one in before.inference.conclusions
-        if one.mode is NONDET
+        (conclusion.unit.role, conclusion.unit.rule.name)
+        for conclusion in before.inference.conclusions
+        if conclusion.mode is NONDET
     }
     # A rule may both lose rows and depend on order, and one step settles only one of the two.
-    left = {(*place_of(one), one.kind in LOSSES) for one in after.report.unguarded}
+    left = {(*place_of(point), point.kind in LOSSES) for point in after.report.unguarded}
     agreed = set(map(place_of, after.agreed))
 
     def is_left(point: Point) -> bool:
@@ -274,5 +276,5 @@ def _affected(report: Report) -> int:
 
     The tables of a protocol are flagged for as long as any rule that feeds the protocol is.
     """
-    flagged = (one for one in report.verdicts if one.word == "needs coordination")
-    return sum(not one.protocol for one in flagged)
+    flagged = (verdict for verdict in report.verdicts if verdict.word == "needs coordination")
+    return sum(not verdict.protocol for verdict in flagged)

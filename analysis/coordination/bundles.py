@@ -156,9 +156,14 @@ def _gated(
 ) -> CompiledCluster:
     """Lead the rows of some sending rules through the modules at `path`, into a role's log."""
     channels = {unit.head for unit in senders}
-    taken = {one.name: f"{path}.taken_{_flat(one)}" for one in _read_by(system, listener, channels)}
+    taken = {
+        collection.name: f"{path}.taken_{_flat(collection)}"
+        for collection in _read_by(system, listener, channels)
+    }
     rules = role_of(deployed, listener).program.rules
-    deployed = replace_rules(deployed, listener, {one.name: [reading(one, taken)] for one in rules})
+    deployed = replace_rules(
+        deployed, listener, {rule.name: [reading(rule, taken)] for rule in rules}
+    )
     for unit in senders:
         (channel,) = _read_by(system, listener, [unit.head])
         texts = Entry(unit.head, channel, False).texts
@@ -213,7 +218,9 @@ def insert_whole_messages(
             names = {"taken": taken[channel.name]}
             deployed = _with(deployed, role, templates.Unpacked, path, channel, names, WHOLE)
         rules = role_of(deployed, role).program.rules
-        deployed = replace_rules(deployed, role, {one.name: [reading(one, taken)] for one in rules})
+        deployed = replace_rules(
+            deployed, role, {rule.name: [reading(rule, taken)] for rule in rules}
+        )
     carried = {_carrier(deployed, role, f"{path}.message"): tuple(channels)}
     return Inserted(without_unused_channels(before, deployed), carried=carried)
 
@@ -221,7 +228,7 @@ def insert_whole_messages(
 def _carrier(deployed: CompiledCluster, role: str, channel: str) -> str:
     """Return the label of an inserted channel."""
     declared = role_of(deployed, role).program.collections
-    return label_of(next(one for one in declared if one.name == channel))
+    return label_of(next(collection for collection in declared if collection.name == channel))
 
 
 def _said(
@@ -239,7 +246,7 @@ def _said(
     This changes all such rules, or only `rules`.
     """
     program = role_of(deployed, role).program  # unlike in `system`, it may have its order by now
-    declared = {one.name: one for one in program.collections}
+    declared = {collection.name: collection for collection in program.collections}
     labels = {label_of(system.nodes[id].collection) for id in channels}
     for rule in program.rules:
         if rules is not None and rule.name not in rules:
@@ -266,10 +273,10 @@ def _with(
     texts: Mapping[str, ir.Expr] | None = None,
 ) -> CompiledCluster:
     """Add the rules of a template for one channel, unless the role has them."""
-    columns = {"row": tuple(replace(one, key=False) for one in columns_of(channel)["row"])}
+    columns = {"row": tuple(replace(column, key=False) for column in columns_of(channel)["row"])}
     part = filled(template, path, names, columns, texts or {"entry": ir.Const(label_of(channel))})
-    known = {replace(one, name="", origin="") for one in role_of(deployed, role).program.rules}
-    rules = [one for one in part.rules if replace(one, name="") not in known]
+    known = {replace(rule, name="", origin="") for rule in role_of(deployed, role).program.rules}
+    rules = [rule for rule in part.rules if replace(rule, name="") not in known]
     return insert(deployed, role, part.collections, rules, origin)
 
 
@@ -280,7 +287,11 @@ def _readers(system: System, channels: Collection[str]) -> list[str]:
 def _read_by(system: System, role: str, channels: Collection[str]) -> list[ir.Collection]:
     """Return how a role declares those of the channels that it reads."""
     read = {id for id in channels if any(unit.role == role for unit in system.readers[id])}
-    return [one for one in system.program(role).collections if system.id(role, one.name) in read]
+    return [
+        collection
+        for collection in system.program(role).collections
+        if system.id(role, collection.name) in read
+    ]
 
 
 def _flat(channel: ir.Collection) -> str:

@@ -95,7 +95,9 @@ class Copies:
         self._own_timers = own_timers
         invariants = (id for id, node in self.system.nodes.items() if node.kind == "invariant")
         self._watched = {table for id in invariants for table in ways.known.tables_behind(id)}
-        volatile = (u.head for u in self.system.units if is_volatile(u.rule) and u.op != "<~")
+        volatile = (
+            unit.head for unit in self.system.units if is_volatile(unit.rule) and unit.op != "<~"
+        )
         self._timed = self.system.downstream(volatile, lambda unit: unit.op != "<~")
         self.tables = {id: self._judged(id) for id in ways.touches if self._depends_on_order(id)}
         self.logged = cache(self._logged)
@@ -106,7 +108,9 @@ class Copies:
         These are the arrivals that touch copies, and those that touch the other tables of such an
         arrival.  A timer that only reads is left out, and so is a table that is stated to vary.
         """
-        tables = [one.id for one in self.tables.values() if one.role == role and one.needs_log]
+        tables = [
+            table.id for table in self.tables.values() if table.role == role and table.needs_log
+        ]
         arrivals: set[str] = set()
         for table in tables:  # the list grows while it is read
             for visit, touch in self.ways.touches[table]:
@@ -114,8 +118,12 @@ class Copies:
                 if is_timer and "answer" in touch.how:
                     continue
                 arrivals.add(visit.arrival)
-                more = dict.fromkeys(one.table for one in self.ways.clashes(visit))
-                tables += (t for t in more if t not in tables and self.stated.says(t) != "varies")
+                more = dict.fromkeys(access.table for access in self.ways.clashes(visit))
+                tables += (
+                    candidate
+                    for candidate in more
+                    if candidate not in tables and self.stated.says(candidate) != "varies"
+                )
         return frozenset(arrivals)
 
     def misled(self, role: str) -> Iterator[tuple[str, Unit]]:
@@ -145,7 +153,9 @@ class Copies:
         if self.system.sizes[role] == 1:
             return Layout("one node")
         visits = self.ways.at(role, entries)
-        arrivals = [v for v in visits if self.system.nodes[v.arrival].kind != "periodic"]
+        arrivals = [
+            visit for visit in visits if self.system.nodes[visit.arrival].kind != "periodic"
+        ]
         changing = [visit for visit in arrivals if any(visit.writes())] or arrivals
         spread: dict[str, str] = {}
         for visit in changing:
@@ -252,9 +262,11 @@ class Copies:
 
     def _is_client(self, lead: Visit, shared: Sequence[Write]) -> bool:
         """Return whether a lead makes no order of its own, and gets unsigned answers from all."""
-        answers = (one for visit, _ in shared for one in visit.effects if one.role == lead.role)
-        is_bare = not lead.causes and not any(one.how == "replace" for one in lead.touches)
-        return is_bare and any(not one.is_signed for one in answers)
+        answers = (
+            effect for visit, _ in shared for effect in visit.effects if effect.role == lead.role
+        )
+        is_bare = not lead.causes and not any(access.how == "replace" for access in lead.touches)
+        return is_bare and any(not visit.is_signed for visit in answers)
 
     def _lead(self, writes: Sequence[Write]) -> Visit | None:
         """Return a visit at the node that all writes to one key pass, on ways that do not cross."""
@@ -264,10 +276,10 @@ class Copies:
             for visit, touch in writes
         ]
         for stop, visit in reversed(routes[0]):
-            stops = [[one for one, _ in route] for route in routes]
-            if stop[1].is_several or not all(stop in one for one in stops):
+            stops = [[stop_role for stop_role, _ in route] for route in routes]
+            if stop[1].is_several or not all(stop in route for route in stops):
                 continue
-            relays = [one[one.index(stop) : -1] for one in stops]
+            relays = [route[route.index(stop) : -1] for route in stops]
             if all(a[: len(b)] == b[: len(a)] for a, b in combinations(relays, 2)):
                 return visit
         return None
@@ -292,8 +304,16 @@ class Copies:
         from_peers = list[Write]()
         first = list[Write]()
         for visit, touch in shared:
-            earlier = (one for one in visit.earlier() if one.role == visit.role)
-            is_passed_on = any(t.table == touch.table for one in earlier for t in one.touches)
+            earlier = (
+                earlier_visit
+                for earlier_visit in visit.earlier()
+                if earlier_visit.role == visit.role
+            )
+            is_passed_on = any(
+                access.table == touch.table
+                for earlier_visit in earlier
+                for access in earlier_visit.touches
+            )
             (from_peers if is_passed_on else first).append((visit, touch))
         if any(visit.at.is_several for visit, _ in first):
             return False
@@ -317,8 +337,8 @@ def _compares_with_the_old_row(unit: Unit) -> bool:
     read = (use.atom for use in unit.positives if use.node == unit.head)
     new = {name for argument in unit.rule.args for name in variables_of(argument)}
     old = {name for atom in read for name in variables_of(atom)} - new
-    for one_1_ in unit.conditions:
-        for test in conjuncts(one_1_.test):
+    for condition in unit.conditions:
+        for test in conjuncts(condition.test):
             if isinstance(test, ir.Binary) and test.op in ("<", ">", "<=", ">="):
                 left, right = variables_of(test.left), variables_of(test.right)
                 if (

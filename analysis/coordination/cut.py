@@ -115,7 +115,7 @@ def nearest(system: System, entry: str, goals: Sequence[Unit]) -> Unit:
     steps = nx.single_source_shortest_path_length(system.digraph, entry)
     far = len(system.nodes)
     return min(
-        goals, key=lambda goal: min((steps.get(u.node, far) for u in goal.uses), default=far)
+        goals, key=lambda goal: min((steps.get(use.node, far) for use in goal.uses), default=far)
     )
 
 
@@ -204,9 +204,13 @@ def _price(inference: Inference, role: str, node: str, rates: Rates) -> float:
 def is_private(system: System, role: str, node: str) -> bool:
     """Return whether a collection belongs to a protocol, which orders its rows itself."""
     program = system.program(role)
-    names = [c.name for c in program.collections if system.id(role, c.name) == node]
-    units = [u for u in (*system.readers[node], *system.producers[node]) if u.role == role]
-    packers = {one.path for one in program.modules if one.source == PACKER}
+    names = [
+        collection.name
+        for collection in program.collections
+        if system.id(role, collection.name) == node
+    ]
+    units = [unit for unit in (*system.readers[node], *system.producers[node]) if unit.role == role]
+    packers = {module.path for module in program.modules if module.source == PACKER}
     return any(
         any(within(name, guard.scope) for name in names)
         if guard.scope

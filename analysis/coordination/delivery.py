@@ -34,8 +34,8 @@ def insert_deliveries(before: CompiledCluster, system: System, points: Sequence[
             rules.setdefault((point.role, unit.head), {})[point.rule] = point
     step = _raised(before, system, (Need(id, role, "once", "") for role, id in rules))
     insertions = tuple(
-        replace(one, points=tuple(point.id for point in sent.values()), rules=tuple(sent))
-        for one, sent in zip(step.insertions, rules.values(), strict=True)
+        replace(insertion, points=tuple(point.id for point in sent.values()), rules=tuple(sent))
+        for insertion, sent in zip(step.insertions, rules.values(), strict=True)
     )
     return Inserted(step.deployed, insertions)
 
@@ -58,12 +58,18 @@ def with_guarantees(attempt: Attempt) -> Attempt:
     old = attempt.insertions
     step = _raised(attempt.result.deployed, attempt.ladder.system, needs)
     raised = {need.channel for need in needs}
-    earlier = {one.entries[0]: one for one in old if one.mechanism == "delivery"}
-    rest = (one for one in old if one.mechanism != "delivery" or one.entries[0] not in raised)
+    earlier = {
+        insertion.entries[0]: insertion for insertion in old if insertion.mechanism == "delivery"
+    }
+    rest = (
+        insertion
+        for insertion in old
+        if insertion.mechanism != "delivery" or insertion.entries[0] not in raised
+    )
     added = (
-        replace(one, points=before.points, rules=before.rules)
-        for one in step.insertions
-        for before in (earlier.get(one.entries[0], one),)
+        replace(insertion, points=before.points, rules=before.rules)
+        for insertion in step.insertions
+        for before in (earlier.get(insertion.entries[0], insertion),)
     )
     result = analysed(step.deployed, attempt.request.proved)
     return replace(attempt, result=result, insertions=[*rest, *added])
@@ -78,7 +84,9 @@ def _raised(deployed: CompiledCluster, system: System, needs: Iterable[Need]) ->
         if need.rung == "fifo":
             deployed = with_fifo(deployed, wire)
         else:
-            deployed = with_channels(deployed, wire, lambda one: replace(one, durable=True))
+            deployed = with_channels(
+                deployed, wire, lambda collection: replace(collection, durable=True)
+            )
         price = prices.delivery(rates.of(need.channel))
         what = f"{need.channel} {WHAT[need.rung]}"
         insertion = Insertion("delivery", need.sender, (), (), (need.channel,), (), what, price)

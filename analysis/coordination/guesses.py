@@ -22,25 +22,32 @@ def guesses(transactions: Transactions, insertions: Sequence[Insertion]) -> Iter
     ladder = transactions.ladder
     system = transactions.system
     logs = logs_of(insertions)
-    for role in dict.fromkeys(one.role for one in insertions if one.layout):
+    for role in dict.fromkeys(insertion.role for insertion in insertions if insertion.layout):
         copies = ladder.copies(logs, role)
-        entries = [e for one in insertions if one.role == role and one.layout for e in one.entries]
+        entries = [
+            entry
+            for insertion in insertions
+            if insertion.role == role and insertion.layout
+            for entry in insertion.entries
+        ]
         tables = copies.touched(role, entries)
-        tables = [one for one in tables if one.spread or one.rivalry]
-        tables = [one for one in tables if not (one.stated or one.can_follow)]
+        tables = [table for table in tables if table.spread or table.rivalry]
+        tables = [table for table in tables if not (table.stated or table.can_follow)]
         logged = copies.touched(role, logs.get(role, ()))
-        if found := [one for one in tables if one in logged and one.guess == "copies"]:
-            reason = next((one for one in found if one.rivalry), found[0]).reason
+        if found := [table for table in tables if table in logged and table.guess == "copies"]:
+            reason = next((guess for guess in found if guess.rivalry), found[0]).reason
             yield _about_tables(system, role, found, "copies", reason)
-        if found := [one for one in tables if one in logged and one.guess == "varies"]:
+        if found := [table for table in tables if table in logged and table.guess == "varies"]:
             why = "rules use them together with copies"
             yield _about_tables(system, role, found, "copies", why)
-        if found := [one for one in tables if one not in logged]:
+        if found := [table for table in tables if table not in logged]:
             yield _about_tables(system, role, found, "varies", found[0].reason)
-    has_commit = any(one.mechanism == "atomic commit" for one in insertions)
-    groups = (one for one in transactions.groups if one.guessed)
-    about = (_about_messages(system, one) for one in groups if has_commit or not one.is_transaction)
-    yield from {one.taken.line: one for one in about if insertions}.values()
+    has_commit = any(insertion.mechanism == "atomic commit" for insertion in insertions)
+    groups = (group for group in transactions.groups if group.guessed)
+    about = (
+        _about_messages(system, group) for group in groups if has_commit or not group.is_transaction
+    )
+    yield from {guess.taken.line: guess for guess in about if insertions}.values()
 
 
 def _about_tables(
@@ -48,9 +55,9 @@ def _about_tables(
 ) -> Guess:
     program = system.program(role)
     size = system.sizes[role]
-    names = [written(program, system.nodes[one.id].collection) for one in tables]
+    names = [written(program, system.nodes[table.id].collection) for table in tables]
     nodes_differ = "each takes the rows in its own order, so they may differ for good"
-    if all(one.lead for one in tables):
+    if all(table.lead for table in tables):
         lead = "the node that gets a key first" if tables[0].lead == role else tables[0].lead
         nodes_differ = f"each follows the order of {lead}, and a lost disk is not restored"
     answers = {
@@ -69,7 +76,7 @@ def _about_tables(
 def _about_messages(system: System, group: Group) -> Guess:
     role = group.cause.role
     program = system.program(role)
-    declared = {system.id(role, one.name): one for one in program.collections}
+    declared = {system.id(role, collection.name): collection for collection in program.collections}
     names = [written(program, declared[id]) for id in group.collections]
     together = Answer(line_text("together", names), TOGETHER)
     apart = Answer(line_text("apart", names), APART)
@@ -79,7 +86,9 @@ def _about_messages(system: System, group: Group) -> Guess:
     between = None
     if records := [written(program, declared[id]) for id in group.records]:
         price = f"the same, but {' and '.join(records)} is sent also if the others are refused"
-        between = Answer(line_text("together", [n for n in names if n not in records]), price)
+        between = Answer(
+            line_text("together", [name for name in names if name not in records]), price
+        )
     return Guess(role, program.name, question, group.guessed, *answers, between)
 
 
@@ -101,7 +110,7 @@ def broken(
                 'along, or state "copies" for both tables'
             )
             yield Refusal("", rule.name, rule.span, why)
-    ordered = {entry for one in insertions if one.layout for entry in one.entries}
+    ordered = {entry for insertion in insertions if insertion.layout for entry in insertion.entries}
     if not forced:
         return
     for group in transactions.groups:
@@ -171,9 +180,15 @@ def warnings(transactions: Transactions, insertions: Sequence[Insertion]) -> Ite
         if commit.mechanism != "atomic commit":
             continue
         for role in sorted(transactions.claim.roles):
-            listed = (v.arrival for v in ladder.ways.at(role, commit.entries) if v.at.has("each"))
+            listed = (
+                visit.arrival
+                for visit in ladder.ways.at(role, commit.entries)
+                if visit.at.has("each")
+            )
             tables = ladder.copies({}).touched(role, {*commit.entries} - {*listed})
-            if names := ", ".join(one.id for one in tables if one.has_copies and one.spread):
+            if names := ", ".join(
+                table.id for table in tables if table.has_copies and table.spread
+            ):
                 yield (
                     f"each copy of {names} votes in the commit, so one node that is down stops all "
                     "transactions on its rows: each copy makes the commit less available. Send "

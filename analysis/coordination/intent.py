@@ -23,9 +23,13 @@ class Stated:
         self.together: list[frozenset[str]] = []
         self.apart: list[frozenset[str]] = []
         for name, role in system.roles.items():
-            declared = {one.name for one in role.program.collections}
+            declared = {collection.name for collection in role.program.collections}
             for line in role.program.intents:
-                ids = [system.id(name, one) for one in line.collections if one in declared]
+                ids = [
+                    system.id(name, collection_name)
+                    for collection_name in line.collections
+                    if collection_name in declared
+                ]
                 if line.kind in ("copies", "varies"):
                     self._add_tables(ids, line)
                 elif line.kind in ("together", "apart"):
@@ -59,9 +63,9 @@ def line_text(kind: str, names: list[str]) -> str:
 
 def written(program: ir.Program, collection: ir.Collection) -> str:
     """Return how the class of a program names a collection: `owners`, or `Wire.debit`."""
-    classes = [one for one in program.classes if one.span.file == collection.span.file]
-    above = [one for one in classes if 0 < one.span.line <= collection.span.line]
-    owner = max(reversed(above), key=lambda one: one.span.line, default=None)
+    classes = [class_ for class_ in program.classes if class_.span.file == collection.span.file]
+    above = [class_ for class_ in classes if 0 < class_.span.line <= collection.span.line]
+    owner = max(reversed(above), key=lambda class_: class_.span.line, default=None)
     if owner is None or owner == program.classes[-1] or "." in collection.name:
         return collection.name
     return f"{owner.source.rpartition(':')[2].rpartition('.')[2]}.{collection.name}"

@@ -61,9 +61,9 @@ class Need:
 def logs_of(insertions: Iterable[Insertion]) -> dict[str, frozenset[str]]:
     """Return the arrivals that go through a log, by role."""
     logs: dict[str, frozenset[str]] = {}
-    for one in insertions:
-        if one.has_log:
-            logs[one.role] = logs.get(one.role, frozenset()).union(one.entries)
+    for insertion in insertions:
+        if insertion.has_log:
+            logs[insertion.role] = logs.get(insertion.role, frozenset()).union(insertion.entries)
     return logs
 
 
@@ -114,10 +114,10 @@ class Ladder:
         for visit in ways.at(role, [entry]):
             if visit.is_repeated:
                 continue
-            upstream = [one for one in _back(ways, visit) if one.role != role]
-            if any(_makes_an_order(ways, one) for one in upstream):
+            upstream = [cause for cause in _back(ways, visit) if cause.role != role]
+            if any(_makes_an_order(ways, cause) for cause in upstream):
                 return "fifo"
-            rung = "once" if any(one.causes for one in upstream) else rung
+            rung = "once" if any(cause.causes for cause in upstream) else rung
         return rung
 
     # ------------------------------------------------------------------ out of a log
@@ -159,7 +159,7 @@ class Ladder:
                     is_kept = label_of(nodes[visit.arrival].collection) in self.kept.commands
                     is_to_a_log = ways.is_logged(visit)
                     is_heard = not (is_in_unison or self._is_read_behind_a_log(copies, visit))
-                    roles = {one.role for one in ways.visits if one.sender is visit.sender}
+                    roles = {other.role for other in ways.visits if other.sender is visit.sender}
                     if len(roles) == 1 and (not is_kept if is_to_a_log else is_heard):
                         groups.setdefault((visit.role, is_to_a_log), []).append(visit)
                 for (listener, is_to_a_log), visits in groups.items():
@@ -173,12 +173,18 @@ class Ladder:
         The result is empty if the role also sends on one of the channels beside its log.
         """
         ways = self.copies(logs).ways
-        causes = (one for visit in ways.visits if visit.arrival in channels for one in visit.causes)
-        own = (one for one in causes if one.role == role)
+        causes = (
+            cause for visit in ways.visits if visit.arrival in channels for cause in visit.causes
+        )
+        own = (cause for cause in causes if cause.role == role)
         if self.system.sizes[role] == 1 or not all(map(ways.is_logged, own)):
             return []
         spoken = (visit for visit in from_replicas(ways, role) if visit.arrival in channels)
-        return [*dict.fromkeys(v.arrival for v in spoken if not self._has_one_sender(v, role))]
+        return [
+            *dict.fromkeys(
+                visit.arrival for visit in spoken if not self._has_one_sender(visit, role)
+            )
+        ]
 
     def _counted(self, ways: Ways, spoken: Sequence[Visit]) -> list[Visit]:
         """Return those of the replicas' messages whose copies may matter.
@@ -201,7 +207,12 @@ class Ladder:
             if not visit.sender or visit.is_signed or visit.is_repeated or visit.table:
                 continue
             role = visit.sender.role
-            tables = {t.table for c in visit.causes if c.at.kind == "every" for t in c.touches}
+            tables = {
+                access.table
+                for cause in visit.causes
+                if cause.at.kind == "every"
+                for access in cause.touches
+            }
             has_copies = any(self.stated.says(table) == "copies" for table in tables)
             if has_copies and role != visit.role and role not in logs:
                 if not is_only_shown(ways, visit):
@@ -235,14 +246,33 @@ class Ladder:
         """
         logs = logs_of(insertions)
         ways = self.copies(logs).ways
-        queues = (one for one in insertions if one.mechanism == "local order" and not one.has_log)
-        queued = {(one.role, entry) for one in queues for entry in one.entries}
+        queues = (
+            insertion
+            for insertion in insertions
+            if insertion.mechanism == "local order" and not insertion.has_log
+        )
+        queued = {(insertion.role, entry) for insertion in queues for entry in insertion.entries}
         replacing = ("atomic commit", "seal", "one voice")
-        taken = {entry for one in insertions if one.mechanism in replacing for entry in one.entries}
+        taken = {
+            entry
+            for insertion in insertions
+            if insertion.mechanism in replacing
+            for entry in insertion.entries
+        }
         orders = ("local order", "consensus", "atomic commit")
-        decided = {entry for one in insertions if one.mechanism in orders for entry in one.entries}
-        voiced = {e for one in insertions if one.mechanism == "one voice" for e in one.entries}
-        lossy = {(one.role, one.rule) for one in losses}
+        decided = {
+            entry
+            for insertion in insertions
+            if insertion.mechanism in orders
+            for entry in insertion.entries
+        }
+        voiced = {
+            entry
+            for insertion in insertions
+            if insertion.mechanism == "one voice"
+            for entry in insertion.entries
+        }
+        lossy = {(point.role, point.rule) for point in losses}
         nodes = self.system.nodes
         needs: dict[str, Need] = {}
 
@@ -267,8 +297,10 @@ class Ladder:
                         reason = why if hop is last else f"its rows go on as {last.arrival}"
                         needs[hop.arrival] = Need(hop.arrival, senders[0].role, rung, reason)
 
-        for visit in sorted(ways.visits, key=lambda one: len(one.way)):
-            has_order = any(is_queued(v) or ways.is_logged(v) for v in _back(ways, visit, taken))
+        for visit in sorted(ways.visits, key=lambda visit: len(visit.way)):
+            has_order = any(
+                is_queued(cause) or ways.is_logged(cause) for cause in _back(ways, visit, taken)
+            )
             if is_queued(visit):
                 climb(visit, "fifo", f"the queue at {visit.role} takes each row once, and in order")
                 if has_order and _may_go_back(ways, visit):
@@ -282,7 +314,11 @@ class Ladder:
             elif visit.shown and has_order and not visit.is_reply:
                 climb(visit, "fifo", f"{min(visit.shown)} shows its rows in the order of a queue")
             elif visit.sender and (visit.sender.role, visit.sender.rule.name) in lossy:
-                if tables := [t.table for t in visit.writes() if nodes[t.table].collection.durable]:
+                if tables := [
+                    access.table
+                    for access in visit.writes()
+                    if nodes[access.table].collection.durable
+                ]:
                     climb(visit, "once", f"{tables[0]} is durable, and would miss a lost row")
             elif _is_a_stored_result(ways, visit, decided):
                 climb(visit, "once", f"{next(visit.writes()).table} would miss a lost row")
@@ -311,13 +347,15 @@ class Ladder:
     def torn(self, role: str, entries: Collection[str]) -> set[str]:
         """Return the FIFO entries on which one row causes several rows for the same node."""
         nodes = self.system.nodes
-        visits = [v for v in self.ways.at(role, entries) if nodes[v.arrival].collection.fifo]
+        visits = [
+            visit for visit in self.ways.at(role, entries) if nodes[visit.arrival].collection.fifo
+        ]
         torn = set()
         for visit in visits:
             if not visit.causes or visit.table:
                 continue
             spread = {*visit.at.find(*SEVERAL)}
-            of_the_row = {one for term in visit.row[1:] for one in term.find(*SEVERAL)}
+            of_the_row = {subterm for term in visit.row[1:] for subterm in term.find(*SEVERAL)}
             # Two rows may have the same address, unless that address is the only thing that varies.
             if of_the_row - {visit.at} and not (visit.at.kind == "every" and of_the_row == spread):
                 torn.add(visit.arrival)
@@ -334,13 +372,20 @@ class Ladder:
         """Yield a warning for each guarantee that the inserted mechanisms cannot give."""
         logs = logs_of(insertions)
         ways = self.copies(logs).ways
-        voiced = {e for one in insertions if one.mechanism == "one voice" for e in one.entries}
+        voiced = {
+            entry
+            for insertion in insertions
+            if insertion.mechanism == "one voice"
+            for entry in insertion.entries
+        }
         for role in logs:
             if self.system.sizes[role] <= 1:
                 continue
             yield from self._echoes(ways, role, voiced)
             yield from self._overtakings(ways, role, voiced)
-        by_entry: Mapping[str, str] = {e: one.mechanism for one in insertions for e in one.entries}
+        by_entry: Mapping[str, str] = {
+            entry: insertion.mechanism for insertion in insertions for entry in insertion.entries
+        }
         for visit in ways.visits:
             if by_entry.get(visit.arrival) in ("local order", "consensus", "delivery"):
                 if relay := _crossing(ways, visit):
@@ -375,7 +420,9 @@ class Ladder:
         by_some = [
             visit
             for visit in spoken
-            if any(misses_replicas(one) and _makes_an_order(ways, one) for one in visit.causes)
+            if any(
+                misses_replicas(cause) and _makes_an_order(ways, cause) for cause in visit.causes
+            )
         ]
         for visit in by_some:
             for table in dict.fromkeys(touch.table for touch in visit.touches if touch.is_blind):
@@ -393,11 +440,15 @@ def _back(ways: Ways, visit: Visit, taken: Collection[str] = ()) -> list[Visit]:
     The way ends at a row that is repeated, at a log, and at the channels `taken`.
     """
 
-    def causes(one: Visit) -> Iterable[Visit]:
-        ends = one.is_repeated or one.arrival in taken or (one is not visit and ways.is_logged(one))
-        return () if ends and one is not visit else one.causes
+    def causes(effect: Visit) -> Iterable[Visit]:
+        ends = (
+            effect.is_repeated
+            or effect.arrival in taken
+            or (effect is not visit and ways.is_logged(effect))
+        )
+        return () if ends and effect is not visit else effect.causes
 
-    return [one for one in reach([visit], causes)[1:] if not _is_at_all_replicas(ways, one)]
+    return [cause for cause in reach([visit], causes)[1:] if not _is_at_all_replicas(ways, cause)]
 
 
 def _is_at_all_replicas(ways: Ways, visit: Visit) -> bool:
@@ -415,13 +466,13 @@ def _is_a_stored_result(ways: Ways, visit: Visit, decided: Collection[str]) -> b
     What replicas sign is left out: each of them sends it, and the receiver expects to miss some.
     """
     if not any(visit.writes()) or any(
-        one.is_repeated for one in ways.at(visit.role, [visit.arrival])
+        other.is_repeated for other in ways.at(visit.role, [visit.arrival])
     ):
         return False
     if any(hop.is_signed and any(map(ways.is_logged, hop.causes)) for hop in visit.way):
         return False
-    beside = (one for cause in visit.causes for one in cause.effects)
-    return any(one.arrival in decided for one in (*visit.earlier(), *beside))
+    beside = (effect for cause in visit.causes for effect in cause.effects)
+    return any(other.arrival in decided for other in (*visit.earlier(), *beside))
 
 
 def _makes_an_order(ways: Ways, visit: Visit) -> bool:
@@ -431,7 +482,9 @@ def _makes_an_order(ways: Ways, visit: Visit) -> bool:
 
 def _may_go_back(ways: Ways, visit: Visit) -> bool:
     """Return whether a standing rule sends rows that its node overwrites."""
-    return bool(visit.table) and any(t.how == "replace" for _, t in ways.touches[visit.table])
+    return bool(visit.table) and any(
+        access.how == "replace" for _, access in ways.touches[visit.table]
+    )
 
 
 def _crossing(ways: Ways, visit: Visit) -> str:
@@ -441,8 +494,10 @@ def _crossing(ways: Ways, visit: Visit) -> str:
         if write.how != "replace":
             continue
         for place, maker in enumerate(way[:-2]):
-            keys = [t.key for t in maker.touches if t.how == "replace"]
-            if write.key in keys and not any(one.is_repeated for one in way[place + 1 :]):
+            keys = [access.key for access in maker.touches if access.how == "replace"]
+            if write.key in keys and not any(
+                later_visit.is_repeated for later_visit in way[place + 1 :]
+            ):
                 for relay in way[place + 1 : -1]:
                     if relay.role == visit.role:
                         continue
@@ -463,7 +518,7 @@ def _two_routes(ways: Ways, committed: Collection[str]) -> Iterator[str]:
             if touch.writes and not visit.is_repeated and visit.arrival not in committed
         ]
         for (first, write), (second, other) in combinations(writes, 2):
-            is_blind = any(t.is_blind or t.how == "delete" for t in (write, other))
+            is_blind = any(access.is_blind or access.how == "delete" for access in (write, other))
             if is_blind and write.clashes(other) and (orderer := _fork(first, second)):
                 yield (
                     f"{first.arrival} and {second.arrival} come from {orderer} on different "

@@ -52,7 +52,9 @@ def impatient_lookups(attempt: Attempt) -> Iterator[str]:
     flow = Flow(attempt.start.deployed.deployment)
     stream = flow.downstream(column.of for column in marked_columns(flow))
     words = {verdict.collection: verdict.word for verdict in attempt.result.whole.verdicts}
-    in_time = {one.role for one in attempt.insertions if one.mechanism == "time order"}
+    in_time = {
+        insertion.role for insertion in attempt.insertions if insertion.mechanism == "time order"
+    }
     for lookup in final_lookups(flow):
         word = words.get(flow.ids[lookup.output])
         is_timed = lookup.event in stream

@@ -53,8 +53,14 @@ def planned(start: Analysed, request: Request) -> Attempt:
 
 
 def _next(attempt: Attempt) -> Record | None:
-    untried = (one for one in MECHANISMS if not (one.is_once and one.name in attempt.tried))
-    return next((one for one in untried if one.wanted and one.wanted(attempt)), None)
+    untried = (
+        mechanism
+        for mechanism in MECHANISMS
+        if not (mechanism.is_once and mechanism.name in attempt.tried)
+    )
+    return next(
+        (mechanism for mechanism in untried if mechanism.wanted and mechanism.wanted(attempt)), None
+    )
 
 
 def _is_stuck(attempt: Attempt) -> bool:
@@ -218,5 +224,5 @@ MECHANISMS = (
 """From the cheapest to the dearest, but for two exceptions.  A stream's waits come first, because
 the other mechanisms must not order its rows.  Channels become FIFO once all orders are known."""
 
-FORCED = {one.option: one.name for one in MECHANISMS if one.option}
+FORCED = {mechanism.option: mechanism.name for mechanism in MECHANISMS if mechanism.option}
 """For each value of `--with`: the mechanism."""

@@ -65,13 +65,15 @@ def _may_need_two(system: System, unit: Unit) -> bool:
     queue = [unit]
     for rule in queue:
         passing = [use.node for use in rule.positives if _prompts(system, use.node, ())]
-        counts = any(one.name == "count" for _, one in rule.aggregates)
+        counts = any(aggregate.name == "count" for _, aggregate in rule.aggregates)
         merges = rule is not unit and system.nodes[rule.head].lattices
         if passing[1:] or (passing and (counts or merges)):
-            constants = (isinstance(x, ir.Const) for use in unit.positives for x in use.atom.args)
+            constants = (
+                isinstance(arg, ir.Const) for use in unit.positives for arg in use.atom.args
+            )
             return (rule is unit and bool(passing[1:])) or bool(unit.conditions) or any(constants)
         views = (node for node in passing if system.nodes[node].kind not in SOURCES)
-        queue += [maker for n in views for maker in system.producers[n] if maker not in queue]
+        queue += [maker for view in views for maker in system.producers[view] if maker not in queue]
     return False
 
 
@@ -90,7 +92,7 @@ def _messages(system: System, node: str, staged: bool = False) -> frozenset[str]
         if not system.nodes[id].persisted and system.nodes[id].kind not in SOURCES:
             makers = (unit for unit in system.producers[id] if staged or unit.op == "<=")
             read = dict.fromkeys(use.node for unit in makers for use in unit.positives)
-            queue += [one for one in read if one not in queue]
+            queue += [source for source in read if source not in queue]
     return frozenset(id for id in queue if system.nodes[id].kind in SOURCES)
 
 

@@ -64,14 +64,19 @@ class _Tick:
         makers = system.producers[id]
         collection = node.collection
         if node.kind in SOURCES and self.source is not None:
-            row = [encoder.values.of_type(c.type, encoder.theory.constant) for c in node.columns]
+            row = [
+                encoder.values.of_type(column.type, encoder.theory.constant)
+                for column in node.columns
+            ]
             return (
                 encoder.union(collection, [Clause((), TRUE, row)]) if id == self.source else EMPTY
             )
         is_view = (
             node.kind in ("scratch", "output") and not node.persisted and id not in system.facts
         )
-        if is_view and not any(self._is_cyclic(u) or self._breaks_ties(u) for u in makers):
+        if is_view and not any(
+            self._is_cyclic(maker) or self._breaks_ties(maker) for maker in makers
+        ):
             clauses = [encoder.clause(self._alone(unit), self.moment) for unit in makers]
             return encoder.union(collection, clauses)
         return SymbolicRelation(encoder.theory.function(encoder.sorts(collection), "Bool"))
@@ -82,8 +87,10 @@ class _Tick:
         queue = [use.node for use in unit.uses]
         for id in queue:
             if not system.nodes[id].persisted and system.nodes[id].kind not in SOURCES:
-                read = dict.fromkeys(use.node for u in system.producers[id] for use in u.uses)
-                queue += [one for one in read if one not in queue]
+                read = dict.fromkeys(
+                    use.node for producer in system.producers[id] for use in producer.uses
+                )
+                queue += [source for source in read if source not in queue]
         return unit.head in queue
 
     def _breaks_ties(self, unit: Unit) -> bool:
@@ -92,7 +99,7 @@ class _Tick:
         Behind a log there are no such ties.  So it does no harm if the rule for the losers of a tie
         never fires.
         """
-        picks = any(one.name in PICKING for _, one in unit.aggregates)
+        picks = any(aggregate.name in PICKING for _, aggregate in unit.aggregates)
         return picks and any(self.system.recursive(unit, use) for use in unit.uses)
 
     def _alone(self, unit: Unit) -> ir.Rule:
@@ -101,6 +108,6 @@ class _Tick:
             return unit.rule
         if any(isinstance(part, ir.Each) for part in unit.body):
             return unit.rule
-        counts = {place for place, one in unit.aggregates if one.name == "count"}
+        counts = {place for place, aggregate in unit.aggregates if aggregate.name == "count"}
         args = (ir.Const(1) if place in counts else arg for place, arg in enumerate(unit.rule.args))
         return replace(unit.rule, args=tuple(args))

@@ -180,8 +180,11 @@ class Plan:
 
     def __repr__(self) -> str:
         """Return a line for each insertion, refusal and warning."""
-        lines = [f"{one.mechanism} at {one.role}: {one.what}" for one in self.insertions]
-        lines += (f"refused: {one.rule}: {one.why}" for one in self.refusals)
+        lines = [
+            f"{insertion.mechanism} at {insertion.role}: {insertion.what}"
+            for insertion in self.insertions
+        ]
+        lines += (f"refused: {refusal.rule}: {refusal.why}" for refusal in self.refusals)
         lines += (f"warning: {warning}" for warning in self.warnings)
         return "\n".join(lines) or "nothing to insert"
 

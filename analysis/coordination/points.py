@@ -76,7 +76,9 @@ def for_seals(attempt: Attempt) -> list[Point]:
         if _is_final_view(inference, point)
         or (_may_wait(attempt, point) and not sealable(inference, report, point))
     ]
-    ordered = {p.role for p in points if p not in sealed and not _why_no_order(attempt, p)}
+    ordered = {
+        point.role for point in points if point not in sealed and not _why_no_order(attempt, point)
+    }
     # If the role gets an order anyway, that also settles a total over one tick.
     return [
         point
@@ -144,7 +146,11 @@ def _is_better(wider: Attempt, narrower: Attempt) -> bool:
     """
 
     def ending(attempt: Attempt) -> int:
-        seals = (one for one in attempt.insertions if one.mechanism == "seal" and one.entries)
+        seals = (
+            insertion
+            for insertion in attempt.insertions
+            if insertion.mechanism == "seal" and insertion.entries
+        )
         return sum(not seal.gate for seal in seals)
 
     is_final = any(point.kind == PointKind.FINAL_OUTPUT.value for point in narrower.unguarded)
@@ -155,7 +161,7 @@ def _is_better(wider: Attempt, narrower: Attempt) -> bool:
 def _held_back(attempt: Attempt) -> set[str]:
     """Return the sealed roles at which a rule needs an order of the sealed rows."""
     inference = attempt.result.inference
-    roles = {one.role for one in attempt.insertions if one.mechanism == "seal"}
+    roles = {insertion.role for insertion in attempt.insertions if insertion.mechanism == "seal"}
     points = [point for point in attempt.open if point.role in roles and point.kind not in LOSSES]
     return {
         role
@@ -199,9 +205,9 @@ def for_orders(attempt: Attempt) -> list[Point]:
     points = [
         *attempt.open,
         *(
-            p
-            for p in (*attempt.interfering, *attempt.echoing)
-            if place_of(p) not in attempt.given_up
+            point
+            for point in (*attempt.interfering, *attempt.echoing)
+            if place_of(point) not in attempt.given_up
         ),
     ]
     return [point for point in points if not attempt.transactions.needed_by(point)]
@@ -232,7 +238,7 @@ def _why_no_order(attempt: Attempt, point: Point) -> str:
         return "it belongs to a transaction"
     if any(fix.detects_termination for fix in point.fixes) and _may_wait(attempt, point):
         # No log can tell when a cycle of messages ends, so its result would not be final.
-        if any(_is_final_view(inference, one) for one in attempt.start.report.unguarded):
+        if any(_is_final_view(inference, other) for other in attempt.start.report.unguarded):
             return sealable(inference, report, point)
     for unit in inference.system.stated(point.role, point.rule):
         if apart := kept_apart(inference, unit):

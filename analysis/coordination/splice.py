@@ -132,7 +132,8 @@ def with_durable(deployed: CompiledCluster, role: str, names: Container[str]) ->
     """Make some tables of a role durable."""
     program = role_of(deployed, role).program
     collections = tuple(
-        replace(c, durable=True) if c.name in names else c for c in program.collections
+        replace(collection, durable=True) if collection.name in names else collection
+        for collection in program.collections
     )
     program = replace(program, collections=collections)
     return with_role(deployed, role, program, deployed.externals[role])
@@ -145,8 +146,10 @@ def with_channels(
     roles = []
     for role in deployed.deployment.roles:
         collections = tuple(
-            change(c) if c.kind == "channel" and label_of(c) in wires else c
-            for c in role.program.collections
+            change(collection)
+            if collection.kind == "channel" and label_of(collection) in wires
+            else collection
+            for collection in role.program.collections
         )
         roles.append(replace(role, program=replace(role.program, collections=collections)))
     return replace(deployed, deployment=replace(deployed.deployment, roles=tuple(roles)))
@@ -154,7 +157,9 @@ def with_channels(
 
 def with_fifo(deployed: CompiledCluster, wires: Set[str]) -> CompiledCluster:
     """Make these channels FIFO in all roles."""
-    return with_channels(deployed, wires, lambda one: replace(one, durable=True, fifo=True))
+    return with_channels(
+        deployed, wires, lambda collection: replace(collection, durable=True, fifo=True)
+    )
 
 
 def new_rules(before: CompiledCluster, after: CompiledCluster) -> list[str]:
@@ -173,7 +178,7 @@ def new_rules(before: CompiledCluster, after: CompiledCluster) -> list[str]:
 def with_marks(before: CompiledCluster, after: CompiledCluster) -> CompiledCluster:
     """Note in each inserted collection which mechanism has inserted it."""
     for role in after.deployment.roles:
-        written = {one.name for one in role_of(before, role.name).program.collections}
+        written = {collection.name for collection in role_of(before, role.name).program.collections}
         origins: dict[str, str] = {}
         for rule in role.program.rules:
             if not rule.origin.startswith(INSERTED):
@@ -181,11 +186,15 @@ def with_marks(before: CompiledCluster, after: CompiledCluster) -> CompiledClust
             origins.setdefault(rule.head, rule.origin)
             origins.setdefault(rule.head.partition(".")[0], rule.origin)
         collections = tuple(
-            one if one.name in written else replace(one, inserted_by=origin or INSERTED)
-            for one in role.program.collections
-            for origin in (origins.get(one.name) or origins.get(one.name.partition(".")[0]),)
+            collection
+            if collection.name in written
+            else replace(collection, inserted_by=origin or INSERTED)
+            for collection in role.program.collections
+            for origin in (
+                origins.get(collection.name) or origins.get(collection.name.partition(".")[0]),
+            )
         )
-        if any(one.inserted_by for one in collections):
+        if any(collection.inserted_by for collection in collections):
             program = replace(role.program, collections=collections)
             after = with_role(after, role.name, program, after.externals[role.name])
     return after
@@ -202,17 +211,25 @@ def without_unused_channels(before: CompiledCluster, after: CompiledCluster) -> 
     Otherwise the analyser would assume that clients send on these channels, because no role does.
     """
     taken = {
-        c.wire
+        collection.wire
         for role in after.deployment.roles
-        for c in _idle(role.program)
-        if c.name in _named(role_of(before, role.name).program)
+        for collection in _idle(role.program)
+        if collection.name in _named(role_of(before, role.name).program)
     }
     roles = []
     for role in after.deployment.roles:
-        idle = {c.name for c in _idle(role.program) if c.wire in taken}
-        collections = tuple(c for c in role.program.collections if c.name not in idle)
-        assumptions = tuple(a for a in role.program.assumptions if a.collection not in idle)
-        intents = tuple(one for one in role.program.intents if idle.isdisjoint(one.collections))
+        idle = {collection.name for collection in _idle(role.program) if collection.wire in taken}
+        collections = tuple(
+            collection for collection in role.program.collections if collection.name not in idle
+        )
+        assumptions = tuple(
+            assumption
+            for assumption in role.program.assumptions
+            if assumption.collection not in idle
+        )
+        intents = tuple(
+            intent for intent in role.program.intents if idle.isdisjoint(intent.collections)
+        )
         program = replace(
             role.program, collections=collections, assumptions=assumptions, intents=intents
         )
@@ -223,7 +240,11 @@ def without_unused_channels(before: CompiledCluster, after: CompiledCluster) -> 
 def _idle(program: ir.Program) -> list[ir.Collection]:
     """Return the channels that no rule sends on or reads."""
     named = _named(program)
-    return [c for c in program.collections if c.kind == "channel" and c.name not in named]
+    return [
+        collection
+        for collection in program.collections
+        if collection.kind == "channel" and collection.name not in named
+    ]
 
 
 def _named(program: ir.Program) -> set[str]:

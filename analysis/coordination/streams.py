@@ -93,7 +93,7 @@ def with_warnings(attempt: Attempt) -> list[Insertion]:
     """Return the insertions, with a warning for each seal that a watermark would improve on."""
     if not _may_wait(attempt) or wants_windows(attempt):
         return attempt.insertions
-    return [_with_warning(one, attempt.start) for one in attempt.insertions]
+    return [_with_warning(insertion, attempt.start) for insertion in attempt.insertions]
 
 
 def with_windows(empty: Attempt, search: Search) -> Attempt:
@@ -112,7 +112,7 @@ def with_windows(empty: Attempt, search: Search) -> Attempt:
         if len(survey_of(changed, marked_columns(changed)).waits()) > len(survey.waits()):
             start = replace(start, deployed=earliest)
             flow = changed
-    stream = flow.downstream(one.of for one in marked_columns(flow))
+    stream = flow.downstream(column.of for column in marked_columns(flow))
 
     def best_with(ordered: Sequence[str]) -> Attempt:
         attempts = []
@@ -124,7 +124,7 @@ def with_windows(empty: Attempt, search: Search) -> Attempt:
                 break
         return min(attempts, key=_left)
 
-    flagged = {(one.role, one.rule) for one in start.report.unguarded}
+    flagged = {(point.role, point.rule) for point in start.report.unguarded}
     may_order = not (is_narrow or request.mechanism)
     racing = _needing_order(flow, stream, flagged) if may_order else []
     lookups = final_lookups(flow) if may_order and request.lookups_wait else ()
@@ -138,16 +138,18 @@ def with_windows(empty: Attempt, search: Search) -> Attempt:
             return earlier
     if best.result.whole.status and len(unordered) < len(roles):
         if _left(plain := best_with(())) < _left(best) and not _finals(plain.result, FLAGGED):
-            left = "; ".join(f"{one.rule}: {one.why}" for one in best.all_refusals())
+            left = "; ".join(f"{refusal.rule}: {refusal.why}" for refusal in best.all_refusals())
             best = plain
             unordered = dict.fromkeys(roles, left) | unordered
     ids = {flow.ids[name] for name in stream}
-    for place, one in enumerate(best.insertions):
-        if one.mechanism in ORDERS and not ids.isdisjoint(one.entries):
-            timeless = ", ".join(entry for entry in one.entries if entry not in ids)
-            why = f"{timeless} has no time" if timeless else unordered.get(one.role, "")
+    for place, insertion in enumerate(best.insertions):
+        if insertion.mechanism in ORDERS and not ids.isdisjoint(insertion.entries):
+            timeless = ", ".join(entry for entry in insertion.entries if entry not in ids)
+            why = f"{timeless} has no time" if timeless else unordered.get(insertion.role, "")
             warning = ARRIVAL + (f". They cannot have the order of time: {why}" if why else "")
-            best.insertions[place] = replace(one, warning=warning + GIVE_A_TIME * bool(timeless))
+            best.insertions[place] = replace(
+                insertion, warning=warning + GIVE_A_TIME * bool(timeless)
+            )
     _explain(best, {role: f"{NO_ORDER}: {why}" for role, why in unordered.items()})
     return best
 
@@ -155,20 +157,24 @@ def with_windows(empty: Attempt, search: Search) -> Attempt:
 def _explain(attempt: Attempt, reasons: Mapping[str, str]) -> None:
     """Add a reason to each refusal of these roles."""
     roles = {point.id: point.role for point in attempt.unguarded}
-    for one in attempt.all_refusals():
-        if (role := roles[one.point]) in reasons:
-            attempt.refusals[role, one.rule] = replace(one, why=f"{one.why}. {reasons[role]}")
+    for refusal in attempt.all_refusals():
+        if (role := roles[refusal.point]) in reasons:
+            attempt.refusals[role, refusal.rule] = replace(
+                refusal, why=f"{refusal.why}. {reasons[role]}"
+            )
 
 
 def _needing_order(flow: Flow, stream: Set[Name], flagged: Set[tuple[str, str]]) -> list[str]:
     """Return the roles whose rules depend on order, if a flagged rule shows that this matters."""
 
-    def matters(one: Unit) -> bool:
-        near = flow.downstream([flow.head(one)]) | {*flow.reads(one)}
-        rules = (x for x in flow.rules if x.role == one.role and flow.head(x) in near)
-        return any((x.role, x.rule.name) in flagged for x in rules)
+    def matters(unit: Unit) -> bool:
+        near = flow.downstream([flow.head(unit)]) | {*flow.reads(unit)}
+        rules = (
+            other for other in flow.rules if other.role == unit.role and flow.head(other) in near
+        )
+        return any((other.role, other.rule.name) in flagged for other in rules)
 
-    return [*dict.fromkeys(one.role for one in ordering_rules(flow, stream) if matters(one))]
+    return [*dict.fromkeys(unit.role for unit in ordering_rules(flow, stream) if matters(unit))]
 
 
 def or_rounds(best: Attempt, search: Search) -> Attempt:
@@ -177,11 +183,11 @@ def or_rounds(best: Attempt, search: Search) -> Attempt:
     request = best.request
     is_narrow = best.request.earlier_windows
     for waiting, keys in _forms(start, partial(with_rounds, is_narrow=is_narrow)):
-        if not best.result.whole.status and any(one.name == END for one in waiting.ends):
+        if not best.result.whole.status and any(name.name == END for name in waiting.ends):
             rules = {wait.stated.rule.name for wait in waiting.waits}
-            for place, one in enumerate(best.insertions):
-                if one.mechanism in ORDERS and not rules.isdisjoint(one.rules):
-                    best.insertions[place] = replace(one, warning=ROUNDS)
+            for place, insertion in enumerate(best.insertions):
+                if insertion.mechanism in ORDERS and not rules.isdisjoint(insertion.rules):
+                    best.insertions[place] = replace(insertion, warning=ROUNDS)
             break
         rounds = _after(start, waiting, request, search, keys)
         if (*_left(rounds), _orders(rounds)) < (*_left(best), _orders(best)):
@@ -198,15 +204,22 @@ def wants_rest(best: Attempt) -> bool:
     if _finals(best.result, FLAGGED):
         return True
     programs = [role.program for role in best.start.deployed.deployment.roles]
-    with_inputs = (one for one in programs if any(c.kind == "input" for c in one.collections))
-    have_ends = all(any(x.kind == "ends" for x in one.assumptions) for one in with_inputs)
+    with_inputs = (
+        program
+        for program in programs
+        if any(collection.kind == "input" for collection in program.collections)
+    )
+    have_ends = all(
+        any(assumption.kind == "ends" for assumption in program.assumptions)
+        for program in with_inputs
+    )
     return have_ends and bool(_finals(best.result, "ordered"))
 
 
 def _finals(result: Analysed, word: str) -> list[str]:
     """Return the final outputs that have this verdict."""
     nodes = result.inference.system.nodes
-    found = (one.collection for one in result.whole.verdicts if one.word == word)
+    found = (verdict.collection for verdict in result.whole.verdicts if verdict.word == word)
     return [id for id in found if id in nodes and nodes[id].collection.final]
 
 
@@ -215,7 +228,11 @@ def or_rest(best: Attempt, search: Search) -> Attempt:
     start = best.start
     request = best.request
     roles = start.deployed.deployment.roles
-    if any(one.kind == "ends" and one.key for role in roles for one in role.program.assumptions):
+    if any(
+        assumption.kind == "ends" and assumption.key
+        for role in roles
+        for assumption in role.program.assumptions
+    ):
         return best  # the input ends job by job, and rest comes only once
     deployed = with_merging_channels(_with_same_ends(start.deployed, best.result.deployed))
     try:
@@ -237,7 +254,7 @@ def or_rest(best: Attempt, search: Search) -> Attempt:
             return rest
         if _left(rest) == _left(best) and _finals(best.result, FLAGGED):
             return rest  # it is not proved either, but it hands out no row too early
-        why = "; ".join(f"{one.rule}: {one.why}" for one in rest.unguarded) + IN_A_CYCLE
+        why = "; ".join(f"{point.rule}: {point.why}" for point in rest.unguarded) + IN_A_CYCLE
     except Untimed as fault:
         why = str(fault)
     _explain(best, {role.name: f"{NO_REST}: {why}" for role in roles})
@@ -251,16 +268,20 @@ def _with_same_ends(deployed: CompiledCluster, sealed: CompiledCluster) -> Compi
     """
     splice = Guarded(deployed, Flow(deployed.deployment))
     for role in sealed.deployment.roles:
-        declared = {one.name: one for one in role.program.collections}
-        for one in role.program.assumptions:
-            if one.kind == "ends" and not one.key and not splice.has(role.name, one.collection):
-                splice.declare(role.name, declared[one.collection])
-                splice.state(role.name, assumptions=(one,))
+        declared = {collection.name: collection for collection in role.program.collections}
+        for assumption in role.program.assumptions:
+            if (
+                assumption.kind == "ends"
+                and not assumption.key
+                and not splice.has(role.name, assumption.collection)
+            ):
+                splice.declare(role.name, declared[assumption.collection])
+                splice.state(role.name, assumptions=(assumption,))
     return splice.deployed
 
 
 def _orders(attempt: Attempt) -> int:
-    return sum(one.mechanism in ORDERS for one in attempt.insertions)
+    return sum(insertion.mechanism in ORDERS for insertion in attempt.insertions)
 
 
 def _left(attempt: Attempt) -> tuple[int, int]:
@@ -292,23 +313,23 @@ def _after(
     keys: list[Name],
 ) -> Attempt:
     """Return the best attempt that starts from the program with the waits of `waiting`."""
-    ordered = (one for queue in waiting.queues for one in queue.rules)
+    ordered = (unit for queue in waiting.queues for unit in queue.rules)
     feeding = (*waiting.feeding, *ordered, *(wait.stated for wait in waiting.waits))
-    refused = {(one.role, one.rule.name): "" for one in feeding}
-    refused |= {(one.role, one.rule.name): why for one, why in waiting.hindrances.items()}
+    refused = {(unit.role, unit.rule.name): "" for unit in feeding}
+    refused |= {(unit.role, unit.rule.name): why for unit, why in waiting.hindrances.items()}
     waits = analysed(waiting.deployed) if waiting.waits or waiting.queues else start
     best = search(waits, replace(request, refused=refused))
     own = [_insertion(start, waiting, keys)] if waiting.waits else []
-    best.insertions[:0] = [*(_queue(start, waiting, one) for one in waiting.queues), *own]
+    best.insertions[:0] = [*(_queue(start, waiting, queue) for queue in waiting.queues), *own]
     for point in best.unguarded:
         if why := refused.get(at := (point.role, point.rule)):
             best.refusals[at] = Refusal(point.id, point.rule, point.span, why)
     if waiting.mechanism == "watermark":
         flow = Flow(start.deployed.deployment)
-        live = (one for view in waiting.live_views for one in flow.makers[view])
-        endless = dict.fromkeys(rule for one in waiting.waits for rule in one.endless_reads)
-        best.proposals += (Proposal("", one.rule.name, LIVE) for one in live)
-        best.proposals += (Proposal("", one.rule.name, ENDLESS) for one in endless)
+        live = (maker for view in waiting.live_views for maker in flow.makers[view])
+        endless = dict.fromkeys(rule for wait in waiting.waits for rule in wait.endless_reads)
+        best.proposals += (Proposal("", unit.rule.name, LIVE) for unit in live)
+        best.proposals += (Proposal("", unit.rule.name, ENDLESS) for unit in endless)
     return best
 
 
@@ -316,25 +337,29 @@ def _queue(start: Analysed, waiting: Waiting, queue: Queue) -> Insertion:
     """Describe a queue in the order of time."""
     flow = Flow(start.deployed.deployment)
     role = queue.role
-    rules = [one.rule.name for one in flow.rules if one in queue.rules]
-    points = [one for one in start.report.unguarded if one.role == role and one.rule in rules]
+    rules = [unit.rule.name for unit in flow.rules if unit in queue.rules]
+    points = [
+        point for point in start.report.unguarded if point.role == role and point.rule in rules
+    ]
     entries = [flow.local(role, name) for name in queue.entries]
     times = (
-        f"{x.name}.{x.columns[queue.times[n]].name}"
-        for x, n in zip(entries, queue.entries, strict=True)
+        f"{entry.name}.{entry.columns[queue.times[name]].name}"
+        for entry, name in zip(entries, queue.entries, strict=True)
     )
     keys = keys_of(flow, queue)
     arriving = (name for name in queue.entries if not name.role and name not in queue.timers)
     pairs = sum(_pairs(start.inference.system, flow, channel) for channel in arriving)
-    lookups = [one.unit.rule.name for one in final_lookups(flow) if one.unit in queue.rules]
+    lookups = [
+        lookup.unit.rule.name for lookup in final_lookups(flow) if lookup.unit in queue.rules
+    ]
     is_alone = not waiting.waits and queue == waiting.queues[-1]
     return Insertion(
         "time order",
         role,
-        tuple(one.id for one in points),
-        tuple(dict.fromkeys([one.rule for one in points] or lookups)),
+        tuple(point.id for point in points),
+        tuple(dict.fromkeys([point.rule for point in points] or lookups)),
         tuple(flow.ids[name] for name in queue.entries),
-        tuple(dict.fromkeys(one.columns[keys[one.name]].name for one in entries if keys)),
+        tuple(dict.fromkeys(entry.columns[keys[entry.name]].name for entry in entries if keys)),
         f"each row waits for the watermark, and is delivered by its time: {', then '.join(times)}",
         prices.time_order(pairs),
         tuple(dict.fromkeys(new_rules(start.deployed, waiting.deployed))) if is_alone else (),
@@ -345,7 +370,7 @@ def _queue(start: Analysed, waiting: Waiting, queue: Queue) -> Insertion:
 def _insertion(start: Analysed, waiting: Waiting, keys: list[Name]) -> Insertion:
     system = start.inference.system
     stated = [(wait.stated.role, wait.stated.rule.name) for wait in waiting.waits]
-    points = (one.id for one in start.report.unguarded if (one.role, one.rule) in stated)
+    points = (point.id for point in start.report.unguarded if (point.role, point.rule) in stated)
     rules = tuple(dict.fromkeys(rule for _, rule in stated))
     who = f"{', '.join(rules)} {'waits' if len(rules) == 1 else 'wait'}"
     ends = " and ".join(f"{role}:{name}" for role, name in waiting.ends)
@@ -355,7 +380,7 @@ def _insertion(start: Analysed, waiting: Waiting, keys: list[Name]) -> Insertion
         return tuple(flow.ids[name] for name in names)
 
     windows = map(partial(_window, flow), waiting.waits if waiting.mechanism == "watermark" else ())
-    nodes = sum(system.sizes[role] for role in {one.role for one in waiting.feeding})
+    nodes = sum(system.sizes[role] for role in {unit.role for unit in waiting.feeding})
     if waiting.mechanism == "rest":
         what = f"{who} until no node has work and no row is on its way"
         what += f"; first, a client must insert {ends}" if ends else ""
@@ -391,7 +416,7 @@ def _window(flow: Flow, wait: Wait) -> str:
     if not (isinstance(wait.window, ir.Var) and wait.paths):
         return text
     (table, place), rise = min(
-        wait.paths, key=lambda one: (one.rise.is_endless, len(one.rise.choices))
+        wait.paths, key=lambda path: (path.rise.is_endless, len(path.rise.choices))
     )
     column = ir.Var(f"{table.name}.{flow.declared[table].columns[place].name}")
     return f"{text}, from `{expr_text(rise.at(column, choice_names()).value)}`"
@@ -400,7 +425,9 @@ def _window(flow: Flow, wait: Wait) -> str:
 def _pairs(system: System, flow: Flow, channel: Name) -> int:
     """Count the pairs of a producer and a consumer of a channel."""
     sides = (flow.makers[channel], flow.readers[channel])
-    producers, consumers = (sum(system.sizes[r] for r in {one.role for one in s}) for s in sides)
+    producers, consumers = (
+        sum(system.sizes[role] for role in {unit.role for unit in side}) for side in sides
+    )
     return producers * consumers
 
 
@@ -410,10 +437,18 @@ def _with_warning(insertion: Insertion, start: Analysed) -> Insertion:
         return insertion
     warning = "it waits for the end of all input, so it gives no result while a stream goes on"
     flow = Flow(start.deployed.deployment)
-    inputs = {name: one for name, one in flow.declared.items() if one.kind == "input"}
-    columns = [(Column(n, i), c) for n, one in inputs.items() for i, c in enumerate(one.columns)]
-    for column in dict.fromkeys(replace(c, key=False) for _, c in columns if is_time(c.type)):
-        marked = [at for at, one in columns if replace(one, key=False) == column]
+    inputs = {
+        name: collection for name, collection in flow.declared.items() if collection.kind == "input"
+    }
+    columns = [
+        (Column(name, i), column)
+        for name, collection in inputs.items()
+        for i, column in enumerate(collection.columns)
+    ]
+    for column in dict.fromkeys(
+        replace(column, key=False) for _, column in columns if is_time(column.type)
+    ):
+        marked = [at for at, other in columns if replace(other, key=False) == column]
         if _has_windows(survey_of(flow, marked), insertion):
             warning += (
                 f". If the rows come roughly in the order of `{column.name}`, declare `watermark = "
@@ -428,5 +463,5 @@ def _has_windows(survey: Survey, seal: Insertion) -> bool:
     """Return whether the rules of a seal could wait for windows, or some table has windows."""
     if {wait.stated.rule.name for wait in survey.waits()} >= {*seal.rules}:
         return True
-    stored = (one for one in survey.timed if survey.flow.kind(one.of) == "table")
-    return any(feeder.rise.shift is None for one in stored for feeder in survey.feeders(one))
+    stored = (column for column in survey.timed if survey.flow.kind(column.of) == "table")
+    return any(feeder.rise.shift is None for column in stored for feeder in survey.feeders(column))

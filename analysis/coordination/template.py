@@ -89,14 +89,16 @@ def filled(
         rules.append(replace(rule, args=args, body=body, span=ir.Span()))
     collections = [
         replace(
-            c,
-            name=name(c.name),
-            columns=keeping_rows_apart(c.columns) if c.kind == "scratch" else c.columns,
-            role=(roles or {}).get(c.role, c.role),
+            collection,
+            name=name(collection.name),
+            columns=keeping_rows_apart(collection.columns)
+            if collection.kind == "scratch"
+            else collection.columns,
+            role=(roles or {}).get(collection.role, collection.role),
             span=ir.Span(),
         )
-        for c in program.collections
-        if c.name in vars(template)  # inherited collections belong to the embedded module
+        for collection in program.collections
+        if collection.name in vars(template)  # inherited collections belong to the embedded module
     ]
     return ir.Program(program.name, tuple(collections), tuple(rules))
 
@@ -121,7 +123,7 @@ def keeping_rows_apart(columns: tuple[ir.Column, ...]) -> tuple[ir.Column, ...]:
     keyed = any(column.key for column in columns)
     if keyed or all(plain) or plain != sorted(plain, reverse=True):
         return columns
-    return tuple(replace(c, key=own) for c, own in zip(columns, plain, strict=True))
+    return tuple(replace(column, key=own) for column, own in zip(columns, plain, strict=True))
 
 
 def unused_variables(rule: ir.Rule, stem: str) -> Iterator[ir.Var]:
@@ -138,7 +140,9 @@ def with_value(rule: ir.Rule, variable: str, value: ir.Expr) -> ir.Rule:
         return value if part == ir.Var(variable) else None
 
     args = tuple(transform.head_arg(arg, change) for arg in rule.args)
-    return replace(rule, args=args, body=tuple(transform.literal(p, change) for p in rule.body))
+    return replace(
+        rule, args=args, body=tuple(transform.literal(literal, change) for literal in rule.body)
+    )
 
 
 def insert(
@@ -153,7 +157,7 @@ def insert(
     Rules are named after their heads, and numbered, as in a class body.
     """
     program = role_of(deployed, role).program
-    known = {c.name for c in program.collections}
+    known = {collection.name for collection in program.collections}
     new: dict[str, ir.Collection] = {}
     for collection in collections:
         if collection.name not in known:
@@ -161,7 +165,7 @@ def insert(
     taken = {rule.name for rule in program.rules}
     named = []
     for rule in dict.fromkeys(replace(rule, name="", origin=origin) for rule in rules):
-        name = next(name for n in count(1) if (name := f"{rule.head}_{n}") not in taken)
+        name = next(name for number in count(1) if (name := f"{rule.head}_{number}") not in taken)
         taken.add(name)
         named.append(replace(rule, name=name))
     return add(deployed, role, new.values(), named)

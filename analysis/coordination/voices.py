@@ -45,7 +45,9 @@ def in_unison(ways: Ways, role: str) -> list[Visit]:
 
 def misses_replicas(command: Visit) -> bool:
     """Return whether some replicas never get a command, neither directly nor forwarded."""
-    is_forwarded = any(one.role == command.role and one.is_for_all for one in command.effects)
+    is_forwarded = any(
+        effect.role == command.role and effect.is_for_all for effect in command.effects
+    )
     return command.is_for_some and not is_forwarded
 
 
@@ -54,9 +56,9 @@ def among_replicas(ways: Ways, role: str, without_logs: Ways) -> Iterator[Visit]
     for visit, causes in _sent_behind_a_log(ways, role):
         # Replicas derive such a row from the command itself, once: see `log/forwarding.py`.
         is_derived = visit.is_for_all and not ways.system.nodes[visit.arrival].collection.durable
-        is_spread = any(without_logs.is_spread(role, one.arrival) for one in causes)
+        is_spread = any(without_logs.is_spread(role, cause.arrival) for cause in causes)
         if visit.role == role and (
-            any(one.is_for_all for one in causes) or (is_spread and not is_derived)
+            any(cause.is_for_all for cause in causes) or (is_spread and not is_derived)
         ):
             yield visit
 
@@ -75,7 +77,9 @@ def reasons_for_one_voice(ways: Ways, spoken: Sequence[Visit]) -> dict[str, str]
     for visit in spoken:
         if why := why_once(ways, visit):
             found.setdefault(visit.arrival, why)
-    written = {t.table for one in spoken if one.arrival in found for t in one.writes()}
+    written = {
+        access.table for visit in spoken if visit.arrival in found for access in visit.writes()
+    }
     for visit in spoken:
         for touch in ways.clashes(visit):
             if touch.table in written:
@@ -88,7 +92,11 @@ def reasons_for_one_voice(ways: Ways, spoken: Sequence[Visit]) -> dict[str, str]
 def reasons_by_rule(ways: Ways, spoken: Sequence[Visit]) -> dict[str, str]:
     """Return the same reasons, by the names of the rules that send."""
     found = reasons_for_one_voice(ways, spoken)
-    return {v.sender.rule.name: found[v.arrival] for v in spoken if v.sender and v.arrival in found}
+    return {
+        visit.sender.rule.name: found[visit.arrival]
+        for visit in spoken
+        if visit.sender and visit.arrival in found
+    }
 
 
 def why_once(ways: Ways, first: Visit) -> str:
@@ -143,8 +151,8 @@ def changes_again(ways: Ways, visit: Visit) -> bool:
     That needs a write which overwrites, or which adds a row that may have been deleted since.
     """
     added = (touch.table for touch in visit.writes() if touch.how != "delete")
-    is_deleted = any(one.how == "delete" for table in added for _, one in ways.touches[table])
-    return is_deleted or any(one.how == "replace" for one in visit.touches)
+    is_deleted = any(access.how == "delete" for table in added for _, access in ways.touches[table])
+    return is_deleted or any(access.how == "replace" for access in visit.touches)
 
 
 def has_the_same_senders(ways: Ways, role: str, table: str) -> bool:
@@ -157,5 +165,9 @@ def has_the_same_senders(ways: Ways, role: str, table: str) -> bool:
         for cause in visit.causes:
             if cause.role == role and touch.writes:
                 senders[cause.arrival, visit.arrival].add(cause.at.by_key(touch.key))
-    is_open = any(at.has("column", "stored", "origin") for one in senders.values() for at in one)
+    is_open = any(
+        at.has("column", "stored", "origin")
+        for sender_terms in senders.values()
+        for at in sender_terms
+    )
     return not is_open and len({*map(frozenset, senders.values())}) <= 1

@@ -83,7 +83,11 @@ class Transactions:
         if not self.system.closed:
             return found
         for cause in self.ladder.ways.visits:
-            sent = [v for v in cause.effects if not is_private(self.system, v.role, v.arrival)]
+            sent = [
+                effect
+                for effect in cause.effects
+                if not is_private(self.system, effect.role, effect.arrival)
+            ]
             sent = [visit for visit in sent if not self._only_listens(visit, sent)]
             for table in dict.fromkeys(visit.table for visit in sent):
                 found += self._groups(cause, [visit for visit in sent if visit.table == table])
@@ -102,7 +106,9 @@ class Transactions:
             if visit.sender and label_of(nodes[visit.arrival].collection) in kept
             if not any(group.at_home and group.cause is visit for group in groups)
         )
-        home = frozenset((one.cause.role, one.cause.arrival) for one in groups if one.at_home)
+        home = frozenset(
+            (group.cause.role, group.cause.arrival) for group in groups if group.at_home
+        )
         roles = {part.role for part in parts} | {role for role, _ in home}
         return Claim(frozenset(part.arrival for part in parts), frozenset(roles), home)
 
@@ -115,7 +121,7 @@ class Transactions:
             if parts and (at_home or _are_several(parts)):
                 yield Group(cause, parts, at_home, True)
         named = {name for line in stated.together for name in line}
-        rest = [one for one in sent if one.arrival not in named and not one.is_reply]
+        rest = [visit for visit in sent if visit.arrival not in named and not visit.is_reply]
         may_be_at_home = True
         while group := self._guess(cause, rest, may_be_at_home):
             separated = self._separated(group)
@@ -153,7 +159,9 @@ class Transactions:
 
     def _only_listens(self, visit: Visit, sent: Sequence[Visit]) -> bool:
         """Return whether a whole role only records a message that another role acts on."""
-        others = [one for one in sent if one.arrival == visit.arrival and one.role != visit.role]
+        others = [
+            other for other in sent if other.arrival == visit.arrival and other.role != visit.role
+        ]
         if not (visit.is_for_all and others):
             return False
         return not self.acts(visit) and any(map(self.acts, others))
@@ -165,21 +173,21 @@ class Transactions:
     def _is_part(self, visit: Visit) -> bool:
         """Return whether a row is itself one of several messages of a stated transaction."""
         named = {name for line in self.ladder.stated.together for name in line}
-        siblings = (one for cause in visit.causes for one in cause.effects)
-        return _are_several([one for one in siblings if one.arrival in named])
+        siblings = (effect for cause in visit.causes for effect in cause.effects)
+        return _are_several([sibling for sibling in siblings if sibling.arrival in named])
 
     def _guess(self, cause: Visit, sent: Sequence[Visit], may_be_at_home: bool) -> Group | None:
         """Return the guess for the messages of one row, or None if the question does not arise."""
         refusing = [visit for visit in sent if self.may_refuse(visit)]
-        weighty = [one for one in sent if one in refusing or self._changes_state(one)]
+        weighty = [visit for visit in sent if visit in refusing or self._changes_state(visit)]
         if weighty and may_be_at_home and self._is_refused_at_home(cause, weighty):
             why = f"{cause.role} may refuse {cause.arrival}, but sends {weighty[0].arrival} anyway"
             return Group(cause, tuple(weighty), True, True, why)
         # A row that a whole role only records, as an auditor does, asks for no transaction.
-        addressed = [one for one in sent if one in weighty or not one.is_for_all]
+        addressed = [visit for visit in sent if visit in weighty or not visit.is_for_all]
         if refusing and self._are_parts(addressed):
             why = f"one row reaches several nodes, and {refusing[0].role} may refuse its message"
-            records = dict.fromkeys(one.arrival for one in sent if one not in addressed)
+            records = dict.fromkeys(visit.arrival for visit in sent if visit not in addressed)
             return Group(cause, tuple(sent), False, True, why, tuple(records))
         if refusing and self._are_parts(sent):
             return Group(cause, tuple(sent), False, False, "the other nodes only record the row")
@@ -190,7 +198,7 @@ class Transactions:
     def _are_parts(self, visits: Sequence[Visit]) -> bool:
         """Return whether one row has different effects at different nodes, unlike at copies."""
         for visit in visits:
-            of_the_row = {one for term in visit.row[1:] for one in term.find(*SEVERAL)}
+            of_the_row = {subterm for term in visit.row[1:] for subterm in term.find(*SEVERAL)}
             for several in visit.at.find("each", "some"):
                 is_listed = several.kind == "each" and several.has("column", "stored")
                 if is_listed or (several in of_the_row and several != visit.at):
@@ -203,13 +211,19 @@ class Transactions:
         if first.is_for_all or second.is_for_all:
             return True
         is_same = (first.arrival, first.row[1:]) == (second.arrival, second.row[1:])
-        return is_same and any(self.ladder.ways.at_two_nodes(first, t) for t in first.writes())
+        return is_same and any(
+            self.ladder.ways.at_two_nodes(first, access) for access in first.writes()
+        )
 
     def effects(self, visit: Visit) -> tuple[Effects, str]:
         """Return the effects of an arrival, with the name that its role has for it."""
         program = self.system.program(visit.role)
-        names = (one.name for one in program.collections)
-        name = next(one for one in names if self.system.id(visit.role, one) == visit.arrival)
+        names = (collection.name for collection in program.collections)
+        name = next(
+            channel_name
+            for channel_name in names
+            if self.system.id(visit.role, channel_name) == visit.arrival
+        )
         return Effects(program, frozenset({name})), name
 
     def may_refuse(self, visit: Visit) -> bool:
@@ -220,7 +234,9 @@ class Transactions:
         """Return whether a message changes state that other messages depend on."""
         program = self.system.program(visit.role)
         _, name = self.effects(visit)
-        channels = (one.name for one in program.collections if one.kind == "channel")
+        channels = (
+            collection.name for collection in program.collections if collection.kind == "channel"
+        )
         effects = Effects(program, frozenset(channels))
         rules = effects.by_entry(name)
         return any(rule.op in ("<+-", "<-") or rule.head in effects.watched for rule in rules)
@@ -230,9 +246,9 @@ class Transactions:
         if self.system.nodes[cause.arrival].kind == "periodic" or cause.at.kind == "every":
             return False
         effects, _ = self.effects(cause)
-        is_broadcast = any(one.at.kind == "every" for one in sent)
-        rules = (one.sender.rule for one in sent if one.sender)
-        is_checked = any(one.table for one in sent) or any(map(effects.is_guarded, rules))
+        is_broadcast = any(visit.at.kind == "every" for visit in sent)
+        rules = (visit.sender.rule for visit in sent if visit.sender)
+        is_checked = any(visit.table for visit in sent) or any(map(effects.is_guarded, rules))
         if is_broadcast or is_checked:
             return False
         return self.may_refuse(cause) and all(map(self._changes_state, sent))
@@ -247,9 +263,9 @@ class Transactions:
             wires = {self.system.nodes[id].collection.wire for id in channels}
             names = {part.sender.rule.name for part in group.parts if part.sender}
             triggers = {
-                one.trigger
-                for one in fan_outs(role, system.program(role), wires)
-                if any(message.rule.name in names for message in one.messages)
+                fan_out.trigger
+                for fan_out in fan_outs(role, system.program(role), wires)
+                if any(message.rule.name in names for message in fan_out.messages)
             }
             if len(triggers) > 1:
                 return (

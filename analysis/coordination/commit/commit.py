@@ -133,7 +133,9 @@ def insert_transactions(
 
 
 def _refused(before: CompiledCluster, points: Sequence[Point], why: str) -> Inserted:
-    return Inserted(before, (), tuple(Refusal(p.id, p.rule, p.span, why) for p in points))
+    return Inserted(
+        before, (), tuple(Refusal(point.id, point.rule, point.span, why) for point in points)
+    )
 
 
 @dataclass
@@ -168,7 +170,7 @@ class _Work:
             for role in self.before.deployment.roles
             for fan_out in fan_outs(role.name, role.program, self.wires)
         ]
-        self.fan_outs = [one for one in map(self._parts, self.sending) if one.messages]
+        self.fan_outs = [fan_out for fan_out in map(self._parts, self.sending) if fan_out.messages]
         self.trials = {role: self._trials(role) for role in self.participants}
         self.meddling = {
             (role, self.system.id(role, name))
@@ -205,10 +207,12 @@ class _Work:
         names = {self.system.id(role, entry.name): entry.name for entry in self._at(role)}
         together = nx.Graph()
         together.add_nodes_from(names)
-        for one in self.fan_outs:
-            parts = [self.system.id(one.role, message.rule.head) for message in one.messages]
-            trigger = self.system.id(one.role, one.trigger)
-            parts += [trigger] * ((one.role, trigger) in self.home)
+        for fan_out in self.fan_outs:
+            parts = [
+                self.system.id(fan_out.role, message.rule.head) for message in fan_out.messages
+            ]
+            trigger = self.system.id(fan_out.role, fan_out.trigger)
+            parts += [trigger] * ((fan_out.role, trigger) in self.home)
             nx.add_path(together, [part for part in parts if part in names])
         program = self.system.program(role)
         return [
@@ -273,9 +277,13 @@ class _Work:
                         f"{rule.name} reads the clock or chance, so a node may vote yes and find "
                         "later that the message has no effect"
                     )
-        triggered = {m.rule.name for fan_out in self.sending for m in fan_out.messages}
+        triggered = {message.rule.name for fan_out in self.sending for message in fan_out.messages}
         for role in self.before.deployment.roles:
-            wires = {c.name: c.wire for c in role.program.collections if c.kind == "channel"}
+            wires = {
+                collection.name: collection.wire
+                for collection in role.program.collections
+                if collection.kind == "channel"
+            }
             for rule in role.program.rules:
                 if rule.op == "<~" and wires[rule.head] in self.wires:
                     if rule.name not in triggered:
@@ -323,7 +331,11 @@ class _Work:
         """Return the entries of a role."""
         nodes = {node for name, node in self.entries if name == role}
         collections = self.system.program(role).collections
-        return [c for c in collections if self.system.id(role, c.name) in nodes]
+        return [
+            collection
+            for collection in collections
+            if self.system.id(role, collection.name) in nodes
+        ]
 
     def _participate(self, deployed: CompiledCluster, role: str) -> CompiledCluster:
         """Let a role vote on the rows of its entries, and read the rows that were committed."""
@@ -392,10 +404,16 @@ class _Work:
 
         The rule must then keep sending.
         """
-        wire = next(c.wire for c in program.collections if c.name == rule.head)
+        wire = next(
+            collection.wire for collection in program.collections if collection.name == rule.head
+        )
         for role in self.before.deployment.roles:
-            names = {c.name for c in role.program.collections if c.wire == wire}
-            entries = {c.name for c in self._at(role.name)}
+            names = {
+                collection.name
+                for collection in role.program.collections
+                if collection.wire == wire
+            }
+            entries = {collection.name for collection in self._at(role.name)}
             for other in role.program.rules:
                 for literal in other.body:
                     if isinstance(literal, ir.Atom) and literal.collection in names:
@@ -420,8 +438,9 @@ def _insertion(
     before: CompiledCluster, deployed: CompiledCluster, work: _Work, points: Sequence[Point]
 ) -> Insertion:
     parts = [
-        len(f.messages) + ((f.role, work.system.id(f.role, f.trigger)) in work.home)
-        for f in work.fan_outs
+        len(fan_out.messages)
+        + ((fan_out.role, work.system.id(fan_out.role, fan_out.trigger)) in work.home)
+        for fan_out in work.fan_outs
     ]
     nodes = max(parts, default=1)
     if nodes == 1:  # one rule sends to all participants

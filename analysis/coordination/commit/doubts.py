@@ -42,18 +42,18 @@ class _Doubt(NamedTuple):
 
 
 def _guess(role: str, program: ir.Program, doubts: Sequence[_Doubt]) -> Guess:
-    declared = {one.name: written(program, one) for one in program.collections}
+    declared = {collection.name: written(program, collection) for collection in program.collections}
 
     def names(collections: Iterable[str]) -> list[str]:
         return [declared[name] for name in dict.fromkeys(collections)]
 
-    every = names(table for one in doubts for table in one.tables)
-    guarded = names(one.guarded.head for one in doubts)
+    every = names(table for doubt in doubts for table in doubt.tables)
+    guarded = names(doubt.guarded.head for doubt in doubts)
     first = doubts[0]
     return Guess(
         role,
         program.name,
-        f"which tables must {' and '.join(names(one.entry for one in doubts))} change, for "
+        f"which tables must {' and '.join(names(doubt.entry for doubt in doubts))} change, for "
         f"{role} to vote yes?",
         f"{first.other.name} may apply although {first.guarded.name} does not. Name the tables "
         "whose change is the purpose of the message",
@@ -90,12 +90,19 @@ def _entries(
 ) -> Iterator[tuple[str, Effects, str, str]]:
     """Yield each role that votes, its effects, and an entry's name in the role and in the graph."""
     system = ladder.system
-    entries = {e for one in insertions if one.mechanism == "atomic commit" for e in one.entries}
+    entries = {
+        entry
+        for insertion in insertions
+        if insertion.mechanism == "atomic commit"
+        for entry in insertion.entries
+    }
     if not entries:
         return
     for role in system.roles:
         program = system.program(role)
-        ids = {one.name: system.id(role, one.name) for one in program.collections}
+        ids = {
+            collection.name: system.id(role, collection.name) for collection in program.collections
+        }
         voted = [name for name, id in ids.items() if id in entries and ladder.ways.at(role, [id])]
         effects = Effects(program, frozenset(voted))
         yield from ((role, effects, name, ids[name]) for name in voted)

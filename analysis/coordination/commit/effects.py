@@ -33,7 +33,7 @@ class Effects:
 
     @cached_property
     def kinds(self) -> dict[str, ir.Kind]:
-        return {c.name: c.kind for c in self.program.collections}
+        return {collection.name: collection.kind for collection in self.program.collections}
 
     @cached_property
     def views(self) -> frozenset[str]:
@@ -133,7 +133,7 @@ class Effects:
         certain = [rules[0] for rules in by_table.values() if self._takes_any_key(rules)]
         for table, rules in by_table.items():
             if all(map(self.is_guarded, rules)):
-                others = (one for name in by_table if name != table for one in by_table[name])
+                others = (rule for name in by_table if name != table for rule in by_table[name])
                 for other in others:
                     if all(self.may_hold_without(other, rule) for rule in rules):
                         yield rules[0], other
@@ -165,9 +165,9 @@ class Effects:
         """Return the tests of a rule, and of the views behind it, that the state can fail."""
         return {
             part
-            for one in self._with_rules_behind(rule)
-            for part in one.body
-            if self._is_guard(part, one)
+            for source_rule in self._with_rules_behind(rule)
+            for part in source_rule.body
+            if self._is_guard(part, source_rule)
         }
 
     def is_certain(self, rule: ir.Rule, seen: frozenset[str] = frozenset()) -> bool:
@@ -184,7 +184,7 @@ class Effects:
         if name in seen:
             return False
         views = (other for other in self.program.rules if other.head == name and other.op == "<=")
-        return name in self.entries or any(self.is_certain(one, seen | {name}) for one in views)
+        return name in self.entries or any(self.is_certain(view, seen | {name}) for view in views)
 
     # ----------------------------------------------------------------- guards
 
@@ -199,7 +199,11 @@ class Effects:
         watched: set[str] = set()
         for rule in self.changing:
             if self.is_guarded(rule):
-                read = {name for one in self._with_rules_behind(rule) for name in _names(one)}
+                read = {
+                    name
+                    for source_rule in self._with_rules_behind(rule)
+                    for name in _names(source_rule)
+                }
                 for name in read - self.of_messages:
                     watched |= {name} | nx.ancestors(graph, name)
         return frozenset(watched)
@@ -210,7 +214,14 @@ class Effects:
 
     def _with_rules_behind(self, rule: ir.Rule) -> tuple[ir.Rule, ...]:
         """Return `rule`, and the rules of the views through which messages reach it."""
-        return (rule, *(r for r in self._rules_behind(rule) if self.reads(r, self.of_messages)))
+        return (
+            rule,
+            *(
+                source_rule
+                for source_rule in self._rules_behind(rule)
+                if self.reads(source_rule, self.of_messages)
+            ),
+        )
 
     def _rules_behind(self, rule: ir.Rule) -> Iterable[ir.Rule]:
         """Yield the rules of all views between the messages and a rule."""
@@ -280,9 +291,15 @@ class Effects:
                 return False
         if atom.collection in self.shrinking:
             return True
-        if not any(r.op == "<+-" and r.head == atom.collection for r in self.program.rules):
+        if not any(
+            other.op == "<+-" and other.head == atom.collection for other in self.program.rules
+        ):
             return False
-        columns = next(c.columns for c in self.program.collections if c.name == atom.collection)
+        columns = next(
+            collection.columns
+            for collection in self.program.collections
+            if collection.name == atom.collection
+        )
         return any(
             not column.key
             and not isinstance(arg, ir.Wild)
@@ -336,8 +353,12 @@ class Effects:
 
     def keys(self, rule: ir.Rule) -> tuple[ir.HeadArg, ...]:
         """Return the head's arguments at the key columns."""
-        columns = next(c.columns for c in self.program.collections if c.name == rule.head)
-        return tuple(arg for arg, c in zip(rule.args, columns, strict=True) if c.key)
+        columns = next(
+            collection.columns
+            for collection in self.program.collections
+            if collection.name == rule.head
+        )
+        return tuple(arg for arg, column in zip(rule.args, columns, strict=True) if column.key)
 
 
 def _names(rule: ir.Rule) -> Iterable[str]:

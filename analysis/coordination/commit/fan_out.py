@@ -48,7 +48,11 @@ class FanOut:
 def fan_outs(role: str, program: ir.Program, wires: Collection[str]) -> Iterator[FanOut]:
     """Group the rules of a role that send on the channels `wires` by their triggers."""
     ephemeral = ephemeral_collections(program)
-    channels = {c.name for c in program.collections if c.kind == "channel" and c.wire in wires}
+    channels = {
+        collection.name
+        for collection in program.collections
+        if collection.kind == "channel" and collection.wire in wires
+    }
     by_trigger: dict[str, list[Message]] = {}
     for rule in program.rules:
         if rule.op == "<~" and rule.head in channels:
@@ -71,10 +75,13 @@ def with_one_trigger(
     wires = {system.nodes[id].collection.wire for id in channels if id in system.nodes}
     unfolding = Unfolding(system)
     for name, role in system.roles.items():
-        events = {system.id(name, one) for one in ephemeral_collections(role.program)}
+        events = {system.id(name, event_name) for event_name in ephemeral_collections(role.program)}
         whole = system.nodes.keys() - events
         groups = [*fan_outs(name, role.program, wires)]
-        roots = [sources(system, system.stated(name, g.messages[0].rule.name)[0]) for g in groups]
+        roots = [
+            sources(system, system.stated(name, fan_out.messages[0].rule.name)[0])
+            for fan_out in groups
+        ]
         for group, root in zip(groups, roots, strict=True):
             if group.messages[1:] and roots.count(root) == 1:
                 continue
@@ -84,10 +91,13 @@ def with_one_trigger(
                 negated = {use.node for use in unit.negatives}
                 if (forms := unfolding.alternatives(unit, whole | negated)) != (unit,):
                     span = replace(rule.span, text="")
-                    names = (rule.name, *(f"{rule.name}_{n}" for n in range(2, len(forms) + 1)))
+                    names = (
+                        rule.name,
+                        *(f"{rule.name}_{number}" for number in range(2, len(forms) + 1)),
+                    )
                     rules = [
-                        replace(_printable(form.rule), name=one, span=span)
-                        for one, form in zip(names, forms, strict=True)
+                        replace(_printable(form.rule), name=form_name, span=span)
+                        for form_name, form in zip(names, forms, strict=True)
                     ]
                     deployed = replace_rules(deployed, name, {rule.name: rules})
     return deployed
@@ -107,7 +117,7 @@ def _trigger(program: ir.Program, rule: ir.Rule, ephemeral: Collection[str]) -> 
     positive atom on a collection that is neither a constant nor a roster.
     """
     atoms = [part for part in rule.body if is_positive(part)]
-    kinds = {c.name: c.kind for c in program.collections}
+    kinds = {collection.name: collection.kind for collection in program.collections}
     events = [atom for atom in atoms if atom.collection in ephemeral]
     changing = [atom for atom in atoms if kinds[atom.collection] not in ("const", "roster")]
     return next(iter(events or changing), None)
@@ -123,16 +133,18 @@ def goes_to_several(system: System, fan_out: FanOut) -> bool:
         row = [Term("column", place) for place in range(len(message.trigger.args))]
         addresses.add(Match(known, unit, trigger, row, ORIGIN, {}).head()[0])
     is_broadcast = bool(broadcasts(system.program(fan_out.role), fan_out))
-    return is_broadcast or len(addresses) > 1 or any(one.is_several for one in addresses)
+    return is_broadcast or len(addresses) > 1 or any(term.is_several for term in addresses)
 
 
 def broadcasts(program: ir.Program, fan_out: FanOut) -> dict[str, Message]:
     """Map each role whose roster gives a message of `fan_out` its address to that message."""
-    declared = {c.name: c for c in program.collections}
+    declared = {collection.name: collection for collection in program.collections}
     return {
         declared[atom.collection].role: message
         for message in fan_out.messages
         if (to := message.rule.args[0]) not in message.trigger.args
-        for atom in [a for a in message.rule.body if is_positive(a) and to in a.args][:1]
+        for atom in [
+            literal for literal in message.rule.body if is_positive(literal) and to in literal.args
+        ][:1]
         if declared[atom.collection].kind == "roster"
     }

@@ -36,14 +36,16 @@ def splits_a_transaction(system: System, wires: Set[str], home: Iterable[Place])
         if trigger.kind != "channel":
             continue
         for name, role in system.roles.items():
-            for one in fan_outs(name, role.program, wires | {trigger.wire}):
-                heads = {system.id(name, message.rule.head) for message in one.messages}
-                if node in heads and (len(one.messages) > 1 or goes_to_several(system, one)):
+            for fan_out in fan_outs(name, role.program, wires | {trigger.wire}):
+                heads = {system.id(name, message.rule.head) for message in fan_out.messages}
+                if node in heads and (
+                    len(fan_out.messages) > 1 or goes_to_several(system, fan_out)
+                ):
                     return (
                         f"{trigger.name} belongs together with the other messages of "
-                        f"{one.trigger}, and also with those that its receiver sends on, but a row "
-                        f"can be in only one transaction: let {name} send all of them, or let the "
-                        "receiver send only if its own check holds"
+                        f"{fan_out.trigger}, and also with those that its receiver sends on, but a "
+                        f"row can be in only one transaction: let {name} send all of them, or let "
+                        "the receiver send only if its own check holds"
                     )
     return ""
 
@@ -55,20 +57,20 @@ def sends_from_old_rows(
 
     A trigger at `home` sends its messages when it arrives, and takes effect only at its commit.
     """
-    for one in sending:
-        if (one.role, system.id(one.role, one.trigger)) not in home:
+    for fan_out in sending:
+        if (fan_out.role, system.id(fan_out.role, fan_out.trigger)) not in home:
             continue
-        own = (node for role, node in entries if role == one.role)
+        own = (node for role, node in entries if role == fan_out.role)
         changed = system.downstream(own, lambda unit: unit.op != "<~")
-        for message in one.messages:
+        for message in fan_out.messages:
             for atom in atoms_of(message.rule):
                 if atom == message.trigger:
                     continue
-                if system.id(one.role, atom.collection) in changed:
+                if system.id(fan_out.role, atom.collection) in changed:
                     return (
-                        f"{message.rule.name} reads {atom.collection} when {one.trigger} arrives, "
-                        f"but other transactions may change {atom.collection} before this one "
-                        f"commits: let {one.trigger} bring these values along"
+                        f"{message.rule.name} reads {atom.collection} when {fan_out.trigger} "
+                        f"arrives, but other transactions may change {atom.collection} before this "
+                        f"one commits: let {fan_out.trigger} bring these values along"
                     )
     return ""
 
@@ -79,8 +81,10 @@ def votes_on_its_own_effect(program: ir.Program, path: str) -> str:
     for rule in program.rules:
         if rule.op == "<=":
             reads.setdefault(rule.head, []).extend(atom.collection for atom in atoms_of(rule))
-    kinds = {one.name: one.kind for one in program.collections}
-    cycle = next(one for one in components(kinds, reads) if f"{path}.declined" in one)
+    kinds = {collection.name: collection.kind for collection in program.collections}
+    cycle = next(
+        component for component in components(kinds, reads) if f"{path}.declined" in component
+    )
     if tables := [name for name in cycle if kinds[name] == "table"]:
         return (
             f"a vote depends on {min(tables)}, which the same messages change with `<=`, even if "

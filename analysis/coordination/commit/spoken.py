@@ -55,7 +55,7 @@ def _spoken(
     """Let a role hand the transactions that its log causes to the first node of `keeper`."""
     program = role_of(before, speaker).program
     system = System(before.deployment)
-    commit = [one.path for one in program.modules if one.source == SUBMITTER][-1]
+    commit = [module.path for module in program.modules if module.source == SUBMITTER][-1]
     logs = [*behind_logs(program)]
     if len(logs) != 1:
         return Inserted(before)
@@ -64,13 +64,15 @@ def _spoken(
     deployed = embed(before, speaker, path, sending, {"listener": keeper}, ONE_VOICE)
     deployed = with_slots(deployed, speaker, logs[0])
     deployed = embed(deployed, keeper, path, taking, {"speaker": speaker}, ONE_VOICE)
-    if all(one.source != SUBMITTER for one in role_of(deployed, keeper).program.modules):
+    if all(module.source != SUBMITTER for module in role_of(deployed, keeper).program.modules):
         deployed = embed(deployed, keeper, commit, SUBMITTER, {"keeper": keeper}, ORIGIN)
     names = {name: f"{commit}.{name}" for name in ("submit", "coordinator")}
     for role, template in ((speaker, templates.Proposed), (keeper, templates.Resubmitted)):
         part = filled(template, path, names)
         deployed = insert(deployed, role, part.collections, part.rules, ONE_VOICE)
-    caused = system.downstream([system.id(speaker, f"{logs[0]}.deliver")], lambda u: u.op != "<~")
+    caused = system.downstream(
+        [system.id(speaker, f"{logs[0]}.deliver")], lambda unit: unit.op != "<~"
+    )
     moved = {
         unit.rule.name: [replace(unit.rule, head=f"{path}.transaction")]
         for unit in system.producers[system.id(speaker, names["submit"])]

@@ -44,7 +44,11 @@ class Submissions:
         for number, message in enumerate(fan_out.messages, 1):
             sent = f"{self.path}.sent_{self.count}_{number}"
             self.rules.append(self._sending(fan_out, message, sent))
-            channel = next(c for c in program.collections if c.name == message.rule.head)
+            channel = next(
+                collection
+                for collection in program.collections
+                if collection.name == message.rule.head
+            )
             self._fill(templates.Sent, channel, {**names, "sent": sent})
         if own is not None:
             trigger = ir.Const(fan_out.trigger)

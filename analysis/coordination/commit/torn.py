@@ -83,8 +83,15 @@ def _parts_sent_by_a_timer(ways: Ways, line: Set[str]) -> Iterator[TornTransacti
     parts = [visit for visit in ways.visits if visit.sender and visit.arrival in line]
     for first, second in permutations(parts, 2):
         stored = {write.table for cause in first.causes for write in cause.writes()}
-        timers = [c for c in second.causes if ways.system.nodes[c.arrival].kind == "periodic"]
-        read = {t.table for timer in timers for t in timer.touches if t.unit is second.sender}
+        timers = [
+            cause for cause in second.causes if ways.system.nodes[cause.arrival].kind == "periodic"
+        ]
+        read = {
+            access.table
+            for timer in timers
+            for access in timer.touches
+            if access.unit is second.sender
+        }
         if stored & read and second.arrival not in _sent_with(first):
             yield _sent_apart(first, second)
             return

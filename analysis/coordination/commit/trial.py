@@ -46,7 +46,7 @@ class Trial:
         self.program = program
         self.entries = entries
         self.prefix = prefix
-        self.declared = {one.name: one for one in program.collections}
+        self.declared = {collection.name: collection for collection in program.collections}
         self.deriving: dict[str, list[ir.Rule]] = defaultdict(list)
         for rule in program.rules:
             self.deriving[rule.head].append(rule)
@@ -59,9 +59,13 @@ class Trial:
 
         The decision is sent again and again, so it finds a tick in which nothing else arrives.
         """
-        found = {c.name for c in self.program.collections if c.kind in SOURCES} - self.entries
+        found = {
+            collection.name for collection in self.program.collections if collection.kind in SOURCES
+        } - self.entries
         stated = {facts.collection for facts in self.program.facts}
-        views = {c.name for c in self.program.collections if c.kind in VIEWS} - stated
+        views = {
+            collection.name for collection in self.program.collections if collection.kind in VIEWS
+        } - stated
         while more := {
             name
             for name in views - found
@@ -107,7 +111,7 @@ class Trial:
                     whole.add(name)
                     is_table = self.declared[name].kind == "table"
                     makers = caused if is_table else self.firing
-                    rules += (one for one in makers if (one.head, one.op) == (name, "<="))
+                    rules += (maker for maker in makers if (maker.head, maker.op) == (name, "<="))
         return [rule for rule in self.program.rules if rule in rules]
 
     @cached_property
@@ -120,7 +124,11 @@ class Trial:
     def read_entries(self) -> list[str]:
         """The entries whose rows the trial needs."""
         is_needed = self.tried or any(_may_conflict(self.declared[name]) for name in self.entries)
-        return [c.name for c in self.program.collections if c.name in self.entries and is_needed]
+        return [
+            collection.name
+            for collection in self.program.collections
+            if collection.name in self.entries and is_needed
+        ]
 
     def sources(self) -> set[str]:
         """Return the other inputs, channels and timers that could change the trial's result.
@@ -133,7 +141,7 @@ class Trial:
         graph.add_edges_from((name, rule.head) for rule in rules for name in _names(rule))
         read = {name for rule in self.tried for name in _names(rule)} - self.silent
         stored = read - self.changed | self.copied
-        behind = {one for name in stored for one in nx.ancestors(graph, name)}
+        behind = {ancestor for name in stored for ancestor in nx.ancestors(graph, name)}
         return {name for name in behind - self.entries if self.declared[name].kind in SOURCES}
 
     def why_not(self) -> str:
@@ -208,7 +216,7 @@ class Trial:
         merges = any(isinstance(column.type, ir.Lattice) for column in columns)
         if not merges and name in (self._name(own.name, op) for op in ("<-", "<~")):
             columns = tuple(replace(column, key=False) for column in columns)
-        ticket = ir.Column("ticket_", TICKET, key=merges or any(c.key for c in columns))
+        ticket = ir.Column("ticket_", TICKET, key=merges or any(column.key for column in columns))
         doc = f"{own.name}, if the transaction commits"
         return ir.Collection(name, "scratch", (ticket, *columns), doc=doc)
 
@@ -230,7 +238,9 @@ class Trial:
         """Yield the rules that copy the stored rows of a collection into its trial collections."""
         name = own.name
         row = _row(own)
-        key = tuple(x if c.key else ir.Wild() for x, c in zip(row, own.columns, strict=True))
+        key = tuple(
+            expr if column.key else ir.Wild() for expr, column in zip(row, own.columns, strict=True)
+        )
         now = self._name(name)
         asked = ir.Atom(self.prefix, (_TICKET,))
 
@@ -238,8 +248,10 @@ class Trial:
             return [ir.Atom(self._name(name, op), (_TICKET, *args), negated)] * (op in ops)
 
         if own.kind in VIEWS and "<=" in ops:
-            facts = (one for one in self.program.facts if one.collection == name)
-            rows = (values for one in facts for values in one.rows)
+            facts = (
+                table_facts for table_facts in self.program.facts if table_facts.collection == name
+            )
+            rows = (values for table_facts in facts for values in table_facts.rows)
             yield from (_rule(now, tuple(map(ir.Const, values)), asked) for values in rows)
         if own.kind != "table":
             return
@@ -259,7 +271,7 @@ class Trial:
 
 def _may_conflict(collection: ir.Collection) -> bool:
     """Return whether two rows of a collection can have the same key and different values."""
-    plain = [one for one in collection.columns if not isinstance(one.type, ir.Lattice)]
+    plain = [column for column in collection.columns if not isinstance(column.type, ir.Lattice)]
     has_key = len(plain) < len(collection.columns) or any(column.key for column in plain)
     return has_key and not all(column.key for column in plain)
 

@@ -123,7 +123,9 @@ class Voting:
 
     def _try_view(self, view: str, effects: Effects) -> None:
         """Add a copy of a view, with the rows that it would have if the part were committed."""
-        declared = next(c for c in self.program.collections if c.name == view)
+        declared = next(
+            collection for collection in self.program.collections if collection.name == view
+        )
         head = self._of("tried", view)
         merges = any(isinstance(column.type, ir.Lattice) for column in declared.columns)
         own = (ir.Column("ticket_", TICKET, key=merges), ir.Column("part_", ANY, key=merges))
@@ -161,12 +163,18 @@ class Voting:
                 overwriting.setdefault(rule.head, []).append(rule)
         for table, writers in overwriting.items():
             touched = self._of("touched", table)
-            declared = next(c for c in self.program.collections if c.name == table)
+            declared = next(
+                collection for collection in self.program.collections if collection.name == table
+            )
             keys = tuple(column for column in declared.columns if column.key)
             self._fill(templates.OverwritesTwice, {"touched": touched}, {"key": keys}, {})
             for rule in writers:
                 self._try(rule, touched, effects.keys(rule), effects)
-        wide = [r for r in rules if effects.is_guarded(r) and not effects.keeps_to_its_row(r)]
+        wide = [
+            rule
+            for rule in rules
+            if effects.is_guarded(rule) and not effects.keeps_to_its_row(rule)
+        ]
         if wide:
             self._fill(templates.GuardsClash, {}, {}, {})
             for rule in wide:

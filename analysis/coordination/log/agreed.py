@@ -60,9 +60,11 @@ def agreement(inference: Inference, role: str, entries: Sequence[str]) -> Agreem
         and sources(system, unit) <= {*entries}
         and not polls(system, unit)
     ]
-    taken = [c.name for c in system.program(role).collections]
+    taken = [collection.name for collection in system.program(role).collections]
     prefixes = chain(["agreed_"], (f"agreed{number}_" for number in count(2)))
-    prefix = next(one for one in prefixes if not any(name.startswith(one) for name in taken))
+    prefix = next(
+        candidate for candidate in prefixes if not any(name.startswith(candidate) for name in taken)
+    )
     beat = None
     if _acts_alone(inference, [unit for unit in units if mentions(unit.rule, ir.Now)]):
         columns = (ir.Column("number", ir.Plain("int")),)
@@ -134,8 +136,10 @@ def with_agreed_values(
         parts.append(filled(templates.AgreedSeed, path, names))
         deployed = with_function(deployed, role, DRAW)
     collections = [collection for part in parts for collection in part.collections]
-    deployed = insert(deployed, role, collections, [r for p in parts for r in p.rules], origin)
-    columns = {c.name: c.columns for c in program.collections}
+    deployed = insert(
+        deployed, role, collections, [rule for part in parts for rule in part.rules], origin
+    )
+    columns = {collection.name: collection.columns for collection in program.collections}
     addressed = {entry.ordered(path) for entry, _ in forms if entry.collection.kind == "channel"}
     changed = {rule.name: (_agreeing(rule, names, columns, addressed),) for rule in asking}
     return replace_rules(deployed, role, changed)

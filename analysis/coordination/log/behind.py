@@ -41,9 +41,10 @@ def rules_behind(system: System, role: str, commands: Iterable[str]) -> list[Uni
 def tables_of_the_log(inference: Inference, role: str) -> set[str]:
     """Return the tables of a role whose content depends only on the decided log."""
     return {
-        c.name
-        for c in inference.system.program(role).collections
-        if c.kind == "table" and inference.modes[inference.system.id(role, c.name)] is SEQ
+        collection.name
+        for collection in inference.system.program(role).collections
+        if collection.kind == "table"
+        and inference.modes[inference.system.id(role, collection.name)] is SEQ
     }
 
 
@@ -100,7 +101,8 @@ def _at_first(after: Inference, unit: Unit) -> bool:
         nodes[use.node].persisted
         and not nodes[use.node].lattices
         and all(
-            other.op not in ("<-", "<+-") or any(u.node.endswith(".installed") for u in other.uses)
+            other.op not in ("<-", "<+-")
+            or any(other_use.node.endswith(".installed") for other_use in other.uses)
             for other in producers[use.node]
         )
         for use in unit.negatives

@@ -100,12 +100,12 @@ class Effects:
         replies = tuple(f"{path}.{REPLY}" for path in self._reply_senders)
         own = (f"{self.path}.submit", f"{self.path}.keep")
         return frozenset(
-            self.system.id(self.role, c.name)
-            for c in program.collections
-            if c.name in own
-            or c.name.startswith(replies)
-            or not within(c.name, self.path)
-            and any(within(c.name, scope) for scope in scopes)
+            self.system.id(self.role, collection.name)
+            for collection in program.collections
+            if collection.name in own
+            or collection.name.startswith(replies)
+            or not within(collection.name, self.path)
+            and any(within(collection.name, scope) for scope in scopes)
         )
 
     @cached_property

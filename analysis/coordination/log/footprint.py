@@ -155,10 +155,10 @@ class _Keys:
         """
         self._narrow()
         viewed = [
-            n
+            node
             for unit in self.effects.units
             if not self.effects.causes(unit)
-            for n, _ in self.effects.state(unit)
+            for node, _ in self.effects.state(unit)
         ]
         for node in dict.fromkeys(viewed):
             self.places[node] = {min(self.places[node])}
@@ -177,15 +177,23 @@ class _Keys:
                 sides = self.effects.state(unit)
                 if self.effects.causes(unit):
                     fits = [
-                        {i for i in self.places[n] if self.effects.keeps(unit, n, a, i)}
-                        for n, a in sides
+                        {
+                            i
+                            for i in self.places[node]
+                            if self.effects.keeps(unit, node, side_args, i)
+                        }
+                        for node, side_args in sides
                     ]
                 else:
                     common = self._common(unit, sides)
                     exact = self.effects.is_exact
                     fits = [
-                        {i for i in self.places[n] if a[i] in common and exact(unit, n, a, i)}
-                        for n, a in sides
+                        {
+                            i
+                            for i in self.places[node]
+                            if side_args[i] in common and exact(unit, node, side_args, i)
+                        }
+                        for node, side_args in sides
                     ]
                 for (node, _), places in zip(sides, fits, strict=True):
                     if not places:
@@ -212,12 +220,14 @@ class _Keys:
         for use in (*rest, *(use for use in unit.negatives if use.node in self.effects.kinds)):
             args = use.atom.args
             common = [
-                n for n in sorted(self.effects.items[use.node]) if self._is_joined(args[n], first)
+                position
+                for position in sorted(self.effects.items[use.node])
+                if self._is_joined(args[position], first)
             ]
             self._demand(unit, [args[place] for place in common])
             self._need(use.node, Key(tuple(column(place) for place in common)))
         # `index` numbers the whole group.
-        if any(one.name == "index" for _, one in unit.aggregates):
+        if any(aggregate.name == "index" for _, aggregate in unit.aggregates):
             group = (unit.rule.args[place] for place in unit.group)
             self._demand(unit, [arg for arg in group if self.effects.follows(unit, arg)])
         key = self._merged_by(unit.head)
@@ -241,7 +251,9 @@ class _Keys:
 
     def _demand(self, unit: Unit, values: Sequence[ir.HeadArg]) -> None:
         """Add `values`, from a rule, as a key of the commands that trigger this rule."""
-        self._demand_key(unit, Key(tuple(v for v in values if not isinstance(v, ir.Aggregate))))
+        self._demand_key(
+            unit, Key(tuple(arg for arg in values if not isinstance(arg, ir.Aggregate)))
+        )
 
     def _demand_key(self, unit: Unit, key: Key) -> None:
         found = self.effects.caused(unit, key) if key.values else None

@@ -57,7 +57,7 @@ def forwarded(
     program: ir.Program, rule: ir.Rule, role: str, triggers: Collection[str]
 ) -> Forwarded | None:
     """Recognize a rule that forwards a row of `triggers` to all other nodes of its role."""
-    declared = {c.name: c for c in program.collections}
+    declared = {collection.name: collection for collection in program.collections}
     to = rule.args[0]
     atoms = [part for part in rule.body if isinstance(part, ir.Atom)]
     prompts = [atom for atom in atoms if atom.collection in triggers and not atom.negated]
@@ -101,10 +101,10 @@ def may_overtake(program: ir.Program, rule: ir.Rule) -> bool:
 
     The other row is a command of its own, and so comes later in the log than its trigger.
     """
-    fifo = {one.name for one in program.collections if one.fifo}
-    read = {atom.collection for one in program.rules for atom in atoms_of(one)}
-    others = (one for one in program.rules if one.op == "<~" and one.name != rule.name)
-    return rule.head in fifo and any(one.head in fifo & read for one in others)
+    fifo = {collection.name for collection in program.collections if collection.fifo}
+    read = {atom.collection for other in program.rules for atom in atoms_of(other)}
+    others = (other for other in program.rules if other.op == "<~" and other.name != rule.name)
+    return rule.head in fifo and any(other.head in fifo & read for other in others)
 
 
 def may_fail_alone(program: ir.Program, trigger: str, sent: str) -> bool:
@@ -114,21 +114,30 @@ def may_fail_alone(program: ir.Program, trigger: str, sent: str) -> bool:
     trigger reaches a rule that can fail, and the forwarded row reaches no rule of the same form.
     """
     keyed = {
-        one.name
-        for one in program.collections
-        if any(column.key for column in one.columns)
-        if not all(column.key or isinstance(column.type, ir.Lattice) for column in one.columns)
+        collection.name
+        for collection in program.collections
+        if any(column.key for column in collection.columns)
+        if not all(
+            column.key or isinstance(column.type, ir.Lattice) for column in collection.columns
+        )
     }
 
     def may_conflict(rule: ir.Rule, rules: Sequence[ir.Rule]) -> bool:
-        is_alone = all(one is rule or one.head != rule.head or one.op == "<-" for one in rules)
+        is_alone = all(
+            other is rule or other.head != rule.head or other.op == "<-" for other in rules
+        )
         replaces_one_row = rule.op == "<+-" and len(rule.body) == 1 and is_alone
         return rule.head in keyed and rule.op not in ("<-", "<~") and not replaces_one_row
 
     def failing(source: str) -> set[object]:
         rules = [rule for rule in _reached(program, source) if rule.head != sent]
         return {
-            (rule.head, rule.op, rule.args, *(x for x in rule.body if not _reads(x, source)))
+            (
+                rule.head,
+                rule.op,
+                rule.args,
+                *(literal for literal in rule.body if not _reads(literal, source)),
+            )
             for rule in rules
             if may_conflict(rule, rules) or any(map(_is_partial, walk(rule)))
         }
@@ -146,7 +155,7 @@ def _reached(program: ir.Program, source: str) -> list[ir.Rule]:
     rules = list[ir.Rule]()
     for name in names:
         for rule in program.rules:
-            if rule not in rules and any(_reads(one, name) for one in rule.body):
+            if rule not in rules and any(_reads(literal, name) for literal in rule.body):
                 rules.append(rule)
                 names += [rule.head] * (rule.op == "<=")
     return rules

@@ -33,7 +33,9 @@ def key_of(
     `gate` names the candidates, which are columns of the collection `written`.
     """
     program = system.program(role)
-    names = {system.id(role, c.name): c.name for c in program.collections}
+    names = {
+        system.id(role, collection.name): collection.name for collection in program.collections
+    }
     columns = system.nodes[written].columns
     kept = []
     all_places = []

@@ -34,10 +34,16 @@ class Log:
         The module keeps the strongest guarantee, durable or FIFO, of any replaced channel.
         """
         name = f"{self.keeper}Peer" if is_keeper else self.outbox
-        channels = [one for one in replaced if one.kind == "channel" and one.durable]
+        channels = [
+            collection
+            for collection in replaced
+            if collection.kind == "channel" and collection.durable
+        ]
         if self.module != ORDERING or not channels:
             return f"{self.module}:{name}"
-        return f"{OUTBOXES}:{'Fifo' if any(one.fifo for one in channels) else 'Durable'}{name}"
+        return (
+            f"{OUTBOXES}:{'Fifo' if any(channel.fifo for channel in channels) else 'Durable'}{name}"
+        )
 
 
 QUEUES = Log(TURNS, "Turns", "", "local order", prices.queue(), "a queue at each node")

@@ -206,12 +206,19 @@ def _joins(inference: Inference, unit: Unit) -> list[Unit]:
     result is `[unit]`.
     """
     system = inference.system
-    partial = {one.unit.id for one in inference.conclusions if one.mode is PART}
+    partial = {
+        conclusion.unit.id for conclusion in inference.conclusions if conclusion.mode is PART
+    }
     queue = [unit]
     elsewhere = []
     for reader in queue:
         gaps = [use.node for use in reader.positives if inference.modes[use.node] is PART]
-        makers = [u for node in gaps for u in system.producers[node] if u.id in partial]
+        makers = [
+            producer
+            for node in gaps
+            for producer in system.producers[node]
+            if producer.id in partial
+        ]
         if not makers and reader.role != unit.role:
             elsewhere.append(reader)
         queue += [maker for maker in makers if maker not in queue]
@@ -309,7 +316,9 @@ class _Ordering:
             trial = self._tried(tuple(reasons), agrees)
             uncut = still_open(trial.after, [role], trial.unguarded)
             more = {
-                n: why for (_, n), why in uncut.items() if n not in reasons and n in system.nodes
+                node: why
+                for (_, node), why in uncut.items()
+                if node not in reasons and node in system.nodes
             }
             if not more:
                 break
@@ -325,8 +334,16 @@ class _Ordering:
         """Return the arrivals that the node's store has in its log or queue, with that reason."""
         system = self.inference.system
         commands = self.options.ladder.kept.commands
-        declared = (one for one in system.program(self.role).collections if one.kind in SOURCES)
-        ids = (system.id(self.role, one.name) for one in declared if label_of(one) in commands)
+        declared = (
+            collection
+            for collection in system.program(self.role).collections
+            if collection.kind in SOURCES
+        )
+        ids = (
+            system.id(self.role, collection.name)
+            for collection in declared
+            if label_of(collection) in commands
+        )
         read = (id for id in ids if any(unit.role == self.role for unit in system.readers[id]))
         return dict.fromkeys(read, "the stored data has it in this order")
 
@@ -360,7 +377,7 @@ class _Ordering:
         tried = log_for(1, "contract") if log.outbox else log
         deployed, _ = self._carried_out(self.before.sketch, tried, entries, agreed, key, paths)
         after = infer(System(deployed.deployment))
-        names = (ordered_name(paths[0], system.nodes[e].collection.name) for e in entries)
+        names = (ordered_name(paths[0], system.nodes[entry].collection.name) for entry in entries)
         rules = going_on(after, role, (after.system.id(role, name) for name in names))
         if wait:
             deployed = waiting(deployed, after, rules, role, paths, ORIGIN)
@@ -400,7 +417,7 @@ class _Ordering:
             return (base,)
         while free_path(before, f"{base}_1") != f"{base}_1":  # another role has these paths
             base += "_"
-        return tuple(f"{base}_{n}" for n in range(1, shards + 1))
+        return tuple(f"{base}_{shard_number}" for shard_number in range(1, shards + 1))
 
     def _why_not_fifo(self, trial: _Trial) -> str:
         """Return why FIFO channels cannot replace a shared log, as the user asked, or ""."""
@@ -429,7 +446,11 @@ class _Ordering:
             late = any(point.kind == PointKind.LATE_EFFECT.value for point in trial.unguarded)
             rules = [point.rule for point in self.points] if late else [*left]
             left = dict.fromkeys(rules, never_rests(trial.restless.rule.name))
-        return {p: left[p.rule] for p in self.points if p.role == self.role and p.rule in left}
+        return {
+            point: left[point.rule]
+            for point in self.points
+            if point.role == self.role and point.rule in left
+        }
 
     def _carried_out(
         self,
@@ -469,7 +490,9 @@ class _Ordering:
             deployed = timer.insert(deployed, role, ORIGIN)
         if agreed:
             forms = [
-                (e, f) for e in entries for f in sorted(sending.forms.get(e.collection.name, ()))
+                (entry, form)
+                for entry in entries
+                for form in sorted(sending.forms.get(entry.collection.name, ()))
             ]
             deployed = with_agreed_values(deployed, role, paths[0], agreed, forms, ORIGIN)
         return deployed, sending
@@ -488,7 +511,11 @@ class _Ordering:
         """
         system = self.inference.system
         role = self.role
-        found = next(c for c in system.program(role).collections if system.id(role, c.name) == node)
+        found = next(
+            collection
+            for collection in system.program(role).collections
+            if system.id(role, collection.name) == node
+        )
         is_channel = found.kind == "channel"
         if is_channel and log.outbox:
             rung = self._rung(node)
@@ -517,7 +544,11 @@ class _Ordering:
         deployed, sending = self._carried_out(before, log, *how)
         if log.module == CONTRACT and any(self._is_fifo(entry) for entry in trial.entries):
             program = role_of(deployed, role).program
-            sent = [c for c in program.collections if c.name.endswith(".submission")]
+            sent = [
+                collection
+                for collection in program.collections
+                if collection.name.endswith(".submission")
+            ]
             deployed = with_fifo(deployed, {*map(label_of, sent)})
         if trial.waits:
             deployed = waiting(deployed, after, trial.going_on, role, paths, ORIGIN)
@@ -532,13 +563,13 @@ class _Ordering:
         system = options.ladder.system
         # The plan names only the user's collections.
         meant = partial(options.ladder.meant, self.inference.system)
-        reasons = {one: reasons[id] for id in trial.entries for one in meant([id])}
-        entries = tuple(one for one in reasons if one in system.nodes)
-        labels = {label_of(system.nodes[one].collection) for one in entries}
+        reasons = {meant_id: reasons[id] for id in trial.entries for meant_id in meant([id])}
+        entries = tuple(entry for entry in reasons if entry in system.nodes)
+        labels = {label_of(system.nodes[entry].collection) for entry in entries}
         submitted = (
-            one
-            for one in entries
-            if log.outbox and any(unit.role not in options.logs for unit in system.producers[one])
+            entry
+            for entry in entries
+            if log.outbox and any(unit.role not in options.logs for unit in system.producers[entry])
         )
         insertion = Insertion(
             log.mechanism,
@@ -551,10 +582,10 @@ class _Ordering:
             prices.queue(follows) if follows else log.price,
             tuple(dict.fromkeys(new_rules(before, deployed))),
             len(paths),
-            tuple(one for one in together if one.removesuffix(FOR_SOME) in labels),
+            tuple(entry for entry in together if entry.removesuffix(FOR_SOME) in labels),
             _apart(after, role, paths[0], sending, trial.entries),
             whole,
-            tuple(reasons[one] for one in entries),
+            tuple(reasons[entry] for entry in entries),
             self._why_whole(trial) if whole else "",
             trial.agreed.rules,
             trial.waits,
@@ -562,7 +593,7 @@ class _Ordering:
             layout.why,
             layout.sender if log.outbox and not trial.agreed else "",
             has_log=bool(log.outbox),
-            unordered=tuple(one for one in submitted if not self._is_fifo(one)),
+            unordered=tuple(entry for entry in submitted if not self._is_fifo(entry)),
             timers=self._shared_timers(trial.entries, log),
         )
         return Inserted(deployed, (insertion,))
@@ -580,7 +611,8 @@ class _Ordering:
         if fifo := next(filter(self._is_fifo, trial.entries), None):
             return f"{fifo} is a FIFO channel, and several logs would not keep its order"
         names = {
-            system.id(self.role, c.name): c.name for c in system.program(self.role).collections
+            system.id(self.role, collection.name): collection.name
+            for collection in system.program(self.role).collections
         }
         gateless = min(self.points, key=lambda point: len(point.gate))
         return obstacle(system.program(self.role), [names[entry] for entry in trial.entries]) or (
@@ -631,15 +663,17 @@ def _into_queues(
 
     Two rows with one key may now arrive together, because the queue delivers them in turn.
     """
-    channels = [system.nodes[one] for one in entries if system.nodes[one].kind == "channel"]
+    channels = [system.nodes[entry] for entry in entries if system.nodes[entry].kind == "channel"]
     unkeyed = {
-        label_of(one.collection)
-        for one in channels
-        if not one.lattices and all(unit.role == role for unit in system.readers[one.id])
+        label_of(node.collection)
+        for node in channels
+        if not node.lattices and all(unit.role == role for unit in system.readers[node.id])
     }
 
     def without_key(channel: ir.Collection) -> ir.Collection:
-        return replace(channel, columns=tuple(replace(c, key=False) for c in channel.columns))
+        return replace(
+            channel, columns=tuple(replace(column, key=False) for column in channel.columns)
+        )
 
     return with_channels(deployed, unkeyed, without_key)
 
@@ -648,7 +682,10 @@ def _tell_submitters(
     deployed: CompiledCluster, role: str, path: str, submitters: Iterable[str]
 ) -> CompiledCluster:
     """Let the replicas tell the submitters that they are alive, if this log's module does so."""
-    if not any(c.name == f"{path}.submitters" for c in role_of(deployed, role).program.collections):
+    if not any(
+        collection.name == f"{path}.submitters"
+        for collection in role_of(deployed, role).program.collections
+    ):
         return deployed
     for name in submitters:
         if name != role:
@@ -666,7 +703,7 @@ def _deliver(
     sending: Sending,
 ) -> CompiledCluster:
     """Make the rules that read an entry read the rows that the logs deliver instead."""
-    names = {e.collection.name: e.ordered(paths[0]) for e in entries}
+    names = {entry.collection.name: entry.ordered(paths[0]) for entry in entries}
     collections: list[ir.Collection] = []
     rules: list[ir.Rule] = []
 
@@ -706,7 +743,7 @@ def _keep_state(
     state = {name for name in tables_of_the_log(inference, role) if not name.startswith(modules)}
     deployed = with_durable(deployed, role, state)
     program = role_of(deployed, role).program
-    if not any(c.name == f"{paths[0]}.imaged" for c in program.collections):
+    if not any(collection.name == f"{paths[0]}.imaged" for collection in program.collections):
         return deployed
     if len(paths) > 1:
         deployed = with_function(deployed, role, SHARD_OF)
@@ -738,11 +775,18 @@ def with_unproved_tables(
     deployed: CompiledCluster, system: System, report: Report
 ) -> CompiledCluster:
     """Tell each log which tables in its snapshots are not proved to be equal at all replicas."""
-    doubted = {one.collection for one in report.verdicts if one.own or one.word == FLAGGED}
+    doubted = {
+        verdict.collection for verdict in report.verdicts if verdict.own or verdict.word == FLAGGED
+    }
     for role in deployed.deployment.roles:
         for path in behind_logs(role.program):
             program = role_of(deployed, role.name).program
-            saved = (a for r in program.rules if r.head == f"{path}.part" for a in atoms_of(r))
+            saved = (
+                atom
+                for rule in program.rules
+                if rule.head == f"{path}.part"
+                for atom in atoms_of(rule)
+            )
             names = {atom.collection for atom in saved if atom.collection != f"{path}.imaged"}
             tables = sorted(name for name in names if system.id(role.name, name) in doubted)
             if tables:

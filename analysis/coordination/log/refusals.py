@@ -93,7 +93,7 @@ def _asks_the_clock(inference: Inference, point: Point) -> str:
     for unit in queue:
         clocks = lineage.clocks(unit)
         if not polls(system, unit):
-            clocks = tuple(one for one in clocks if one == "tick_number()")
+            clocks = tuple(clock for clock in clocks if clock == "tick_number()")
         if clocks:
             return f"{unit.rule.name} asks for {clocks[0]}"
         for node in dict.fromkeys(use.node for use in unit.uses if use.node not in seen):
@@ -114,8 +114,8 @@ def _unprompted_writer(inference: Inference, goals: Iterable[Unit]) -> Unit | No
         cycle = system.components[system.component[goal.head]]
         local = (use.node for use in goal.uses if use.node not in system.asynchronous)
         read = sorted(node for node in local if modes[node] is not CONST)
-        for node_1_ in (*sorted(cycle), *read):
-            for unit in system.producers[node_1_]:
+        for node_id in (*sorted(cycle), *read):
+            for unit in system.producers[node_id]:
                 if unit.role == goal.role and unit.op in ("<+", "<+-") and unit.positives:
                     if not any(use.node in system.asynchronous for use in unit.positives):
                         return unit

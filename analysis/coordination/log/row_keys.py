@@ -57,7 +57,7 @@ def of_row(
     columns = {atom.args[place]: column(place) for place in sorted(places, reverse=True)}
     elements: dict[ir.Expr, ir.Expr] = {}
     ranges: list[ir.Each] = []
-    used = sum(len(each.items) for each in key.ranges)
+    used = sum(len(range_.items) for range_ in key.ranges)
 
     def change(part: ir.Expr) -> ir.Expr | None:
         if isinstance(part, (ir.Here, ir.Wild)):
@@ -70,12 +70,15 @@ def of_row(
 
     def element(part: ir.Var) -> Mapping[ir.Expr, ir.Expr]:
         """Add the `each` that binds `part` to `ranges`, and return new names for its variables."""
-        each = next((p for p in body if isinstance(p, ir.Each) and part in p.items), None)
+        each = next(
+            (literal for literal in body if isinstance(literal, ir.Each) and part in literal.items),
+            None,
+        )
         if each is None:
             raise Elsewhere
         source = transform.expr(each.source, change)
-        first = used + sum(len(one.items) for one in ranges)
-        names = tuple(ir.Var(f"{ELEMENT}{first + n}") for n in range(len(each.items)))
+        first = used + sum(len(range_.items) for range_ in ranges)
+        names = tuple(ir.Var(f"{ELEMENT}{first + offset}") for offset in range(len(each.items)))
         ranges.append(ir.Each(names, source))
         return dict(zip(each.items, names, strict=True))
 
@@ -93,11 +96,11 @@ def has_a_value(key: Key) -> bool:
     log.  The log must deliver such a command, and skip it if its effects cannot be computed.
     """
     elements: dict[ir.Expr, ir.Type] = {}
-    for each in key.ranges:
-        kind = each.source.type if isinstance(each.source, ir.Field) else None
+    for range_ in key.ranges:
+        kind = range_.source.type if isinstance(range_.source, ir.Field) else None
         if not isinstance(kind, ir.Lattice) or kind.name != "SetUnion":
             return False
-        elements[each.items[0]] = kind.args[0]
+        elements[range_.items[0]] = kind.args[0]
 
     def fits(value: ir.Expr) -> bool:
         if isinstance(value, ir.Field) and (of := elements.get(value.of)) is not None:
@@ -121,10 +124,14 @@ def with_plain_names(rule: ir.Rule) -> ir.Rule:
         return None
 
     args = tuple(transform.head_arg(arg, change) for arg in rule.args)
-    return replace(rule, args=args, body=tuple(transform.literal(p, change) for p in rule.body))
+    return replace(
+        rule, args=args, body=tuple(transform.literal(literal, change) for literal in rule.body)
+    )
 
 
 def _changed(key: Key, change: transform.Change) -> Key:
     values = tuple(transform.expr(value, change) for value in key.values)
-    ranges = tuple(ir.Each(e.items, transform.expr(e.source, change)) for e in key.ranges)
+    ranges = tuple(
+        ir.Each(range_.items, transform.expr(range_.source, change)) for range_ in key.ranges
+    )
     return Key(values, ranges)

@@ -143,9 +143,9 @@ def roster_of_all(program: ir.Program, rule: ir.Rule, role: str) -> ir.Atom | No
     The address must be a variable of that literal and of nothing else.
     """
     to = rule.args[0]
-    if not isinstance(to, ir.Var) or any(isinstance(a, ir.Aggregate) for a in rule.args):
+    if not isinstance(to, ir.Var) or any(isinstance(arg, ir.Aggregate) for arg in rule.args):
         return None
-    declared = {c.name: c for c in program.collections}
+    declared = {collection.name: collection for collection in program.collections}
     rosters = [
         part
         for part in rule.body
@@ -261,8 +261,12 @@ class _Submitter:
     def _senders(self, entry: Entry) -> Iterable[ir.Rule]:
         """Return the rules of this role that send rows of an entry."""
         wire = entry.collection.wire
-        own = {c.name for c in self.program.collections if c.kind == "channel" and c.wire == wire}
-        return (r for r in self.program.rules if r.op == "<~" and r.head in own)
+        own = {
+            collection.name
+            for collection in self.program.collections
+            if collection.kind == "channel" and collection.wire == wire
+        }
+        return (rule for rule in self.program.rules if rule.op == "<~" and rule.head in own)
 
     def _submit_instead(self, entry: Entry, rule: ir.Rule) -> None:
         """Submit a rule's rows to the log.  Keep the rule only if another role reads them too."""
@@ -271,7 +275,9 @@ class _Submitter:
             return
         box = "submit" if is_ephemeral(self.program, rule) else "keep"
         flat = entry.collection.name.replace(".", "_")
-        if before := sum(r.head.startswith(f"{self.paths[0]}.sent_{flat}") for r in self.rules):
+        if before := sum(
+            other.head.startswith(f"{self.paths[0]}.sent_{flat}") for other in self.rules
+        ):
             flat = f"{flat}_{before + 1}"
         moved, is_for_all = as_submitted(self.program, rule, self.ordered)
         if not is_for_all:
@@ -320,7 +326,11 @@ class _Submitter:
 
     def _is_forwarded(self, entry: Entry, rule: ir.Rule) -> bool:
         """Return whether the commands of another entry already bring the rows of this rule."""
-        triggers = {e.collection.name: e for e in self.for_one if self.name == self.ordered}
+        triggers = {
+            shard_entry.collection.name: shard_entry
+            for shard_entry in self.for_one
+            if self.name == self.ordered
+        }
         forward = forwarded(self.program, rule, self.ordered, triggers)
         if forward is None:
             return False
@@ -340,7 +350,11 @@ class _Submitter:
         for role in self.sending.deployed.deployment.roles:
             if role.name == self.ordered:
                 continue
-            names = {c.name for c in role.program.collections if c.wire == entry.collection.wire}
+            names = {
+                collection.name
+                for collection in role.program.collections
+                if collection.wire == entry.collection.wire
+            }
             if any(
                 isinstance(part, ir.Atom) and part.collection in names
                 for rule in role.program.rules

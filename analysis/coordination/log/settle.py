@@ -112,11 +112,13 @@ def _is_bounded(unit: Unit, arg: ir.HeadArg) -> bool:
         case ir.Aggregate(name, value) if name in PICKING and value is not None:
             return _is_bounded(unit, value)
         case ir.Binary("+" | "-" as op, ir.Var() as number, ir.Const(int(step))) if step > 0:
-            tests = (test for one in unit.conditions for test in conjuncts(one.test))
+            tests = (test for condition in unit.conditions for test in conjuncts(condition.test))
             limits = (_limit(test, number, op == "+") for test in tests)
-            own = {x for use in unit.positives if use.node == unit.head for x in use.atom.args}
+            own = {
+                expr for use in unit.positives if use.node == unit.head for expr in use.atom.args
+            }
             fixed = {*unit.rule.args} | {
-                x for use in unit.positives for x in use.atom.args if x not in own
+                expr for use in unit.positives for expr in use.atom.args if expr not in own
             }
             return any(isinstance(limit, ir.Const) or limit in fixed for limit in limits)
     return False
@@ -156,7 +158,7 @@ def _waiting(
 ) -> CompiledCluster:
     """Let one log wait for these rules."""
     program = role_of(deployed, role).program
-    declared = {c.name: c for c in program.collections}
+    declared = {collection.name: collection for collection in program.collections}
     parts = [filled(templates.Settled, path, {})]
     if f"{path}.installed" in declared:
         parts.append(filled(templates.SettledImage, path, {}))
@@ -173,10 +175,16 @@ def _waiting(
         following = f"{path}.next_{number}"
         names = {"next": following, "last": f"{path}.last_{number}", "state": head.name}
         parts.append(filled(template, path, names, {"row": head.columns}))
-        merges = any(isinstance(c.type, ir.Lattice) for c in head.columns)
+        merges = any(isinstance(column.type, ir.Lattice) for column in head.columns)
         if template is templates.Removing and not merges:
-            again = (n for n, u in enumerate(rules, 1) if u.head == unit.head and u.op != "<-")
-            parts[-1] = _unless_in(parts[-1], [f"{path}.next_{n}" for n in again])
+            again = (
+                rule_number
+                for rule_number, other in enumerate(rules, 1)
+                if other.head == unit.head and other.op != "<-"
+            )
+            parts[-1] = _unless_in(
+                parts[-1], [f"{path}.next_{rule_number}" for rule_number in again]
+            )
         own.append(replace(unit.rule, head=following, op="<="))
         if template is templates.Adding and unit.op == "<+" and merges:
             row = tuple(ir.Var(column.name) for column in head.columns)

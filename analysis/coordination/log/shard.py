@@ -29,7 +29,7 @@ ENDS = ("channel", "output", "invariant", "eventually")
 def key_columns(program: ir.Program, entries: Iterable[str]) -> Mapping[str, int]:
     """Return the key column of each entry, or nothing if some entry has no key."""
     names = list(entries)
-    first = next(c for c in program.collections if c.name == names[0])
+    first = next(collection for collection in program.collections if collection.name == names[0])
     for column in range(1 if first.kind == "channel" else 0, len(first.columns)):
         keys = spread(program, names, names[0], column)
         if keys is not None:
@@ -54,7 +54,7 @@ def obstacle(program: ir.Program, entries: Sequence[str]) -> str:
 
     The best column is the one that reaches the most collections.  Return "" if it is a key.
     """
-    first = next(c for c in program.collections if c.name == entries[0])
+    first = next(collection for collection in program.collections if collection.name == entries[0])
     found = []
     for place in range(1 if first.kind == "channel" else 0, len(first.columns)):
         attempt = _Keys(program, frozenset(entries))
@@ -80,10 +80,10 @@ class _Keys:
     def __init__(self, program: ir.Program, entries: frozenset[str]) -> None:
         self.program = program
         self.entries = entries
-        self.kinds = {c.name: c.kind for c in program.collections}
+        self.kinds = {collection.name: collection.kind for collection in program.collections}
         self.cluster = self._reached()
         self.keys: dict[str, int] = {}
-        self.places = {c.name: _places(c) for c in program.collections}
+        self.places = {collection.name: _places(collection) for collection in program.collections}
 
     def _reached(self) -> frozenset[str]:
         """Return the entries and all collections that are derived from them."""
@@ -94,7 +94,10 @@ class _Keys:
             for rule in self.program.rules:
                 if rule.head in reached or self.kinds[rule.head] in ENDS:
                     continue
-                if any(isinstance(p, ir.Atom) and p.collection in reached for p in rule.body):
+                if any(
+                    isinstance(literal, ir.Atom) and literal.collection in reached
+                    for literal in rule.body
+                ):
                     reached.add(rule.head)
                     again = True
         return frozenset(reached)
@@ -118,13 +121,13 @@ class _Keys:
                 if (stored or name in self.entries) and name not in self.keys:
                     return f"{rule.name} uses {name}, whose rows no rule ties to this key"
         types = {
-            plain(c.columns[self.keys[c.name]].type): c.name
-            for c in self.program.collections
-            if c.name in self.keys
+            plain(collection.columns[self.keys[collection.name]].type): collection.name
+            for collection in self.program.collections
+            if collection.name in self.keys
         }
         types.pop(ANY, None)
-        for (one, name), (other, _) in permutations(types.items(), 2):
-            if not is_unchanged(other, one):
+        for (type_, name), (other, _) in permutations(types.items(), 2):
+            if not is_unchanged(other, type_):
                 return f"{name} has the key with another type, which may make two keys one"
         return ""
 

@@ -63,8 +63,15 @@ def insert_orders(
 def _new_logs(options: LogOptions, entries: Mapping[str, Sequence[str]]) -> Logs:
     """Return the roles that need a log for their entries, in turn, with what goes through it."""
     logs: dict[str, Collection[str]] = {}
-    while wanting := [r for r in entries if r not in logs and options.wants_log(r, entries[r])]:
-        role = min(wanting, key=lambda one: options.ladder.depth(one, entries[one]))
+    while wanting := [
+        role for role in entries if role not in logs and options.wants_log(role, entries[role])
+    ]:
+        role = min(
+            wanting,
+            key=lambda candidate_role: options.ladder.depth(
+                candidate_role, entries[candidate_role]
+            ),
+        )
         logs[role] = options.copies(role).logged(role).union(entries[role])
         options = replace(options, logs={**options.logs, **logs})
     return logs
@@ -134,7 +141,11 @@ class _Turns:
         says = copies.stated.says
         visits = [visit for visit in copies.ways.visits if visit.role == role]
         behind = {rule for visit in visits if visit.arrival in logged for rule in visit.rules}
-        varying = (v for v in visits if any(says(touch.table) == "varies" for touch in v.touches))
+        varying = (
+            visit
+            for visit in visits
+            if any(says(touch.table) == "varies" for touch in visit.touches)
+        )
         return {rule for visit in varying for rule in visit.rules} - behind
 
     def order(self, role: str, points: Sequence[Point], beside: Collection[str] = ()) -> bool:
@@ -144,7 +155,7 @@ class _Turns:
         """
         system = self._inference.system
         step = insert_order(self.done, self._inference, role, points, self.options, {*beside})
-        entries = [entry for one in step.real.insertions for entry in one.entries]
+        entries = [entry for insertion in step.real.insertions for entry in insertion.entries]
         sent = [entry for entry in entries if system.producers.get(entry)]
         if not (torn := self.options.ladder.torn(role, sent)):
             return self._take(step)
@@ -152,7 +163,9 @@ class _Turns:
 
         def again() -> bool:
             step = insert_order(self.done, self._inference, role, points, self.options, {*beside})
-            insertions = tuple(replace(one, bundled=channels) for one in step.real.insertions)
+            insertions = tuple(
+                replace(insertion, bundled=channels) for insertion in step.real.insertions
+            )
             return self._take(replace(step, real=replace(step.real, insertions=insertions)))
 
         return self._prepared(

@@ -20,7 +20,11 @@ def asks_what_came_before(system: System, lineage: Lineage, unit: Unit) -> tuple
 
     Invariants do not count as such a rule, because they say that the join has no match.
     """
-    readers = [one for one in system.judged if system.nodes[one.head].kind != "invariant"]
+    readers = [
+        judged_unit
+        for judged_unit in system.judged
+        if system.nodes[judged_unit.head].kind != "invariant"
+    ]
     for absent in unit.negatives:
         for reader in readers:
             if any(
@@ -44,7 +48,7 @@ def _joined(lineage: Lineage, unit: Unit, absent: Use, result: Use, present: Use
         places = {at for at, argument in enumerate(unit.rule.args) if argument == value}
         mine = [result.atom.args[at] for at, origins in accepted.items() if origins & places]
         others = [present.atom.args[at] for at, origins in came.items() if column in origins]
-        return any(one in others for one in mine if not isinstance(one, ir.Wild))
+        return any(expr in others for expr in mine if not isinstance(expr, ir.Wild))
 
     return all(
         joins(column, value)

@@ -15,7 +15,9 @@ def insertions(splice: Splice, questions: Sequence[WaitingRule]) -> Iterator[Ins
     """Yield one insertion for each role that has a rule which waits for a seal."""
     plan = SealPlan(splice)
     for role in dict.fromkeys(question.unit.role for question in questions):
-        yield plan.insertion(role, [q for q in questions if q.unit.role == role])
+        yield plan.insertion(
+            role, [question for question in questions if question.unit.role == role]
+        )
 
 
 class SealPlan:
@@ -27,7 +29,9 @@ class SealPlan:
         self.streams: dict[str, SealedStream] = splice.streams
 
     def insertion(self, role: str, questions: Sequence[WaitingRule]) -> Insertion:
-        streams = list(dict.fromkeys(node for q in questions for node in self.beneath(q)))
+        streams = list(
+            dict.fromkeys(node for question in questions for node in self.beneath(question))
+        )
         gate = tuple(dict.fromkeys(column.name for node in streams for column in self.gate(node)))
         return Insertion(
             "seal",
@@ -165,7 +169,11 @@ class SealPlan:
                 if end.inputs:
                     signal = self.splice.signals[end.role]
                     program = role_of(self.splice.deployed, end.role).program
-                    declared = next(c for c in program.collections if c.name == signal)
+                    declared = next(
+                        collection
+                        for collection in program.collections
+                        if collection.name == signal
+                    )
                     columns = ", ".join(column.name for column in declared.columns)
                     inputs[f"{end.role}:{signal}({columns})"] = None
         return list(inputs)

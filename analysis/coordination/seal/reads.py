@@ -28,14 +28,17 @@ def would_wait_for_ever(inference: Inference, point: Point) -> bool:
         return False
     head = question.unit.head
     results = [system.nodes[id] for id in (head, *nx.descendants(system.digraph, head))]
-    if not question.passing or any(one.collection.final or one.persisted for one in results):
+    if not question.passing or any(node.collection.final or node.persisted for node in results):
         return False
     askers = {kind for use in question.passing for kind in _sources(system, use.node)}
-    if "input" not in askers and not any(one.kind == "channel" for one in results):
+    if "input" not in askers and not any(node.kind == "channel" for node in results):
         # The answer does not go back to whoever asked.  An example is the checkout of a cart.
         return False
     return any(
-        end.inputs and not any(one.kind == "ends" for one in system.program(end.role).assumptions)
+        end.inputs
+        and not any(
+            assumption.kind == "ends" for assumption in system.program(end.role).assumptions
+        )
         for stream in survey.streams.values()
         for end in stream.ends
     )
@@ -47,5 +50,5 @@ def _sources(system: System, node: str) -> set[str]:
     for id in queue:
         if system.nodes[id].kind != "channel":
             read = (use.node for unit in system.producers[id] for use in unit.positives)
-            queue += [one for one in dict.fromkeys(read) if one not in queue]
+            queue += [source for source in dict.fromkeys(read) if source not in queue]
     return {system.nodes[id].kind for id in queue}

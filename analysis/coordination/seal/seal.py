@@ -118,7 +118,11 @@ def _still_flagged(
 ) -> Iterator[Refusal]:
     """Yield a refusal for each question that depends on the schedule even with its seal."""
     conclusions = infer(System(deployed.deployment)).conclusions
-    flagged = {(c.unit.role, c.unit.rule.name): c.findings for c in conclusions if c.findings}
+    flagged = {
+        (conclusion.unit.role, conclusion.unit.rule.name): conclusion.findings
+        for conclusion in conclusions
+        if conclusion.findings
+    }
     for question in questions:
         findings = flagged.get((question.unit.role, question.unit.rule.name))
         if findings:

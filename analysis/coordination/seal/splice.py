@@ -232,13 +232,17 @@ class Splice:
             }
             for role in self.declaring(node):
                 program = role_of(self.deployed, role).program
-                known = {c.name for c in program.collections}
+                known = {collection.name for collection in program.collections}
                 name = next(
-                    c.name
-                    for c in self.system.program(role).collections
-                    if c.kind == "channel" and c.wire == self._wire(node)
+                    collection.name
+                    for collection in self.system.program(role).collections
+                    if collection.kind == "channel" and collection.wire == self._wire(node)
                 )
-                old = [a for a in program.assumptions if a.collection == name]
+                old = [
+                    assumption
+                    for assumption in program.assumptions
+                    if assumption.collection == name
+                ]
                 new = [
                     replace(
                         assume,
@@ -251,7 +255,11 @@ class Splice:
                     if f"{sealed.path}.{at}" in known
                     and (at == "item" or {*assume.key, *assume.value} <= names.keys())
                 ]
-                kept = (a for a in program.assumptions if a.collection != name)
+                kept = (
+                    assumption
+                    for assumption in program.assumptions
+                    if assumption.collection != name
+                )
                 self._put(role, replace(program, assumptions=(*new, *kept)))
 
     # --------------------------------------------------------------------- ends
@@ -287,7 +295,11 @@ class Splice:
         names = {column.name for column in columns}
         for assumption in program.assumptions:
             if assumption.kind == "ends" and set(assumption.key) == names:
-                return next(c for c in program.collections if c.name == assumption.collection)
+                return next(
+                    collection
+                    for collection in program.collections
+                    if collection.name == assumption.collection
+                )
         return None
 
     def _ends(self, role: str) -> None:
@@ -362,7 +374,11 @@ class Splice:
 
     def _rewrite(self, role: str) -> None:
         """Change a role's own rules that send, need or read rows of sealed streams."""
-        asking = {q.unit.rule.name: q for q in self.questions if q.unit.role == role}
+        asking = {
+            question.unit.rule.name: question
+            for question in self.questions
+            if question.unit.role == role
+        }
         needed: dict[str, set[str]] = {}
         for node in self.streams:
             for unit in self._rules_with_all_rows(node):
@@ -459,7 +475,10 @@ class Splice:
         return [
             name
             for name, role in self.system.roles.items()
-            if any(c.kind == "channel" and c.wire == wire for c in role.program.collections)
+            if any(
+                collection.kind == "channel" and collection.wire == wire
+                for collection in role.program.collections
+            )
         ]
 
     def receivers(self, node: str) -> list[str]:

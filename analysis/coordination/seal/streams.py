@@ -129,7 +129,9 @@ class Survey:
         self.system = inference.system
         self.modes = inference.modes
         self.contracts = inference.known.contracts
-        self.by_unit: dict[int, Conclusion] = {c.unit.id: c for c in inference.conclusions}
+        self.by_unit: dict[int, Conclusion] = {
+            conclusion.unit.id: conclusion for conclusion in inference.conclusions
+        }
         self.streams: dict[str, Stream] = {}
         self.walk = Walk(
             self.system,
@@ -226,7 +228,7 @@ class Survey:
         moving = [use for use in asking if self.modes[use.node] is not CONST]
         if not moving:
             return None
-        return frozenset(a for use in moving for a in use.atom.args if isinstance(a, ir.Var))
+        return frozenset(arg for use in moving for arg in use.atom.args if isinstance(arg, ir.Var))
 
     def _columns(
         self, node: str, leaves: list[Leaf], askers: frozenset[ir.Expr] | None

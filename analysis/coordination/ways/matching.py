@@ -42,11 +42,13 @@ class Collections:
         """Return the changing tables that a collection is, or of which it is a view."""
         nodes = self.system.nodes
 
-        def is_view(one: str) -> bool:
-            return not nodes[one].persisted and nodes[one].kind != "channel"
+        def is_view(node_id: str) -> bool:
+            return not nodes[node_id].persisted and nodes[node_id].kind != "channel"
 
         behind = self.system.upstream([id], is_view)
-        return [one for one in behind if nodes[one].persisted and one in self.changing]
+        return [
+            node_id for node_id in behind if nodes[node_id].persisted and node_id in self.changing
+        ]
 
 
 class Match:
@@ -74,7 +76,9 @@ class Match:
         for use, terms in self._given:
             for argument, term in zip(use.atom.args, terms, strict=True):
                 self._bind(argument, term)
-        self._others = [use for use in unit.uses if all(use is not one for one, _ in self._given)]
+        self._others = [
+            use for use in unit.uses if all(use is not given_use for given_use, _ in self._given)
+        ]
         self._infer()
         # The address is named last, so that it can be a function of the other columns.
         args = unit.rule.args
@@ -116,8 +120,10 @@ class Match:
                 sides = (self._term(left), self._term(right))
                 outcomes = frozenset(SIGNS[op])
             case ir.Unary("not", operand):
-                for one in self._compared(operand):
-                    yield Test(one.left, frozenset("<=>") - one.outcomes, one.right)
+                for inner_test in self._compared(operand):
+                    yield Test(
+                        inner_test.left, frozenset("<=>") - inner_test.outcomes, inner_test.right
+                    )
                 return
             case _:
                 sides = (self._term(test), TRUE)
@@ -139,17 +145,19 @@ class Match:
         before = -1
         while len(self._values) > before:
             before = len(self._values)
-            tests = (test for one in self._unit.conditions for test in conjuncts(one.test))
-            for test_1_ in tests:
-                for pair in assignments(test_1_):
+            tests = (
+                test for condition in self._unit.conditions for test in conjuncts(condition.test)
+            )
+            for test in tests:
+                for pair in assignments(test):
                     name, value = pair
                     if (term := self._term(value)) is not None:
                         self._values.setdefault(name, term)
-            for each in self._unit.body:
-                if not isinstance(each, ir.Each):
+            for literal in self._unit.body:
+                if not isinstance(literal, ir.Each):
                     continue
-                if (source := self._term(each.source)) is not None:
-                    for place, item in enumerate(each.items):
+                if (source := self._term(literal.source)) is not None:
+                    for place, item in enumerate(literal.items):
                         self._bind(item, Term("each", place, (source,)))
             for use in self._others:
                 if use.atom.negated:
@@ -224,7 +232,9 @@ class Match:
         used = variables_of(argument).union(*map(variables_of, literals))
         names = sorted(used & self._values.keys())
         terms = tuple(
-            self._values[n] for n in names if n in group or not self._values[n].is_several
+            self._values[name]
+            for name in names
+            if name in group or not self._values[name].is_several
         )
         if is_volatile(rule) or any(use.node in self._known.of_the_node for use in self._others):
             return Term("stored", repr(argument), (self._here, *terms))

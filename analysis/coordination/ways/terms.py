@@ -100,5 +100,8 @@ def exclude(first: Iterable[Test], second: Iterable[Test]) -> bool:
     """Return whether no row passes both sets of tests."""
     others = [form for test in second for form in (test, test.mirrored())]
     return any(
-        form.excludes(other) for one in first for form in (one, one.mirrored()) for other in others
+        form.excludes(other)
+        for test in first
+        for form in (test, test.mirrored())
+        for other in others
     )

@@ -96,7 +96,7 @@ class Visit:
     @property
     def is_reply(self) -> bool:
         """Whether the row comes back to a node that it has passed on its way."""
-        return any((one.role, one.at) == (self.role, self.at) for one in self.way[:-2])
+        return any((visit.role, visit.at) == (self.role, self.at) for visit in self.way[:-2])
 
     def earlier(self) -> list[Visit]:
         """Return all visits that lead to this one."""
@@ -105,8 +105,8 @@ class Visit:
     def node_of(self, touch: Touch) -> Term:
         """Return the node that makes a touch.  A test on `here` may single it out among several."""
         tests = (form for test in touch.tests for form in (test, test.mirrored()))
-        named = (one.right for one in tests if one.left == self.at and one.outcomes == {"="})
-        single = (one for one in named if self.at.is_several and not one.is_several)
+        named = (test.right for test in tests if test.left == self.at and test.outcomes == {"="})
+        single = (term for term in named if self.at.is_several and not term.is_several)
         return min(single, key=repr, default=self.at)
 
     def writes(self) -> Iterator[Touch]:

@@ -86,7 +86,9 @@ class Ways:
             if id in system.external or node.kind == "periodic":
                 self._start(id)
         for id, node in system.nodes.items():  # what protocols and facts send
-            if node.kind in SOURCES and not any(v.arrival == id for run in self.runs for v in run):
+            if node.kind in SOURCES and not any(
+                visit.arrival == id for run in self.runs for visit in run
+            ):
                 self._start(id)
         self.visits = [visit for run in self.runs for visit in run]
         self._run_of = {visit: run for run in self.runs for visit in run}
@@ -100,7 +102,7 @@ class Ways:
 
     def at(self, role: str, arrivals: Collection[str]) -> list[Visit]:
         """Return the visits by which rows of these collections arrive at a role."""
-        return [one for one in self.visits if one.role == role and one.arrival in arrivals]
+        return [visit for visit in self.visits if visit.role == role and visit.arrival in arrivals]
 
     def is_logged(self, visit: Visit) -> bool:
         return visit.arrival in self._logs.get(visit.role, ())
@@ -134,7 +136,11 @@ class Ways:
         for other in self._run_of[visit]:
             if other.role == visit.role and other.at != visit.at:
                 if any(_may_be_the_same(touch, write) for write in other.writes()):
-                    rules = dict.fromkeys(v.sender.rule.name for v in (visit, other) if v.sender)
+                    rules = dict.fromkeys(
+                        compared_visit.sender.rule.name
+                        for compared_visit in (visit, other)
+                        if compared_visit.sender
+                    )
                     if len(rules) == 2 and visit.causes == other.causes:
                         return f"{' and '.join(rules)} send one row to two nodes"
                     return f"{[*rules][-1]} passes a row on to another node"
@@ -169,12 +175,14 @@ class Ways:
 
     def _send(self, run: list[Visit], cause: Visit, unit: Unit, message: _Row) -> None:
         """Add the visits of a message to the run of its input row."""
-        if sum(one.arrival == unit.head for one in cause.way) >= LAPS:
+        if sum(visit.arrival == unit.head for visit in cause.way) >= LAPS:
             return
         is_repeated = self._is_repeated(cause, unit, message)
         roles = self.system.roles
         to = message.terms[0]
-        addressed = next((r for r in roles if to in (Term("every", r), only_node(r))), None)
+        addressed = next(
+            (role for role in roles if to in (Term("every", role), only_node(role))), None
+        )
         is_chosen = not to.is_several or to.has("column", "origin", "stored")
         for role in self._readers(unit.head):
             if addressed not in (None, role):
@@ -182,7 +190,7 @@ class Ways:
             at = self._address(role, unit.head, message.terms[0])
             row = (at, *message.terms[1:])
             tests = message.tests
-            alike = [one for one in run if one.sender is unit and one.role == role]
+            alike = [visit for visit in run if visit.sender is unit and visit.role == role]
             if len(alike) >= FORMS:
                 row = _without_terms(unit, len(row))
                 tests = frozenset()
@@ -200,7 +208,7 @@ class Ways:
                 is_for_all=addressed is not None,
                 is_for_some=addressed is None and is_chosen,
             )
-            visit = next((one for one in alike if _form(one) == _form(new)), new)
+            visit = next((other for other in alike if _form(other) == _form(new)), new)
             if visit is new:
                 run.append(new)
             if visit not in cause.effects:
@@ -237,7 +245,10 @@ class Ways:
         counts = Counter[int]()  # how many forms each rule has derived
         while steps:
             # A join of two views waits for both, if the message can still reach the other one.
-            step = next((one for one in steps if self._has_events(one.unit, rows)), steps[0])
+            step = next(
+                (candidate for candidate in steps if self._has_events(candidate.unit, rows)),
+                steps[0],
+            )
             steps.remove(step)
             unit, use, row, passed = step
             if unit.id in passed:
@@ -264,7 +275,7 @@ class Ways:
                 elif not derived.table:
                     rows.setdefault(unit.head, []).append(derived)
                 onward = self._triggered(visit, derived)
-                steps += (_Step(*one, derived, passed | {unit.id}) for one in onward)
+                steps += (_Step(*reader, derived, passed | {unit.id}) for reader in onward)
         visit.touches = [*dict.fromkeys(visit.touches)]
 
     def _has_events(self, unit: Unit, rows: Collection[str]) -> bool:
@@ -275,7 +286,7 @@ class Ways:
         for unit in self.system.readers[row.collection]:
             if unit.role != visit.role or self._is_protocol(unit):
                 continue
-            if not (row.table and any(u.node in self.known.events for u in unit.positives)):
+            if not (row.table and any(use.node in self.known.events for use in unit.positives)):
                 yield from ((unit, use) for use in unit.positives if use.node == row.collection)
 
     def _derived(
