@@ -27,7 +27,11 @@ def local_inputs(system: System, replicas: Mapping[str, int]) -> Iterator[str]:
             for node in system.nodes.values()
             if node.role == role and node.kind == "input" and not _in_protocol(system, node.id)
             if not system.is_of_a_wait(node.id)
-            if (own := [t for t in _changed_here_alone(system, node.id) if t not in varying])
+            if (
+                own := [
+                    table for table in _changed_here_alone(system, node.id) if table not in varying
+                ]
+            )
         }
         if changed:
             names = dict.fromkeys(table for own in changed.values() for table in own)
