@@ -52,7 +52,9 @@ def analyse(
     report = judge.report()
     apart = local_inputs(judge.system, judge.replicas)
     impure = dict.fromkeys(_impure(source, judge.system))
-    falling = dict.fromkeys(text for one, _ in source.programs for text in tolerated_warnings(one))
+    falling = dict.fromkeys(
+        text for program, _ in source.programs for text in tolerated_warnings(program)
+    )
     from_loading = (*source.all_diagnostics, *source.warnings)
     warnings = (*from_loading, *report.warnings, *apart, *impure, *falling)
     return judge.inference, replace(report, warnings=warnings, source=source.data)
@@ -94,7 +96,8 @@ def deployed_of(target: Checkable, nodes: int = 1) -> CompiledCluster:
     program = replace(
         program,
         collections=tuple(
-            replace(c, role=name) if c.kind == "roster" else c for c in program.collections
+            replace(collection, role=name) if collection.kind == "roster" else collection
+            for collection in program.collections
         ),
     )
     deployment = ir.Deployment(name, (ir.Role(name, program, nodes),))

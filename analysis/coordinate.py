@@ -65,8 +65,10 @@ class Coordinated(Displayed):
 
         It does if every verdict that is still flagged merely lacks a proof, and has no known race.
         """
-        flagged = sum(one.word == FLAGGED for one in self.after.verdicts)
-        return flagged == len(self.plan.not_proved) and all(r.point for r in self.plan.refusals)
+        flagged = sum(verdict.word == FLAGGED for verdict in self.after.verdicts)
+        return flagged == len(self.plan.not_proved) and all(
+            refusal.point for refusal in self.plan.refusals
+        )
 
     @property
     def status(self) -> int:
@@ -79,7 +81,7 @@ class Coordinated(Displayed):
 
         Inserted collections are listed only if none of the user's lacks a proof.
         """
-        own = {one.collection for one in self.written_verdicts}
+        own = {verdict.collection for verdict in self.written_verdicts}
         gaps = self.plan.not_proved
         return tuple(gap for gap in gaps if gap.collection in own) or gaps
 
@@ -88,9 +90,9 @@ class Coordinated(Displayed):
         """The verdicts after the insertion, without those on inserted collections."""
         written = self.before.modes.keys()
         return tuple(
-            one
-            for one in self.after.verdicts
-            if {one.collection, one.collection.removeprefix(f"{one.role}.")} & written
+            verdict
+            for verdict in self.after.verdicts
+            if {verdict.collection, verdict.collection.removeprefix(f"{verdict.role}.")} & written
         )
 
 
@@ -147,7 +149,7 @@ def _finished(start: Analysed, best: Attempt) -> Coordinated:
     option = next((key for key, name in FORCED.items() if name == request.mechanism), "")
     best.result = replace(best.result, report=best.result.whole)
     after = best.result.report
-    gaps = (one for one in after.verdicts if one.collection in after.only_unproved)
+    gaps = (verdict for verdict in after.verdicts if verdict.collection in after.only_unproved)
     transactions = best.transactions
     insertions = best.insertions
     guessed = () if option else tuple(guesses(transactions, insertions))
@@ -155,7 +157,11 @@ def _finished(start: Analysed, best: Attempt) -> Coordinated:
     refusals = [*best.all_refusals(), *dict.fromkeys(broken(transactions, insertions, option))]
     if not refusals:
         torn += dict.fromkeys(uncommitted(transactions, insertions))
-    refusals += (Refusal("", t.rule.name, t.rule.span, t.why) for t in torn if t.is_stated)
+    refusals += (
+        Refusal("", torn_write.rule.name, torn_write.rule.span, torn_write.why)
+        for torn_write in torn
+        if torn_write.is_stated
+    )
     broken_by = [
         *(transaction.why for transaction in torn if not transaction.is_stated),
         *unvoiced(best.echoing),
@@ -168,10 +174,10 @@ def _finished(start: Analysed, best: Attempt) -> Coordinated:
     ]
     plan = Plan(
         start.report.name,
-        tuple(with_groups(one, start.inference.system) for one in with_warnings(best)),
+        tuple(with_groups(insertion, start.inference.system) for insertion in with_warnings(best)),
         tuple(refusals),
         tuple(best.proposals),
-        tuple(Unproved(one.collection, one.proof) for one in gaps),
+        tuple(Unproved(verdict.collection, verdict.proof) for verdict in gaps),
         guesses=(*guessed, *about_votes(transactions, insertions)),
         breaks_a_guarantee=bool(broken_by),
         warnings=tuple(dict.fromkeys((*broken_by, *warnings(transactions, insertions)))),

@@ -29,4 +29,4 @@ class CostNote:
 
 def likely_first(notes: Iterable[CostNote]) -> tuple[CostNote, ...]:
     """Return notes without repetitions: the likely ones, and then the others."""
-    return tuple(sorted(dict.fromkeys(notes), key=lambda one: not one.is_likely))
+    return tuple(sorted(dict.fromkeys(notes), key=lambda note: not note.is_likely))

@@ -67,7 +67,9 @@ def _called(program: ir.Program, externals: Externals) -> Iterator[tuple[str, ob
     parts = (part for rule in program.rules for part in walk(rule)) if program.functions else ()
     names = {part.function for part in parts if isinstance(part, ir.Call)}
     yield from ((name, externals.functions.get(name)) for name in sorted(names))
-    yield from ((one.name, externals.lattices.get(one.name)) for one in program.lattices)
+    yield from (
+        (lattice.name, externals.lattices.get(lattice.name)) for lattice in program.lattices
+    )
 
 
 class _Reader:
@@ -132,7 +134,9 @@ class _Reader:
             if found is _Unknown:
                 raise _Unknown
             yield from (name, *self.value(found))
-        attributes = {k: v for k, v in vars(function).items() if not k.startswith("__")}
+        attributes = {
+            key: attribute for key, attribute in vars(function).items() if not key.startswith("__")
+        }
         given = (*(function.__kwdefaults__ or {}).items(), *attributes.items())
         try:
             enclosed = tuple(cell.cell_contents for cell in function.__closure__ or ())
@@ -141,7 +145,9 @@ class _Reader:
         yield from self.value((function.__defaults__, given, enclosed))
 
     def _code(self, code: CodeType) -> Iterator[str]:
-        is_writing = any(one.opname in _WRITES for one in dis.get_instructions(code))
+        is_writing = any(
+            instruction.opname in _WRITES for instruction in dis.get_instructions(code)
+        )
         if is_writing or not IMPURE_ATTRIBUTES.isdisjoint(code.co_names):
             raise _Unknown
         yield repr((code.co_code, code.co_names, code.co_varnames, code.co_exceptiontable))
@@ -151,7 +157,7 @@ class _Reader:
     def _class(self, cls: type) -> Iterator[str]:
         yield from self.value(cls.__bases__)
         if issubclass(cls, Enum):
-            yield from self.value(tuple((one.name, one.value) for one in cls))
+            yield from self.value(tuple((member.name, member.value) for member in cls))
         if issubclass(cls, tuple):
             yield from self.value(tuple(getattr(cls, "_field_defaults", {}).items()))
         is_generated = issubclass(cls, (Enum, tuple))
@@ -183,10 +189,12 @@ def _is_known_wrapper(function: Any) -> bool:
 def _globals_of(code: CodeType) -> list[str]:
     """Return the global names that a function reads, also in its inner functions."""
     loads = (
-        one for one in dis.get_instructions(code) if one.opname in ("LOAD_GLOBAL", "LOAD_NAME")
+        instruction
+        for instruction in dis.get_instructions(code)
+        if instruction.opname in ("LOAD_GLOBAL", "LOAD_NAME")
     )
-    inner = (_globals_of(one) for one in code.co_consts if isinstance(one, CodeType))
-    return sorted({one.argval for one in loads}.union(*inner))
+    inner = (_globals_of(constant) for constant in code.co_consts if isinstance(constant, CodeType))
+    return sorted({instruction.argval for instruction in loads}.union(*inner))
 
 
 def _of_the_library(module: str, name: str) -> str:

@@ -19,37 +19,43 @@ from bloomish.ir.walk import walk
 
 def without_ghosts(target: ir.Program | ir.Deployment) -> ir.Program | ir.Deployment:
     """Return a target without its ghosts; raise BloomishError if anything else depends on one."""
-    programs = [target] if isinstance(target, ir.Program) else [r.program for r in target.roles]
+    programs = (
+        [target] if isinstance(target, ir.Program) else [role.program for role in target.roles]
+    )
     if not any(map(ghosts, programs)):
         return target
     wires = {
-        one.wire or one.name
+        collection.wire or collection.name
         for program in programs
-        for one in program.collections
-        if one.kind == "channel" and one.name in ghosts(program)
+        for collection in program.collections
+        if collection.kind == "channel" and collection.name in ghosts(program)
     }
     bare = [_without(program, wires) for program in programs]
     if any(
-        _can_conflict(one)
+        _can_conflict(collection)
         for program, rest in zip(programs, bare, strict=True)
-        for one in {*program.collections}.difference(rest.collections)
+        for collection in {*program.collections}.difference(rest.collections)
     ):
         return target
     if isinstance(target, ir.Program):
         return bare[0]
-    roles = (replace(role, program=one) for role, one in zip(target.roles, bare, strict=True))
+    roles = (
+        replace(role, program=program) for role, program in zip(target.roles, bare, strict=True)
+    )
     return replace(target, roles=tuple(roles))
 
 
 def ghosts(program: ir.Program) -> set[str]:
     """Return the collections that a program names in `ghost(...)`."""
-    return {one.collection for one in program.assumptions if one.kind == "ghost"}
+    return {
+        assumption.collection for assumption in program.assumptions if assumption.kind == "ghost"
+    }
 
 
 def _can_conflict(collection: ir.Collection) -> bool:
     """Return whether two rows can have one key, and differ in a column that does not merge."""
-    merging = [isinstance(one.type, ir.Lattice) for one in collection.columns]
-    keys = [one.key for one in collection.columns]
+    merging = [isinstance(column.type, ir.Lattice) for column in collection.columns]
+    keys = [column.key for column in collection.columns]
     return any(keys + merging) and not all(map(or_, keys, merging))
 
 
@@ -59,9 +65,9 @@ def _without(program: ir.Program, wires: set[str]) -> ir.Program:
     A channel that is a ghost at any role is a ghost at all roles.
     """
     hidden = ghosts(program) | {
-        one.name
-        for one in program.collections
-        if one.kind == "channel" and (one.wire or one.name) in wires
+        collection.name
+        for collection in program.collections
+        if collection.kind == "channel" and (collection.wire or collection.name) in wires
     }
     rules = tuple(rule for rule in program.rules if rule.head not in hidden)
     for rule in rules:
@@ -70,18 +76,23 @@ def _without(program: ir.Program, wires: set[str]) -> ir.Program:
                 f"{rule.span.file}:{rule.span.line}: `{rule.head}` reads the ghost `{read[0]}`",
                 cure=f"name `{rule.head}` in `ghost(...)`, too, or take `{read[0]}` out of it",
             )
-    for one in program.collections:
-        if one.name in hidden and one.kind == "output":
+    for collection in program.collections:
+        if collection.name in hidden and collection.kind == "output":
             raise BloomishError(
-                f"{program.name}: clients read the output `{one.name}`, so it cannot be a ghost",
-                cure=f"take `{one.name}` out of `ghost(...)`, or declare it as a `scratch`",
+                f"{program.name}: clients read the output `{collection.name}`, so it cannot be a "
+                "ghost",
+                cure=f"take `{collection.name}` out of `ghost(...)`, or declare it as a `scratch`",
             )
     return replace(
         program,
-        collections=tuple(one for one in program.collections if one.name not in hidden),
+        collections=tuple(
+            collection for collection in program.collections if collection.name not in hidden
+        ),
         rules=rules,
         facts=tuple(facts for facts in program.facts if facts.collection not in hidden),
-        assumptions=tuple(one for one in program.assumptions if one.collection not in hidden),
+        assumptions=tuple(
+            assumption for assumption in program.assumptions if assumption.collection not in hidden
+        ),
     )
 
 

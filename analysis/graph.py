@@ -64,7 +64,7 @@ class System(Graph):
             if rule.head not in framed or frame_of(rule) is None:
                 self._add(role.name, rule, rule.op, rule.body)
                 continue
-            own = next(p for p in rule.body if is_positive(p))
+            own = next(literal for literal in rule.body if is_positive(literal))
             for lost in framed[rule.head]:
                 self._add(role.name, rule, "<-", (own, _positive(lost)))
 
@@ -142,7 +142,9 @@ class System(Graph):
             return (use.node for view in views if view.op == "<=" for use in view.positives)
 
         for id in reach((use.node for use in unit.positives), read):
-            if self.nodes[id].persisted and any(u.op in ("<-", "<+-") for u in self.producers[id]):
+            if self.nodes[id].persisted and any(
+                producer.op in ("<-", "<+-") for producer in self.producers[id]
+            ):
                 return id
         return ""
 
@@ -170,7 +172,7 @@ class System(Graph):
 
     @cached_property
     def component(self) -> dict[str, int]:
-        return {id: n for n, members in enumerate(self.components) for id in members}
+        return {id: index for index, members in enumerate(self.components) for id in members}
 
     @cached_property
     def remembering(self) -> frozenset[int]:
@@ -245,8 +247,10 @@ def frame_of(rule: ir.Rule) -> tuple[ir.Atom, ...] | None:
     """
     if rule.op != "<+":
         return None
-    positive = [p for p in rule.body if is_positive(p)]
-    negated = tuple(p for p in rule.body if isinstance(p, ir.Atom) and p.negated)
+    positive = [literal for literal in rule.body if is_positive(literal)]
+    negated = tuple(
+        literal for literal in rule.body if isinstance(literal, ir.Atom) and literal.negated
+    )
     if len(positive) != 1 or len(positive) + len(negated) != len(rule.body):
         return None
     own = positive[0]
@@ -271,7 +275,7 @@ def frames(program: ir.Program) -> dict[str, tuple[ir.Atom, ...]]:
         frame = frame_of(rule)
         if frame is not None:
             by_head.setdefault(rule.head, []).append(frame)
-    tables = {c.name for c in program.collections if c.kind == "table"}
+    tables = {collection.name for collection in program.collections if collection.kind == "table"}
     replaced = {rule.head for rule in program.rules if rule.op == "<+-"}
     result: dict[str, tuple[ir.Atom, ...]] = {}
     for head, all_frames in by_head.items():
@@ -290,8 +294,8 @@ def _positive(atom: ir.Atom) -> ir.Atom:
 
 def _topological(graph: nx.DiGraph, components: list[set[str]]) -> list[set[str]]:
     """Sort components by their dependencies, in a stable order."""
-    number = {id: n for n, members in enumerate(components) for id in members}
+    number = {id: index for index, members in enumerate(components) for id in members}
     order = nx.DiGraph()
     order.add_nodes_from(range(len(components)))
     order.add_edges_from((number[a], number[b]) for a, b in graph.edges if number[a] != number[b])
-    return [components[n] for n in nx.topological_sort(order)]
+    return [components[index] for index in nx.topological_sort(order)]

@@ -69,7 +69,12 @@ def infer(
     for component in system.components:
         # Findings depend on the order of evaluation, and a set has no stable order.
         ids = sorted(component, key=position.__getitem__)
-        units = [u for id in ids for u in system.producers[id] if not _fills_a_log(u, logs)]
+        units = [
+            producer
+            for id in ids
+            for producer in system.producers[id]
+            if not _fills_a_log(producer, logs)
+        ]
         flagged = evaluation.settle(units)
         unasked = ids
         while prove is not None:

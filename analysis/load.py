@@ -38,7 +38,7 @@ def load_target(spec: TargetSpec, log: LogKind = "paxos") -> Target:
     if spec == SPEC and log == "paxos" and (shipped := shipped_plan()):
         return replace(target_of(spec, shipped[0]), warnings=shipped[1])
     plain = load(spec.text)
-    if any(one.program.service for one in plain.programs):
+    if any(compiled.program.service for compiled in plain.programs):
         return replicated(replace(plain, spec=spec))
     if not spec.coordinate:
         return plain
@@ -66,11 +66,13 @@ def with_kept(spec: TargetSpec, kept: Kept) -> Target | None:
 def guessed_rivals(spec: TargetSpec) -> dict[str, str]:
     """Return the tables that get a log only because each node's timer decides them, by role."""
     plain = load(spec.text)
-    if plain.cluster is None or any(one.program.service for one in plain.programs):
+    if plain.cluster is None or any(compiled.program.service for compiled in plain.programs):
         return {}
     deployment = plain.cluster.deployment
     several = (role.program for role in deployment.roles if role.size > 1)
-    if not any(one.kind == "periodic" for program in several for one in program.collections):
+    if not any(
+        collection.kind == "periodic" for program in several for collection in program.collections
+    ):
         return {}
 
     def find() -> dict[str, str]:
@@ -136,9 +138,9 @@ def planned(found: Coordinated, spec: TargetSpec) -> tuple[CompiledCluster, tupl
     """Return a coordinated deployment, and the warnings that `coordinate` would print."""
     plan = found.plan
     warnings = [
-        f"WARNING: {one.role} has one log, not {spec.shards}: {one.why_whole}"
-        for one in plan.insertions
-        if one.whole
+        f"WARNING: {insertion.role} has one log, not {spec.shards}: {insertion.why_whole}"
+        for insertion in plan.insertions
+        if insertion.whole
     ]
     warnings += (f"WARNING: {warning}" for warning in plan.warnings)
     if plan.not_proved:
@@ -153,7 +155,7 @@ def missing_coordination(target: Target) -> str:
     The start of a cluster waits for this check.  So only collections with a point of order are
     judged, and the answer is remembered.  A coordinated target was judged when its plan was made.
     """
-    if all(one.program.service for one in target.programs):
+    if all(compiled.program.service for compiled in target.programs):
         return ""
     if target.spec.coordinate:
         help_ = f"  help: `bloomish coordinate --plan {target.spec.text}` says why"
@@ -179,5 +181,9 @@ def _races(target: Target) -> list[str]:
 
 def reasons(refusals: Sequence[Refusal]) -> str:
     """Return the refusals of a plan in one line."""
-    texts = (f"{one.span.file}:{one.span.line}: {one.rule}: {one.why}" for one in refusals)
+    texts = (
+        f"{refused_rule.span.file}:{refused_rule.span.line}: {refused_rule.rule}: "
+        f"{refused_rule.why}"
+        for refused_rule in refusals
+    )
     return "; ".join(texts) or "see `bloomish coordinate --plan`"

@@ -72,7 +72,11 @@ def _forgets(role: ir.Role) -> str:
     """Return a warning if a replicated role has tables of the user that a failover empties."""
     program = role.program
     derived = {rule.head for rule in program.rules}
-    tables = (one for one in program.collections if one.kind == "table" and one.name in derived)
+    tables = (
+        collection
+        for collection in program.collections
+        if collection.kind == "table" and collection.name in derived
+    )
     lost = [
         table
         for table in tables

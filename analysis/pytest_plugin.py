@@ -51,10 +51,10 @@ def assert_coordination_free(target: Any, collection: str | None = None) -> None
     report = _report(target, 1)
     judged = report.verdicts if collection is None else [_verdict(report, collection)]
     failed = [
-        one
-        for one in judged
-        if one.word in ("needs coordination", "commit")
-        or (one.kind, one.word) == ("input", "ordered")
+        verdict
+        for verdict in judged
+        if verdict.word in ("needs coordination", "commit")
+        or (verdict.kind, verdict.word) == ("input", "ordered")
     ]
     if failed:
         pytest.fail("\n".join(map(render_verdict, failed)), pytrace=False)
@@ -74,10 +74,10 @@ def _report(target: Any, replicas: int) -> Report:
     for role, (program, externals) in zip(report.replicas, source.programs, strict=False):
         if is_source(program):
             plan = plan_of(Compiled(program, externals or Externals()))
-            verdicts = [one for one in verdicts if one.role != role]
+            verdicts = [verdict for verdict in verdicts if verdict.role != role]
             verdicts += (
-                Verdict(name, role, "input", one.word, "", program.span, one.reason)
-                for name, one in plan.decisions.items()
+                Verdict(name, role, "input", decision.word, "", program.span, decision.reason)
+                for name, decision in plan.decisions.items()
             )
     return replace(report, verdicts=tuple(verdicts))
 

@@ -66,8 +66,8 @@ def our_version() -> str:
     files = []
     for name in ("analysis", "bloomish", "programs", "runtime"):
         for folder, inner, names in os.walk(PACKAGE / name):
-            inner[:] = (one for one in inner if one not in _NO_SOURCE)
-            files += [f"{folder}/{one}" for one in names if one.endswith(".py")]
+            inner[:] = (folder_name for folder_name in inner if folder_name not in _NO_SOURCE)
+            files += [f"{folder}/{file_name}" for file_name in names if file_name.endswith(".py")]
     return "\n".join(f"{path} {os.stat(path).st_mtime_ns}" for path in sorted(files))
 
 
@@ -80,13 +80,13 @@ def remembered(file: Path, find_out: Callable[[], Planned]) -> Planned:
         file,
         find_out,
         lambda data: planned_in(data.decode()),
-        lambda one: planned_text(one).encode(),
+        lambda plan: planned_text(plan).encode(),
     )
 
 
 def remembered_data(question: str, find_out: Callable[[], Any]) -> Any:
     """Return the answer to a question in its JSON form, and compute it only once."""
-    return _once(_file_named(question), find_out, _data, lambda one: json.dumps(one).encode())
+    return _once(_file_named(question), find_out, _data, lambda value: json.dumps(value).encode())
 
 
 def remembered_object(question: str, find_out: Callable[[], T]) -> T:

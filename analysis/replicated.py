@@ -23,9 +23,9 @@ def replicated(target: Target) -> Target:
 
     A partitioned service becomes a role for each of its groups.
     """
-    if not any(is_source(one.program) for one in target.programs):
+    if not any(is_source(compiled.program) for compiled in target.programs):
         return target
-    if target.spec.coordinate and not all(one.program.service for one in target.programs):
+    if target.spec.coordinate and not all(compiled.program.service for compiled in target.programs):
         raise BloomishError(
             f"{target.spec.text}: `--coordinate` cannot change a cluster that has a service",
             cure="run the service in a cluster of its own; it needs no `--coordinate`",
@@ -43,47 +43,53 @@ def replicated(target: Target) -> Target:
     roles = []
     python = {}
     for role in deployment.roles:
-        for name, one in _runnable(Compiled(role.program, externals[role.name]), role.name).items():
+        for name, compiled in _runnable(
+            Compiled(role.program, externals[role.name]), role.name
+        ).items():
             if name in python:
                 raise BloomishError(
                     f"{target.spec.text}: `{name}` names both a role and a group of a service",
                     cure="rename a role; the groups of `bank` are `bank0`, `bank1`, and so on",
                 )
-            roles.append(replace(role, name=name, program=one.program))
-            python[name] = one.externals
+            roles.append(replace(role, name=name, program=compiled.program))
+            python[name] = compiled.externals
     return target_of(target.spec, CompiledCluster(replace(deployment, roles=tuple(roles)), python))
 
 
-def _runnable(one: Compiled, role: str) -> dict[str, Compiled]:
-    """Map each role to the program that it runs, compiling `one` if it is a service.
+def _runnable(service: Compiled, role: str) -> dict[str, Compiled]:
+    """Map each role to the program that it runs, compiling `service` if it is a service.
 
     Only a partitioned service gives more than one role.
     """
-    if one.program.service is None or not is_source(one.program):
-        return {role: one}
+    if service.program.service is None or not is_source(service.program):
+        return {role: service}
     from bloomish.analysis.services.plan import plan_of
 
-    plan = plan_of(one)
+    plan = plan_of(service)
 
     def compiled() -> dict[str, ir.Program]:
         # These imports build the rules of the protocol, which takes longer than compiling.
-        if Written(one.program).service.partition is not None:
+        if Written(service.program).service.partition is not None:
             from bloomish.analysis.services.compiler.groups import compile_groups
 
-            return {name: group.program for name, group in compile_groups(one, role).items()}
+            return {name: group.program for name, group in compile_groups(service, role).items()}
         from bloomish.analysis.services.compiler.service import compile_service
 
-        return {role: compile_service(one, plan.free, role, plan.escrow).program}
+        return {role: compile_service(service, plan.free, role, plan.escrow).program}
 
     classes = f"{sorted(plan.free)} {sorted(plan.escrow)}"
-    question = f"service {role} {classes} {tick_values()}\n{to_json(one.program)}"
+    question = f"service {role} {classes} {tick_values()}\n{to_json(service.program)}"
     programs = remembered_object(question, compiled)
-    return {name: _with_functions(program, one.externals) for name, program in programs.items()}
+    return {name: _with_functions(program, service.externals) for name, program in programs.items()}
 
 
 def _with_functions(program: ir.Program, own: Externals) -> Compiled:
     """Return a compiled service with the user's functions and the protocol's functions."""
-    added = {f.name: find_external(f) for f in program.functions if f.name not in own.functions}
+    added = {
+        function.name: find_external(function)
+        for function in program.functions
+        if function.name not in own.functions
+    }
     return Compiled(program, Externals({**added, **own.functions}, own.lattices))
 
 

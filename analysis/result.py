@@ -353,7 +353,9 @@ class Report(Displayed):
     @property
     def races(self) -> Report:
         """The same report, without the flagged verdicts for which no race is known."""
-        kept = (one for one in self.verdicts if one.collection not in self.only_unproved)
+        kept = (
+            verdict for verdict in self.verdicts if verdict.collection not in self.only_unproved
+        )
         return replace(self, verdicts=tuple(kept))
 
     @property
@@ -370,25 +372,33 @@ class Report(Displayed):
 
     def rivals(self, point: Point) -> tuple[Point, ...]:
         """Return the other unguarded points of the collections that `point` affects."""
-        affected = (one for one in self.verdicts if point.id in (p.id for p in one.points))
-        others = {p.id: p for one in affected for p in one.points if not p.guards}
-        return tuple(one for id, one in others.items() if id != point.id)
+        affected = (
+            verdict
+            for verdict in self.verdicts
+            if point.id in (other.id for other in verdict.points)
+        )
+        others = {
+            other.id: other for verdict in affected for other in verdict.points if not other.guards
+        }
+        return tuple(other for id, other in others.items() if id != point.id)
 
     def with_points(self, points: Mapping[str, Point]) -> Report:
         """Return the report with `points` replacing the points that have the given ids."""
 
         def flags(verdict: Verdict) -> tuple[Flag, ...]:
-            return tuple(Flag(points.get(f.point.id, f.point), f.path) for f in verdict.flags)
+            return tuple(
+                Flag(points.get(flag.point.id, flag.point), flag.path) for flag in verdict.flags
+            )
 
         return replace(
             self,
-            verdicts=tuple(replace(one, flags=flags(one)) for one in self.verdicts),
+            verdicts=tuple(replace(verdict, flags=flags(verdict)) for verdict in self.verdicts),
             points=tuple(points.get(point.id, point) for point in self.points),
         )
 
     def verdict(self, collection: str) -> Verdict:
         """Return the verdict on a collection; a KeyError lists the collections that have one."""
-        for verdict in sorted(self.verdicts, key=lambda one: one.collection != collection):
+        for verdict in sorted(self.verdicts, key=lambda verdict: verdict.collection != collection):
             if collection in (verdict.collection, verdict.collection.rpartition(".")[2]):
                 return verdict
         known = ", ".join(verdict.collection for verdict in self.verdicts)

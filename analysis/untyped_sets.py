@@ -26,8 +26,10 @@ def hides_a_set(
         if loose:
             for rule in rules:
                 types = checker.rule(rule)
-                parts = ((i, x) for i in loose for x in walk(rule.args[i]))
-                given += ((i, checker.expr(x, types)) for i, x in parts if isinstance(x, ir.Expr))
+                parts = ((i, expr) for i in loose for expr in walk(rule.args[i]))
+                given += (
+                    (i, checker.expr(arg, types)) for i, arg in parts if isinstance(arg, ir.Expr)
+                )
     except (ProgramError, Clash):
         return True
     return any(_sets(type_) > _sets(columns[i]) for i, type_ in given)
@@ -36,7 +38,10 @@ def hides_a_set(
 def flattening_sends(program: ir.Program) -> set[str]:
     """Return the names of the `<~` rules that may send a set in `Any`, which the program made."""
     checker = RuleChecker(program)
-    types = {one.name: [column.type for column in one.columns] for one in program.collections}
+    types = {
+        collection.name: [column.type for column in collection.columns]
+        for collection in program.collections
+    }
     rules = [rule for rule in program.rules if any(map(has_any, types[rule.head]))]
     hiding = {rule for rule in rules if hides_a_set(checker, types[rule.head], [rule], ())}
     holding = {
@@ -46,7 +51,9 @@ def flattening_sends(program: ir.Program) -> set[str]:
     }
     while True:
         holding |= {rule.head for rule in hiding if rule.op not in ("<~", "<-")}
-        passing = {r for r in rules if any(atom.collection in holding for atom in atoms_of(r))}
+        passing = {
+            rule for rule in rules if any(atom.collection in holding for atom in atoms_of(rule))
+        }
         if passing <= hiding:
             return {rule.name for rule in hiding if rule.op == "<~"}
         hiding |= passing

@@ -54,7 +54,9 @@ class Node:
 
     @property
     def lattices(self) -> tuple[int, ...]:
-        return tuple(i for i, c in enumerate(self.columns) if isinstance(c.type, ir.Lattice))
+        return tuple(
+            i for i, column in enumerate(self.columns) if isinstance(column.type, ir.Lattice)
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -177,7 +179,7 @@ class Graph:
             self._ids[role, rule.head],
             tuple(positives),
             tuple(negatives),
-            tuple((i, a) for i, a in enumerate(rule.args) if isinstance(a, ir.Aggregate)),
+            tuple((i, arg) for i, arg in enumerate(rule.args) if isinstance(arg, ir.Aggregate)),
         )
 
     # ------------------------------------------------------------ questions
@@ -203,7 +205,9 @@ class Graph:
         self, ids: Iterable[str], through: Callable[[Unit], bool] = lambda unit: True
     ) -> frozenset[str]:
         """Return `ids`, and all collections that depend on them by rules that `through` accepts."""
-        return frozenset(reach(ids, lambda id: (u.head for u in self.readers[id] if through(u))))
+        return frozenset(
+            reach(ids, lambda id: (reader.head for reader in self.readers[id] if through(reader)))
+        )
 
     def upstream(self, ids: Iterable[str], past: Callable[[str], bool]) -> list[str]:
         """Return `ids` and the collections that feed them, the nearest first.
@@ -211,7 +215,10 @@ class Graph:
         The search follows the sources of a collection only if `past` returns True for it.
         """
         return reach(
-            ids, lambda id: (use.node for u in self.producers[id] if past(id) for use in u.uses)
+            ids,
+            lambda id: (
+                use.node for producer in self.producers[id] if past(id) for use in producer.uses
+            ),
         )
 
 
@@ -219,8 +226,8 @@ def reach(starts: Iterable[Vertex], step: Callable[[Vertex], Iterable[Vertex]]) 
     """Return `starts` and all vertices that `step` reaches from them, in breadth-first order."""
     found = [*dict.fromkeys(starts)]
     seen = set(found)
-    for one in found:
-        for other in step(one):
+    for vertex in found:
+        for other in step(vertex):
             if other not in seen:
                 seen.add(other)
                 found.append(other)
