@@ -43,9 +43,8 @@ def replicated(target: Target) -> Target:
     roles = []
     python = {}
     for role in deployment.roles:
-        for name, compiled in _runnable(
-            Compiled(role.program, externals[role.name]), role.name
-        ).items():
+        runnable_roles = _runnable(Compiled(role.program, externals[role.name]), role.name)
+        for name, compiled in runnable_roles.items():
             if name in python:
                 raise BloomishError(
                     f"{target.spec.text}: `{name}` names both a role and a group of a service",

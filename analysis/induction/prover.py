@@ -153,9 +153,8 @@ class Prover:
                 else:
                     broken.add(answer.invariant)
                     yield answer
-        for name, (step, _, goal) in {
-            step_goal.goal.invariant: step_goal for step_goal in reversed(left)
-        }.items():
+        first_goals = {step_goal.goal.invariant: step_goal for step_goal in reversed(left)}
+        for name, (step, _, goal) in first_goals.items():
             if name not in broken and name not in implied:
                 yield self._unknown(step, goal, self._transition(step).premises(invariants))
 

@@ -155,8 +155,8 @@ class Sizes:
     ) -> Iterator[Term]:
         """Yield two laws about the sets `first_set` and `second_set`.
 
-        If `first_set` is larger, it has an element that `second_set` lacks.  If it is larger by two or more,
-        it has two such elements.
+        If `first_set` is larger, it has an element that `second_set` lacks.  If it is larger by two
+        or more, it has two such elements.
         """
         first, second = self._theory.variables(sorts), self._theory.variables(sorts)
 

@@ -176,10 +176,8 @@ def _sealed(
 
     if atom.negated or group is not None:
         for assumption in role.written.assumptions:
-            if (assumption.kind, assumption.collection) == (
-                "sealed",
-                place.name,
-            ) and not place.passing:
+            seals_place = assumption.kind == "sealed" and assumption.collection == place.name
+            if seals_place and not place.passing:
                 columns = zip(place.collection.columns, atom.args, strict=True)
                 if all(is_fixed(arg) for column, arg in columns if column.name in assumption.key):
                     return Shape((place,), frozenset([assumption]), False)

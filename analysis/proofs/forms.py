@@ -51,14 +51,13 @@ def without_own(rule: ir.Rule) -> ir.Rule:
 
 def _with(rule: ir.Rule, old: ir.Literal | None, *new: ir.Literal) -> ir.Rule:
     """Return a rule in which the literals `new` replace the literal `old`."""
-    return replace(
-        rule,
-        body=tuple(
-            kept_literal
-            for literal in rule.body
-            for kept_literal in (new if literal == old else [literal])
-        ),
-    )
+    body: list[ir.Literal] = []
+    for literal in rule.body:
+        if literal == old:
+            body.extend(new)
+        else:
+            body.append(literal)
+    return replace(rule, body=tuple(body))
 
 
 def _now(rule: ir.Rule) -> list[ir.Atom]:
@@ -460,9 +459,8 @@ def _queue(queue: Place) -> None:
         arg.value if isinstance(arg, ir.Aggregate) and arg.name in PICKING else arg
         for arg in rule.args
     ]
-    if [other.collection for other in _now(rest)] != [queue.name] or len(rest.body) * len(
-        totals
-    ) != 1:
+    read_names = [other.collection for other in _now(rest)]
+    if read_names != [queue.name] or len(rest.body) * len(totals) != 1:
         return
     args = _now(rest)[0].args
     places = [

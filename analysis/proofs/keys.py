@@ -242,9 +242,8 @@ def unchanged(place: Place) -> Premises:
         else:
             require(source.constant or source.is_view)
     empty = set(tables)
-    for view in [
-        source for source in near if source.is_view and not (source.facts or source.constant)
-    ] * len(near):
+    views = [source for source in near if source.is_view and not (source.facts or source.constant)]
+    for view in views * len(near):
         if all(empty.intersection(role.positives(rule)) for rule in view.rules):
             empty.add(view)
     require(place.is_view and place in empty)

@@ -62,9 +62,9 @@ def waiting_rules(program: ir.Program) -> dict[str, frozenset[str] | None]:
             ]
         return frozenset(events.intersection(names))
 
-    waiting = {}
     if not ephemeral:
-        return waiting
+        return {}
+    waiting = {}
     for rule in program.rules:
         totals = any(isinstance(arg, ir.Aggregate) for arg in rule.args)
         missed = [

@@ -308,9 +308,8 @@ class Written:
                 match sorted(guard.body, key=is_positive):
                     case [ir.Atom(table, row, True), ir.Atom(_, args, False)] if table == column[0]:
                         named = [expr for expr in args if expr != ir.Wild()]
-                        is_open = all(isinstance(expr, ir.Var) for expr in named) and len(
-                            {*named}
-                        ) == len(named)
+                        are_variables = all(isinstance(expr, ir.Var) for expr in named)
+                        is_open = are_variables and len({*named}) == len(named)
                         is_fixed = all(isinstance(guard_arg, ir.Const) for guard_arg in guard.args)
                         if is_open and is_fixed and sources & _sources(guard, row[column[1]]):
                             return True

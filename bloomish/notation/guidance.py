@@ -253,9 +253,8 @@ def mistakes_in(
                 what = f"`{name}` names the premise `{premise}`, which is no invariant"
                 yield error(name, what, "name lemmas and invariants of the same claims")
     try:
-        TopologicalSorter(
-            {name: premises.after for name, premises in guidance.lemmas.items()}
-        ).prepare()
+        dependencies = {name: premises.after for name, premises in guidance.lemmas.items()}
+        TopologicalSorter(dependencies).prepare()
     except CycleError as cycle:
         names = cycle.args[1]
         what = f"lemmas rest on each other in one state: {', '.join(names)}"

@@ -68,9 +68,9 @@ class Jumps:
             for held_row in waiting:
                 if held_row.time <= self.reached:
                     yield held_row, True
-                elif (
-                    held_row := held_row._replace(behind=held_row.behind + 1)
-                ).behind >= WITNESSES:
+                    continue
+                held_row = held_row._replace(behind=held_row.behind + 1)
+                if held_row.behind >= WITNESSES:
                     yield held_row, False
                 else:
                     self.held.append(held_row)

@@ -152,9 +152,9 @@ def _converted(number: int, stored: Sequence[_Table], program: ir.Program | None
 
 def _declared_types(program: ir.Program | None) -> dict[tuple[str, str], ir.Type]:
     """Return the type of each durable column, under its present and its former names."""
-    found = {}
     if program is None:
-        return found
+        return {}
+    found = {}
     for table in program.collections:
         path, dot, _ = table.name.rpartition(".")
         if table.durable:

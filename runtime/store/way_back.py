@@ -129,9 +129,8 @@ def _of_references(before: Written, after: Written) -> Iterator[str]:
         for invariant in service.invariants:
             for rule in service.views.get(invariant, ()):
                 atoms = sorted(atoms_of(rule), key=lambda atom: atom.negated)
-                if [atom.negated for atom in atoms] == [False, True] and atoms[
-                    0
-                ].collection in service.tables:
+                negations = [atom.negated for atom in atoms]
+                if negations == [False, True] and atoms[0].collection in service.tables:
                     child, parent = (service.collections[atom.collection] for atom in atoms)
                     old = before.collections.get(old_name(child, before.tables), child)
                     pairs = zip(

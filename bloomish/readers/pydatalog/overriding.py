@@ -91,8 +91,10 @@ class _Applies:
         tests: list[ir.Expr] = []
         pairs = zip(self.rule.args[:-1], self.keys, strict=True)
         matches = (
-            condition for key, given in pairs for condition in unpacked(key, given, self.rule.span)
-        )  # type: ignore[arg-type]
+            condition
+            for key, given in pairs
+            for condition in unpacked(key, given, self.rule.span)  # type: ignore[arg-type]
+        )
         for literal in (*matches, *self.body):
             if pair := assigned(literal, values.keys()):
                 values[pair[0]] = _replaced(pair[1], values)

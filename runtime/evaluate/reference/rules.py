@@ -275,9 +275,8 @@ class LenientRule(RuleEvaluator):
         for match in plan.matches(lookup):
             if match[0] is None:
                 with suppress(Failure):
-                    parts.setdefault(
-                        order_key(tuple(compute(match) for compute in plain)), []
-                    ).append(match)
+                    part_key = order_key(tuple(compute(match) for compute in plain))
+                    parts.setdefault(part_key, []).append(match)
         rows = []
         for matches in parts.values():
             with suppress(TickFailed):

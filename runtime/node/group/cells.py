@@ -133,7 +133,8 @@ class Writes:
 
     def fold(self, *more: bytes) -> None:
         """Replace the journal by the cells of its net changes, and of some `more` commits."""
-        journal, self._journal, long = self._journal, [], LongValues()
+        journal, self._journal = self._journal, []
+        long = LongValues()
         net = NetChanges(self._tables, find := cache(long.find))
         for joined in (*journal, *more):
             net.add(long.take(joined))

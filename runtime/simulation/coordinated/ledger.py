@@ -123,8 +123,8 @@ class Ledger:
                     channel = role.read[wire]
                     sender, sent = senders[0]
                     if role.declared_after[channel.name].fifo or channel.fifo:
-                        # The user's FIFO channels are ordered together. Each inserted FIFO channel is
-                        # ordered separately.
+                        # The user's FIFO channels are ordered together. Each inserted FIFO channel
+                        # is ordered separately.
                         order = sender.node.name, "" if channel.fifo else wire
                         streams[order].append((sent.tick, entry.tick, entry.message))
         for stream in streams.values():

@@ -361,7 +361,8 @@ class Clients:
 
     def try_again(self) -> None:
         """Repeat each call that has timed out, with the longest wait for a reply."""
-        timed_out, self.timed_out, self._patience = self.timed_out, [], PATIENCE[-1:]
+        timed_out, self.timed_out = self.timed_out, []
+        self._patience = PATIENCE[-1:]
         for exchange in timed_out:
             self.repeat(None, exchange.node, exchange.call, {"latest": exchange.latest})
 

@@ -190,9 +190,8 @@ class Api(Application):
                 verdicts.append(await self._guard.admit(part))
             except Problem as problem:
                 verdicts.append(problem)
-        if len(
-            refusals := [verdict for verdict in verdicts if isinstance(verdict, Problem)]
-        ) == len(parts):
+        refusals = [verdict for verdict in verdicts if isinstance(verdict, Problem)]
+        if len(refusals) == len(parts):
             raise refusals[0]
         node = await self._node(request)
 
