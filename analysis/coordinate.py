@@ -158,9 +158,9 @@ def _finished(start: Analysed, best: Attempt) -> Coordinated:
     if not refusals:
         torn += dict.fromkeys(uncommitted(transactions, insertions))
     refusals += (
-        Refusal("", torn_write.rule.name, torn_write.rule.span, torn_write.why)
-        for torn_write in torn
-        if torn_write.is_stated
+        Refusal("", transaction.rule.name, transaction.rule.span, transaction.why)
+        for transaction in torn
+        if transaction.is_stated
     )
     broken_by = [
         *(transaction.why for transaction in torn if not transaction.is_stated),

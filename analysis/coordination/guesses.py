@@ -35,7 +35,7 @@ def guesses(transactions: Transactions, insertions: Sequence[Insertion]) -> Iter
         tables = [table for table in tables if not (table.stated or table.can_follow)]
         logged = copies.touched(role, logs.get(role, ()))
         if found := [table for table in tables if table in logged and table.guess == "copies"]:
-            reason = next((guess for guess in found if guess.rivalry), found[0]).reason
+            reason = next((table for table in found if table.rivalry), found[0]).reason
             yield _about_tables(system, role, found, "copies", reason)
         if found := [table for table in tables if table in logged and table.guess == "varies"]:
             why = "rules use them together with copies"
