@@ -8,6 +8,7 @@ from pathlib import Path
 from bloomish import ir
 
 PROGRAMS = Path(__file__).resolve().parent.parent / "programs"
+PROTOCOLS = PROGRAMS / "protocols"
 
 
 @cache
@@ -20,10 +21,12 @@ def in_library(file: str) -> bool:
 def tested_together(rules: str, protocol: str) -> bool:
     """Return whether the rules in the file `rules` are tested with the shipped file `protocol`.
 
-    A module at the top level of the library counts as tested only with itself, because some of
-    these modules have races on purpose.
+    An example counts as tested only with itself, because some examples have races on purpose.
+    So does each of the small protocols, which are independent of each other.
     """
-    return in_library(rules) and (rules == protocol or Path(rules).resolve().parent != PROGRAMS)
+    if not in_library(rules):
+        return False
+    return rules == protocol or Path(rules).resolve().parent not in (PROGRAMS, PROTOCOLS)
 
 
 def is_shipped(span: ir.Span, program: ir.Program) -> bool:

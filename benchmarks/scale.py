@@ -22,7 +22,7 @@ from benchmarks.row import Row
 from bloomish import Cluster
 from bloomish.ir.service import REPLY
 from bloomish.notation.elaborate import compiled
-from bloomish.programs.sharding import shard_of
+from bloomish.programs.protocols.sharding import shard_of
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.service.tokens import NEW
 from bloomish.runtime.client.service.wire import Attempts, Signature

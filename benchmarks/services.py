@@ -28,7 +28,7 @@ from benchmarks.delays import delayed
 from benchmarks.row import Row, at_least, at_most, beside
 from benchmarks.turns import medians
 from bloomish import RemoteNode, launch
-from bloomish.programs.sharding import shard_of
+from bloomish.programs.protocols.sharding import shard_of
 
 log = logging.getLogger(__name__)
 PROGRAMS = Path(__file__).parent / "programs" / "services.py"

@@ -27,7 +27,7 @@ from bloomish import (
     here, input, invariant, min_, notin, output, protocol, roster, scratch, size, table, use,
     variables,
 )
-from bloomish.programs.failure_detector import FailureDetector
+from bloomish.programs.protocols.failure_detector import FailureDetector
 
 acceptor, acceptors, ballot, best, cast, higher, instance, leader = variables(
     "acceptor acceptors ballot best cast higher instance leader"

@@ -17,7 +17,7 @@ from bloomish import (
     Address, Cluster, Key, _, channel, here, input, notin, output, protocol, roster,
     scratch, table, use, variables,
 )
-from bloomish.programs.failure_detector import FailureDetector
+from bloomish.programs.protocols.failure_detector import FailureDetector
 from bloomish.programs.paxos import Learner, Node, Paxos
 
 commit, instance, leader, node, participant, tx, value = variables(

@@ -16,7 +16,7 @@ from bloomish import (
     Address, Cluster, Key, Program, _, assume, channel, here, input, invariant, min_, output,
     roster, table, use, variables,
 )
-from bloomish.programs.failure_detector import FailureDetector
+from bloomish.programs.protocols.failure_detector import FailureDetector
 
 client, node, number, one, other, peer, primary, reign, text = variables(
     "client node number one other peer primary reign text"

@@ -11,7 +11,7 @@ from bloomish import (
     Address, Cluster, Key, Program, _, channel, here, index, input, invariant, notin, output,
     roster, scratch, size, table, variables,
 )
-from bloomish.programs.sharding import shard_of
+from bloomish.programs.protocols.sharding import shard_of
 
 client, name, one, other, owner, registry, user = variables(
     "client name one other owner registry user"

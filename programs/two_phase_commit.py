@@ -25,7 +25,7 @@ from bloomish import (
     Address, Claims, Cluster, Key, Program, SetUnion, _, across, assumption, channel, each, here,
     input, invariant, notin, output, protocol, roster, scratch, size, table, use, variables,
 )
-from bloomish.programs.failure_detector import FailureDetector
+from bloomish.programs.protocols.failure_detector import FailureDetector
 
 commit, coordinator, other, participant, tx, voters = variables(
     "commit coordinator other participant tx voters"

@@ -62,7 +62,7 @@ EXCEPTIONS = {
     # A start refuses the plans that `coordinate` refuses after a few runs.
     ("runtime/node/refuted.py", "bloomish.runtime.simulation.explore.refusing"),
     # The members of a replicated node run this program, which no file of the user names.
-    ("runtime/node/group/keeper.py", "bloomish.programs.keeper"),
+    ("runtime/node/group/keeper.py", "bloomish.programs.protocols.keeper"),
     # Old names of modules.
     ("programs/__init__.py", "bloomish.deprecated.log"),
     ("programs/serving/__init__.py", "bloomish.deprecated.serving"),
@@ -195,7 +195,8 @@ def test_the_nodes_of_a_program_import_nothing_of_ours() -> None:
 
 def test_a_program_needs_one_import() -> None:
     """A program imports everything from `bloomish` itself."""
-    for path in sorted([*ROOT.glob("programs/[!_]*.py"), *ROOT.glob("programs/log/*.py")]):
+    patterns = ("programs/[!_]*.py", "programs/log/*.py", "programs/protocols/*.py")
+    for path in sorted(path for pattern in patterns for path in ROOT.glob(pattern)):
         for line, _, module in imports(path):
             if (str(path.relative_to(ROOT)), module) in EXCEPTIONS:
                 continue

@@ -87,7 +87,7 @@ def on_files(files: Files, config: MkDocsConfig) -> None:
         for page in sorted((ROOT / folder).rglob("*")):
             if page.suffix in (".md", ".png", ".svg"):
                 files.append(File.generated(config, _path(page), abs_src_path=str(page)))
-    listed = ("maelstrom", "dedalus", "data", "log", "state", "services")
+    listed = ("maelstrom", "dedalus", "data", "log", "protocols", "state", "services")
     for folder in ("programs", *(f"programs/{name}" for name in listed)):
         content = "\n\n".join(_listing(ROOT / folder))
         files.append(File.generated(config, f"{folder}/README.md", content=content))

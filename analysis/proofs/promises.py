@@ -67,7 +67,7 @@ def is_shipped(guard: ir.Guard) -> bool:
 
 
 def is_shipped_seal(guard: ir.Guard) -> bool:
-    """Return whether a promise is that of a module in `programs/sealing.py`."""
+    """Return whether a promise is that of a module in `programs/protocols/sealing.py`."""
     return bool(guard.sealed) and is_shipped(guard) and Path(guard.span.file).stem == "sealing"
 
 

@@ -104,7 +104,7 @@ def r14_contract(case: Case) -> None:
     names the group. A rule that waits for `complete(k)` may therefore negate or total the rows of
     `k` as if they were constant. Only what depends on other groups or collections may still change.
 
-        seal = use(Receiver)                       # from bloomish.programs.sealing
+        seal = use(Receiver)                       # from bloomish.programs.protocols.sealing
         total = output(job=Any, n=int)
         total(x, count(n)) <= seal.arrived(x, n) & seal.complete(x)     # Grow
 

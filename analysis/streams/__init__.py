@@ -23,5 +23,6 @@ emits the rows of each window once, when no row can change that window any more.
 | `advice.py` | what does `check` propose for a rule behind a watermark? |
 | `batch.py` | recognises the waits, and gives the prover the program over finished windows |
 
-A green verdict on such a program trusts these files, and the modules in `programs/streams.py`.
+A green verdict on such a program trusts these files, and the modules in
+`programs/protocols/streams.py`.
 """

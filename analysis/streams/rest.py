@@ -5,9 +5,9 @@
     sizes(label, count()) <= members(_, label)                           # stratum 2
 
 No seal can count the messages of such a cycle.  But once all inputs have ended, there comes a time
-at which no node has work and no row is on its way.  `Resting` in `programs/streams.py` finds that
-time.  The rules of the first *stratum* then fire, once.  The cluster comes to rest again, the next
-stratum fires, and so on.
+at which no node has work and no row is on its way.  `Resting` in `programs/protocols/streams.py`
+finds that time.  The rules of the first *stratum* then fire, once.  The cluster comes to rest
+again, the next stratum fires, and so on.
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@
 
 Round r + 1 depends on round r alone, so all nodes can close one round after the other.  Each round
 of each waiting rule gets a *stamp*, which is greater than the stamp of every round that it depends
-on.  `Rounds` in `programs/streams.py` closes the stamps in their order.
+on.  `Rounds` in `programs/protocols/streams.py` closes the stamps in their order.
 
 Inputs must have ended before the first round.  A rule that only works on the inputs waits for a
 stamp below the stamps of all rounds.  A rule that reads all rounds waits for a stamp above them.
@@ -44,7 +44,7 @@ PATH = f"{PREFIX}rounds"
 END = f"{PATH}.end"
 """The input that is added to a role which does not say when its inputs end."""
 FIRST, LAST = -(1 << 60), 1 << 60
-"""As in `programs/streams.py`: the stamps of all rounds lie between these two bounds."""
+"""As in `programs/protocols/streams.py`: the stamps of all rounds lie between these two bounds."""
 START = "start"
 """The name of an extra graph node with an edge to each rule.  The search for offsets starts
 there."""

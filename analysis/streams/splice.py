@@ -165,7 +165,7 @@ class Splice(ABC):
             )
 
     def embed(self, role: str, path: str, module: str) -> None:
-        """Embed a module of `programs/streams.py`, unless the role has it at this path."""
+        """Embed a module of `protocols/streams.py`, unless the role has it at this path."""
         source = f"{MODULES}:{module}"
         self._claim(role, path)
         known = role_of(self.deployed, role).program.modules

@@ -8,8 +8,8 @@ becomes
     stream_order.next_priced(here, ...) <= stream_order.deliver(_, command) & ...
     prices(item, cents) <+- stream_order.next_priced(_, item, cents, time)
 
-`InTimeOrder` in `programs/streams.py` holds each row until the frontier has passed it.  Commands
-are ordered as tuples: by time, then by the rank of their entry, then by their values.
+`InTimeOrder` in `programs/protocols/streams.py` holds each row until the frontier has passed it.
+Commands are ordered as tuples: by time, then by the rank of their entry, then by their values.
 """
 
 from __future__ import annotations

@@ -200,6 +200,8 @@ def _shipped_module(file: str) -> str:
     path = Path(file).resolve()
     if not file or not path.is_relative_to(SHIPPED) or path.is_relative_to(SHIPPED / "book"):
         return ""
+    if path.parent == SHIPPED / "protocols":
+        return path.stem
     return path.relative_to(SHIPPED).parts[0].removesuffix(".py")
 
 

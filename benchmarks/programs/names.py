@@ -18,7 +18,7 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.programs.sharding import shard_of
+from bloomish.programs.protocols.sharding import shard_of
 
 client, name, shard = variables("client name shard")
 

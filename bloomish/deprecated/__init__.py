@@ -39,7 +39,16 @@ MOVED = {
     },
 }
 """Names that have left a package which still exists."""
+STORED_MODULES = {
+    f"bloomish.programs.protocols.{name}": f"bloomish.programs.{name}"
+    for name in "draws failure_detector keeper sealing sharding streams transactions".split()
+}
+"""Protocols, and the module names by which stored programs know them.
+
+A version is a digest of the stored program, so new stores use these names, too.  They do not warn.
+"""
 MODULES = {
+    **{stored: present for present, stored in STORED_MODULES.items()},
     "bloomish.programs.images": "bloomish.programs.log.snapshots",
     "bloomish.programs.membership": "bloomish.programs.log.membership",
     "bloomish.programs.versions": "bloomish.programs.log.versions",
@@ -80,9 +89,16 @@ def moved(package: str, name: str) -> Any:
 
 
 def become_moved(module: str) -> None:
-    """Warn, and make the old module name of a program an alias of its present module."""
-    warn(f"`{module}`", f"use `{MODULES[module]}`")
+    """Make the old module name of a program an alias of its present module."""
+    if module not in STORED_MODULES.values():
+        warn(f"`{module}`", f"use `{MODULES[module]}`")
     sys.modules[module] = import_module(MODULES[module])
+
+
+def stored_path(definition: Any) -> str:
+    """Return how a stored program names a class or a function: "package.module:Name"."""
+    module = STORED_MODULES.get(definition.__module__, definition.__module__)
+    return f"{module}:{definition.__qualname__}"
 
 
 def present_name(name: str, names: Mapping[str, str]) -> str:

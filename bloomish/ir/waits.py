@@ -1,8 +1,8 @@
 """Finds the collections that `coordinate` has inserted to make rules wait.
 
 A name alone proves nothing, because a user may call a module `stream_keys`.  An inserted path has
-a module of `programs/streams.py`, or rules that say where they come from, or it deletes the rows of
-closed windows from the table that it is named after.
+a module of `programs/protocols/streams.py`, or rules that say where they come from, or it deletes
+the rows of closed windows from the table that it is named after.
 """
 
 from __future__ import annotations

@@ -13,6 +13,7 @@ from typing import Any, TypeVar
 
 from bloomish import ir
 from bloomish.checks.caller import CALLER, CALLERS, READS_CALLER
+from bloomish.deprecated import stored_path
 from bloomish.ir.embedding import embedded, merged
 from bloomish.ir.errors import ProgramError, counted
 from bloomish.ir.externals import Externals
@@ -45,7 +46,7 @@ class Compiled:
 
 def source_of(cls: type[Any]) -> str:
     """Return where a class is found: "package.module:Name"."""
-    return f"{cls.__module__}:{cls.__qualname__}"
+    return stored_path(cls)
 
 
 def _remembered(cls: type[Any]) -> ir.Class:

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import Any, NoReturn, overload
 
 from bloomish import ir
+from bloomish.deprecated import stored_path
 from bloomish.ir.errors import ProgramError, counted
 from bloomish.notation import mistakes, scope
 from bloomish.notation.columns import annotated_type, lattice_classes
@@ -133,7 +134,7 @@ def _declaration(
     lattices |= lattice_classes(hints["return"])
     decl = ir.FunctionDecl(
         name,
-        f"{python.__module__}:{python.__qualname__}",
+        stored_path(python),
         tuple(params),
         _annotation(hints["return"], name, span),
         monotone,

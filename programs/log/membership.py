@@ -22,7 +22,7 @@ from bloomish import (
     max_, min_, notin, protocol, roster, scratch, table, use, variables,
 )
 from bloomish.notation.internal import named
-from bloomish.programs.failure_detector import FailureDetector
+from bloomish.programs.protocols.failure_detector import FailureDetector
 from bloomish.programs.log.functions import majority, step
 from bloomish.programs.log.interface import Configuration, Member
 

@@ -25,7 +25,8 @@ NUMBERS = itertools.count()
 
 def _shipped() -> list[ir.Program]:
     found = []
-    for path in sorted([*ROOT.glob("programs/*.py"), *ROOT.glob("programs/log/*.py")]):
+    folders = ("programs", "programs/log", "programs/protocols")
+    for path in sorted(path for folder in folders for path in ROOT.glob(f"{folder}/*.py")):
         if path.stem != "__init__":
             parts = path.relative_to(ROOT).with_suffix("").parts
             module = __import__(".".join(("bloomish", *parts)), fromlist=["x"])

@@ -14,8 +14,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from bloomish.programs.protocols.sharding import shard_of
 from bloomish.programs.serving.partitions import cuts
-from bloomish.programs.sharding import shard_of
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.node.step.durable_delivery import Frames
 from tests.operations.calls import call_of, campaign, versions_in

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from bloomish.programs.failure_detector import FIRST_PATIENCE
 from bloomish.programs.log.membership import PATIENCE
 from bloomish.programs.multipaxos import NEVER, NO_OP, WINDOW, Replica
+from bloomish.programs.protocols.failure_detector import FIRST_PATIENCE
 from tests.programs.scripted import Row, Said, Scripted
 
 A, B, C, D, E = FIVE = tuple(f"replica-{number}" for number in range(5))

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import pytest
 
-from bloomish.programs.failure_detector import FIRST_PATIENCE
 from bloomish.programs.paxos import NEVER, Node
+from bloomish.programs.protocols.failure_detector import FIRST_PATIENCE
 from tests.programs.scripted import Row, Said, Scripted
 
 A, B, C, D, E = FIVE = tuple(f"node-{number}" for number in range(5))

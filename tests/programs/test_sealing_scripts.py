@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bloomish import Address, Any, input, output, roster, variables
-from bloomish.programs.sealing import Keeper, Receiver, Sender, Terminating
+from bloomish.programs.protocols.sealing import Keeper, Receiver, Sender, Terminating
 from tests.programs.scripted import Row, Said, Scripted
 
 A, B, C = NODES = ("node-0", "node-1", "node-2")

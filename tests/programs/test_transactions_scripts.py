@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from bloomish import Address, Any, input, output, table, variables
-from bloomish.programs.transactions import Coordinator, Participant, Submitter, Ticket
+from bloomish.programs.protocols.transactions import Coordinator, Participant, Submitter, Ticket
 from tests.programs.scripted import Row, Said, Scripted
 
 BOSS, A, B = KEEPERS = ("keeper-0", "keeper-1", "keeper-2")

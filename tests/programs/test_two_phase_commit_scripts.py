@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bloomish.programs.failure_detector import FIRST_PATIENCE
+from bloomish.programs.protocols.failure_detector import FIRST_PATIENCE
 from bloomish.programs.two_phase_commit import Coordinator, Participant
 from tests.programs.scripted import Row, Said, Scripted
 

@@ -2,9 +2,9 @@
 
 A teller sends a debit to one node of a bank, and a credit to another.  The first node may refuse
 the debit, and then the credit must not happen.  So the teller submits both as one transaction
-(`programs/transactions.py`).  Every node votes: it asks the user's own rules whether the message
-would have an effect (`vote.py`), and tries each rule that could then fail (`trial.py`).  If all
-nodes vote yes, each node takes its message.
+(`programs/protocols/transactions.py`).  Every node votes: it asks the user's own rules whether the
+message would have an effect (`vote.py`), and tries each rule that could then fail (`trial.py`).  If
+all nodes vote yes, each node takes its message.
 
 The rules that read these messages may also depend on other messages, such as deposits.  Each other
 message becomes a transaction with one part, so that it never comes between a vote and its decision.

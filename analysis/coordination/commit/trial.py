@@ -13,7 +13,7 @@ conflict with:
     trial_receipt(ticket, id, amount) <= trial_receipt(ticket, id, _) & receipt(id, amount)
 
 Now the tick of the vote fails in the same way, by a key, an overflow or a function.  The node then
-votes no: see `untried` in `programs/transactions.py`.
+votes no: see `untried` in `programs/protocols/transactions.py`.
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@ waits for this; all other rules go on as before.
 
 `streams.py` finds out which channels and inputs an answer depends on, and who can end them.
 `partitions.py` decides in which parts they end, such as job by job.  `splice.py` inserts the
-modules of `programs/sealing.py`.  `plan.py` describes the result.
+modules of `programs/protocols/sealing.py`.  `plan.py` describes the result.
 
 The end comes from outside: a client sends a row of the input `seal.end`, or of one that the program
 declares by `assume("ends", ...)`.  Source: Alvaro et al., "Blazes: Coordination Analysis for

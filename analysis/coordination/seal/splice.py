@@ -7,7 +7,7 @@ Take a reducer that counts the words that mappers send, job by job:
 - The rule for the total reads the kept words, and has one more condition: `complete(job)`.
 - If an event asks for the total, its row is kept until the answer is there.
 
-`programs/sealing.py` has the modules, and `templates/seal.py` has the rules that connect
+`programs/protocols/sealing.py` has the modules, and `templates/seal.py` has the rules that connect
 them to the user's program.
 """
 

@@ -19,7 +19,7 @@ Ticket = (int, int)
 
 
 class Transactions(Program):
-    """What the module for transactions offers: see `programs/transactions.py`."""
+    """What the module for transactions offers: see `programs/protocols/transactions.py`."""
 
     submit = scratch(tag=Any, parts=Any)
     ask = scratch(ticket=Ticket, part=Any)

@@ -1,7 +1,7 @@
 """The keys of a call. A key is a value of the column by which the service is partitioned."""
 
 from bloomish import Any, Program, function, scratch
-from bloomish.programs.sharding import shard_of
+from bloomish.programs.protocols.sharding import shard_of
 
 _shard_of = shard_of.__wrapped__  # skip the wrapper, because this runs for each key of each call
 

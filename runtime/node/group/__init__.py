@@ -1,4 +1,6 @@
-"""Runs a `replicated` node as a group of processes.  `programs/keeper.py` has the protocol.
+"""Runs a `replicated` node as a group of processes.
+
+`programs/protocols/keeper.py` has the protocol.
 
 Each *member* is an ordinary replica of a log, and runs the *keeper*.  The primary also runs the
 *hosted* node, in the same event loop and behind the same port.

@@ -37,7 +37,7 @@ NOTES = ""
 PART = 1 << 18
 """About how many bytes a command has at most.  A longer row is cut into pieces of this size."""
 GONE = -1
-"""The piece number that deletes a row, as in `programs/keeper.py`."""
+"""The piece number that deletes a row, as in `programs/protocols/keeper.py`."""
 ENTRIES = 256
 """How many commits the journal holds.  Together they have at most `PART` bytes."""
 BULK = 1 << 15

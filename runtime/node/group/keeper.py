@@ -105,7 +105,7 @@ def keeper_of(hosted: Version) -> Version:
 
 def _keeper() -> ir.Program:
     # This import builds the rules of the log, which takes longer than reading them from the cache.
-    from bloomish.programs.keeper import Keeper
+    from bloomish.programs.protocols.keeper import Keeper
 
     return Keeper.ir
 

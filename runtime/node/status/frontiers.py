@@ -1,4 +1,4 @@
-"""Reports the progress of a node's streams, and who holds them back: see `programs/streams.py`."""
+"""Reports the progress of a node's streams, and who holds them back: see `protocols/streams.py`."""
 
 from __future__ import annotations
 

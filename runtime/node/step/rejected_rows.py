@@ -12,7 +12,7 @@ tries each other row of it alone, and rejects the rows that fail.  If that is no
 the rest of that collection.  Rows of other collections are never rejected for this reason.
 
 The coordinator of a transaction repeats `prepare` until it gets a vote.  So a rejected `prepare` is
-replaced by one without parts, on which the node votes no: see `programs/transactions.py`.
+replaced by one without parts, on which the node votes no: see `programs/protocols/transactions.py`.
 
 A tick may also fail without any arrived row.  If it fails because of commands that a log delivers,
 the log skips these commands.  A module with a log has an input `skip` for this purpose, which only

@@ -69,8 +69,8 @@ SUSPENDED = f"{SCOPE}.suspended"
 FAILING = f"{SCOPE}.failing"
 """The head of the rules that make a tick fail."""
 BARRIER = f"{PREFIX}rounds.failing"
-"""While this view is suspended, a node reports no progress: see `Rounds` in `programs/streams.py`.
-It is suspended with each rule that stores or sends rows."""
+"""While this view is suspended, a node reports no progress: see `Rounds` in
+`programs/protocols/streams.py`.  It is suspended with each rule that stores or sends rows."""
 RETRY = 1.0
 """Seconds between two tries of a suspended view."""
 

@@ -10,7 +10,7 @@ from bloomish import coordinate
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.report.plan import render
 from bloomish.cli.show import printed
-from bloomish.programs.draws import agreed_draw
+from bloomish.programs.protocols.draws import agreed_draw
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World

@@ -13,7 +13,7 @@ from bloomish.targets.load import load
 PROGRAM = """
 from bloomish import *
 from bloomish import _
-from bloomish.programs.sharding import shard_of
+from bloomish.programs.protocols.sharding import shard_of
 k, v, n, to, w = variables("k v n to w")
 class Wire(Program):
     servers = roster("server")

@@ -55,7 +55,7 @@ from bloomish.cli.main import run
 from bloomish.cli.show import printed
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import to_json
-from bloomish.programs.sharding import shard_of
+from bloomish.programs.protocols.sharding import shard_of
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.simulation.explore.explorer import explore

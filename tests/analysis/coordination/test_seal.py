@@ -465,7 +465,7 @@ MUTANTS = {
 def test_a_planted_bug_is_found(
     mutant: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    text = (ROOT / "programs" / "sealing.py").read_text()
+    text = (ROOT / "programs" / "protocols" / "sealing.py").read_text()
     right, wrong = MUTANTS[mutant]
     assert right in text
     path = tmp_path / "sealing_with_a_bug.py"

@@ -10,7 +10,7 @@ from decimal import Decimal
 from bloomish import *
 from bloomish import _
 from bloomish.programs.log.ordering import Outbox, Sequenced
-from bloomish.programs.sealing import Keeper, Receiver, Sender
+from bloomish.programs.protocols.sealing import Keeper, Receiver, Sender
 
 c, k, m, n, to, v = variables("c k m n to v")
 """

@@ -38,7 +38,7 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.checking import analyse
-from bloomish.programs.sealing import Keeper
+from bloomish.programs.protocols.sealing import Keeper
 from bloomish.readers.dedalus import read_dedalus_text
 from tests.analysis.rules.test_contracts import Asking
 from tests.analysis.rules.test_rules import (

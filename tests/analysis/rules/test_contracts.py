@@ -31,7 +31,7 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.result import Report
-from bloomish.programs.sealing import Keeper, Receiver, Sender
+from bloomish.programs.protocols.sealing import Keeper, Receiver, Sender
 
 k, n, node, q, v, w, x = variables("k n node q v w x")
 

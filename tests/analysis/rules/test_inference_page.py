@@ -36,7 +36,7 @@ def test_every_rule_has_an_example_that_it_decides(rule: InferenceRule, tmp_path
     program.write_text(
         SHOP
         + "".join(f"\n{name} = Shop.{name}" for name in names)
-        + "\nfrom bloomish.programs.sealing import Receiver"
+        + "\nfrom bloomish.programs.protocols.sealing import Receiver"
         + "\n\n\nclass Example(Shop):\n    "
         + "\n    ".join(lines)
         + "\n"

@@ -7,11 +7,11 @@ from random import Random
 import pytest
 
 from bloomish import Any, input, output, table, variables
-from bloomish.programs.failure_detector import FIRST_PATIENCE
 from bloomish.programs.log.functions import SESSIONS
 from bloomish.programs.log.interface import session_of
 from bloomish.programs.log.ordering import Replicated, ReplicatedPeer, Submitting
 from bloomish.programs.multipaxos import NEVER, NO_OP
+from bloomish.programs.protocols.failure_detector import FIRST_PATIENCE
 from tests.programs.scripted import Row, Said, Scripted
 
 A, B, C = REPLICAS = ("replica-0", "replica-1", "replica-2")

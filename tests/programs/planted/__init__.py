@@ -62,7 +62,8 @@ def telling_seeds(*bugs: Bug) -> list[int]:
 def texts_with(bug: Bug) -> tuple[dict[str, str], set[str]]:
     """Return the texts of all programs, and the names of those that the bug has changed."""
     texts = {path.stem: path.read_text() for path in PROGRAMS.glob("*.py")}
-    texts |= {f"log.{path.stem}": path.read_text() for path in PROGRAMS.glob("log/*.py")}
+    for folder in ("log", "protocols"):
+        texts |= {f"{folder}.{p.stem}": p.read_text() for p in PROGRAMS.glob(f"{folder}/*.py")}
     changed = {bug.program}
     for right, wrong in bug.changes:
         module = bug.program if right in texts[bug.program] else "log.functions"

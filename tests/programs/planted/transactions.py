@@ -10,7 +10,7 @@ IN_DOUBT = """    settled(ticket, yes_) <+ (
 BUGS = [
     Bug(
         "the vote not logged",
-        "transactions",
+        "protocols.transactions",
         [
             (
                 "prepared = table(ticket=Key(Ticket), coordinator=Address, parts=Any, "
@@ -23,7 +23,7 @@ BUGS = [
     ),
     Bug(
         "a participant aborts after its yes",
-        "transactions",
+        "protocols.transactions",
         [
             (
                 IN_DOUBT,
@@ -38,7 +38,7 @@ BUGS = [
     ),
     Bug(
         "delivered for every word of the commit",
-        "transactions",
+        "protocols.transactions",
         [
             (
                 "Transactions.decision(_, _, ticket, True) & in_doubt(ticket, _, parts) & each",
@@ -49,7 +49,7 @@ BUGS = [
     ),
     Bug(
         "the commit not logged",
-        "transactions",
+        "protocols.transactions",
         [
             (
                 "telling = table(ticket=Key(Ticket), parts=Any, durable=True)",
@@ -61,7 +61,7 @@ BUGS = [
     ),
     Bug(
         "the answer not logged",
-        "transactions",
+        "protocols.transactions",
         [
             (
                 "answered = table(submitter=Key(Address), number=Key(int), commit=bool, "
@@ -74,7 +74,7 @@ BUGS = [
     ),
     Bug(
         "a lock released before all know",
-        "transactions",
+        "protocols.transactions",
         [
             (
                 "in_front(node, key, min_(ticket)) <= wants(ticket, node, key)\n",
@@ -86,7 +86,7 @@ BUGS = [
     ),
     Bug(
         "one yes for all",
-        "transactions",
+        "protocols.transactions",
         [
             (
                 "unanimous(ticket) <= running(ticket) & notin(awaited(ticket, _))",
@@ -97,7 +97,7 @@ BUGS = [
     ),
     Bug(
         "tickets that begin anew",
-        "transactions",
+        "protocols.transactions",
         [
             (
                 "    life = table(number=Max(int), durable=True)\n",
@@ -109,7 +109,7 @@ BUGS = [
     ),
     Bug(
         "a commit closed before all know",
-        "transactions",
+        "protocols.transactions",
         [("    open(ticket) <= telling(ticket, _)\n", "")],
         "all_or_nothing",
         seed=15,

@@ -4,8 +4,10 @@ from bloomish import (
     Address, Any, Cluster, Key, Program, _, channel, count, each, eventually, field, here,
     input, invariant, notin, output, protocol, roster, scratch, sum_, table, use, variables,
 )
-from bloomish.programs.failure_detector import FailureDetector
-from bloomish.programs.transactions import Coordinator, Participant, Submitter, Ticket, Transactions
+from bloomish.programs.protocols.failure_detector import FailureDetector
+from bloomish.programs.protocols.transactions import (
+    Coordinator, Participant, Submitter, Ticket, Transactions,
+)
 
 (
     account, amount, bank, bank_, commit, entry, how_many, keeper, node, number, other, part, row,

@@ -2,8 +2,8 @@
 
 import pytest
 
+from bloomish.programs.protocols.sharding import shard_of
 from bloomish.programs.serving.assembly import FEATURES, base_tables, replica_with
-from bloomish.programs.sharding import shard_of
 from bloomish.runtime.operate import regrouping
 from tests.operations import cashbook
 from tests.operations.cashbook import names_of, refusal, restored, until, version

@@ -241,7 +241,7 @@ def test_a_hold_keeps_back_frames_and_answers_and_ends_by_itself(tmp_path, relay
 def test_all_nodes_of_a_program_with_a_log_need_only_its_majority(tmp_path):
     names = ("replica-0", "replica-1", "replica-2")
     (file := tmp_path / "logged.py").write_text(
-        "from bloomish import Cluster\nfrom bloomish.programs.keeper import Keeper\n"
+        "from bloomish import Cluster\nfrom bloomish.programs.protocols.keeper import Keeper\n"
         "cluster = Cluster(replica=Keeper * 3)\n"
     )
     with site_of(tmp_path, str(file), *names) as site:

@@ -8,4 +8,4 @@ DIFFERENCE = """
 -     heartbeat(_, peer) & suspect(peer) & silence(peer, beats) & (beats < LONG)
 - )
 """
-cluster = changed(__file__, DIFFERENCE, module="bloomish.programs.failure_detector")
+cluster = changed(__file__, DIFFERENCE, module="bloomish.programs.protocols.failure_detector")

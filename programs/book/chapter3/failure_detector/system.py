@@ -7,7 +7,7 @@ from bloomish import (
     Address, Cluster, Program, _, converged, ghost, invariant, notin, output, roster, scratch,
     table, use, variables,
 )
-from bloomish.programs.failure_detector import LONG, FailureDetector
+from bloomish.programs.protocols.failure_detector import LONG, FailureDetector
 
 beats, before, peer = variables("beats before peer")
 

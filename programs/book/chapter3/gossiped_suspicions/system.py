@@ -8,7 +8,7 @@ from bloomish import (
     Address, Cluster, Key, Max, Program, _, channel, converged, ghost, here, index, notin, now,
     output, roster, scratch, size, table, use, variables,
 )
-from bloomish.programs.failure_detector import FailureDetector
+from bloomish.programs.protocols.failure_detector import FailureDetector
 
 last, next, peer, place, sender, time = variables("last next peer place sender time")
 

@@ -8,7 +8,7 @@ from bloomish import (
     Address, Cluster, Key, Lex, Max, Program, SetUnion, _, channel, ghost, here, index, input,
     invariant, notin, protocol, roster, scratch, size, table, use, variables,
 )
-from bloomish.programs.failure_detector import FailureDetector
+from bloomish.programs.protocols.failure_detector import FailureDetector
 
 best, last, leader, n, node, nodes, other, own, value = variables(
     "best last leader n node nodes other own value"

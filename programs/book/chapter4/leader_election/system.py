@@ -8,7 +8,7 @@ from bloomish import (
     Address, Cluster, Key, Max, Program, SetUnion, _, channel, eventually, ghost, here, invariant,
     min_, notin, output, protocol, roster, scratch, size, table, use, variables,
 )
-from bloomish.programs.failure_detector import FailureDetector
+from bloomish.programs.protocols.failure_detector import FailureDetector
 
 candidate, leader, n, node, other, voter, voters = variables(
     "candidate leader n node other voter voters"

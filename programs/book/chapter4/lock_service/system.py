@@ -11,7 +11,7 @@ from bloomish import (
     roster, scratch, table, use, variables,
 )
 from bloomish.programs.book.chapter4.zab.system import Zab
-from bloomish.programs.failure_detector import FailureDetector
+from bloomish.programs.protocols.failure_detector import FailureDetector
 
 client, lock, n, node, other, session = variables("client lock n node other session")
 

@@ -7,7 +7,7 @@ from bloomish import (
     Address, Cluster, Key, Program, SetUnion, _, channel, converged, ghost, here, input, notin,
     output, protocol, roster, scratch, size, table, use, variables,
 )
-from bloomish.programs.failure_detector import FailureDetector
+from bloomish.programs.protocols.failure_detector import FailureDetector
 
 node, nodes, other, tx, verdict = variables("node nodes other tx verdict")
 

@@ -9,7 +9,7 @@ from bloomish import (
     here, index, input, invariant, min_, notin, protocol, roster, scratch, size, table, use,
     variables,
 )
-from bloomish.programs.failure_detector import FailureDetector
+from bloomish.programs.protocols.failure_detector import FailureDetector
 
 best, command, entries, entry, last, length, n, node, nodes, old, other, v = variables(
     "best command entries entry last length n node nodes old other v"

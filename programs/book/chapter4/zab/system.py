@@ -9,7 +9,7 @@ from bloomish import (
     field, function, ghost, greatest, here, index, input, max_, not_, notin, protocol, roster,
     scratch, size, table, use, variables,
 )
-from bloomish.programs.failure_detector import FailureDetector
+from bloomish.programs.protocols.failure_detector import FailureDetector
 
 best, change, changes, copied, e, item, leader, many = variables(
     "best change changes copied e item leader many"

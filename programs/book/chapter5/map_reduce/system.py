@@ -7,7 +7,7 @@ from bloomish import (
     Address, Cluster, Key, MapUnion, Max, Program, _, channel, count, each, function, ghost, here,
     index, input, invariant, notin, output, roster, scratch, sum_, table, use, variables,
 )
-from bloomish.programs.failure_detector import FailureDetector
+from bloomish.programs.protocols.failure_detector import FailureDetector
 
 n, node, number, place, text, times, word, words = variables(
     "n node number place text times word words"

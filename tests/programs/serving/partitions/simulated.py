@@ -5,7 +5,7 @@ from dataclasses import replace
 from functools import cache
 
 from bloomish import Cluster, compile
-from bloomish.programs.sharding import shard_of
+from bloomish.programs.protocols.sharding import shard_of
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.client.service.tokens import NEW

@@ -2,7 +2,7 @@
 
 import pytest
 
-from bloomish.programs.keeper import Keeper
+from bloomish.programs.protocols.keeper import Keeper
 from bloomish.runtime.network.framing import frame_of_rows, pack
 from bloomish.runtime.node.group.bundles import BUSY, LONG, Bundles
 from bloomish.runtime.node.group.keeper import ACCEPT, DECIDE, SUSPECT

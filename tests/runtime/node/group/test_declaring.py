@@ -69,7 +69,8 @@ def test_what_cannot_be_replicated(arguments, said):
 @pytest.mark.slow
 def test_a_role_with_a_log_is_refused_and_check_warns_of_tables_in_memory(tmp_path, capsys):
     (logged := tmp_path / "logged_group.py").write_text(
-        "from bloomish import Cluster, replicated\nfrom bloomish.programs.keeper import Keeper\n"
+        "from bloomish import Cluster, replicated\n"
+        "from bloomish.programs.protocols.keeper import Keeper\n"
         "cluster = Cluster(replica=replicated(Keeper) * 3)\n"
     )
     assert run(["sim", str(logged), "--seeds", "1"]) == 2

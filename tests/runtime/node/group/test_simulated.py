@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from bloomish import Cluster, simulate
-from bloomish.programs.keeper import GONE, Keeper
+from bloomish.programs.protocols.keeper import GONE, Keeper
 from bloomish.runtime.node.group import cells
 from bloomish.runtime.node.replica.membership import log_prefixes
 from bloomish.runtime.simulation.world import simulated_group

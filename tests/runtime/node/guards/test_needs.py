@@ -4,7 +4,8 @@ import pytest
 
 from bloomish import Program
 from bloomish.analysis.load import load_target
-from bloomish.programs import streams
+from bloomish.deprecated import stored_path
+from bloomish.programs.protocols import streams
 from bloomish.runtime.node.guards.needs import REMEMBERING, fixed_rosters, needs_its_disk
 from bloomish.targets.roles import roles
 from bloomish.targets.spec import TargetSpec
@@ -14,7 +15,7 @@ SENDER = """
 from bloomish import *
 from bloomish import _
 from bloomish.programs.log.turns import Turns
-from bloomish.programs.sharding import shard_of
+from bloomish.programs.protocols.sharding import shard_of
 
 key, n, node, other = variables("key n node other")
 
@@ -166,4 +167,4 @@ def test_each_module_of_streams_that_keeps_progress_is_known():
         one for one in modules if issubclass(one, Program) and one.__module__ == streams.__name__
     }
     without_progress = {streams.Late, streams.Marks, streams.Marking}
-    assert {f"{one.__module__}:{one.__name__}" for one in own - without_progress} <= REMEMBERING
+    assert set(map(stored_path, own - without_progress)) <= REMEMBERING

@@ -1,0 +1,18 @@
+"""The small protocols that bloomish puts into users' programs. Stores hold their rules.
+
+So a change here is an upgrade of every cluster that runs them, as in `log/`, `serving/` and
+`state/`. The files directly in `programs/` are examples, and no protocol may depend on them.
+
+| file | what it does | who embeds it |
+|---|---|---|
+| `failure_detector.py` | suspects silent nodes, and names a leader | every replicated log |
+| `sharding.py` | maps a key to a shard | sharded logs and partitioned services |
+| `draws.py` | computes `random()` alike at all replicas | rules behind a log |
+| `sealing.py` | finds out when a stream is complete | `coordinate` |
+| `streams.py` | closes windows and rounds, and detects quiescence | `coordinate` |
+| `transactions.py` | changes several nodes or none | `coordinate` |
+| `keeper.py` | keeps the disk of a node in a log | `replicated` nodes |
+
+Stores name these modules without `protocols`, as in `bloomish.programs.sharding:shard_of`. Those
+names can be imported, too: see `STORED_MODULES` in `bloomish/deprecated`.
+"""
