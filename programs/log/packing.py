@@ -2,7 +2,7 @@
 
 Messages have no sets. A set travels as a sorted tuple, and stays a tuple in a column of type `Any`.
 The size of a message is limited, too. The engine has faster versions of these functions, in
-`packing.rs`.
+`log_packing.rs`.
 
 These functions share one namespace with those of each replicated program, so their names are long.
 """

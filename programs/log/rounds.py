@@ -51,7 +51,7 @@ def batched(queue: Any, slot: int) -> Any:
     Commands with a common key keep their order. If not all commands fit into the batch, another
     slot begins with other ones, so that none waits for ever.
 
-    The engine has a faster version of this function, in `turns.rs`.
+    The engine has a faster version of this function, in `log_rounds.rs`.
     """
     commands = [
         (command, tuple(key for _, keys in pairs for key in keys))

@@ -3,7 +3,7 @@
 Each record is one row, and is read without regard to the others.  So a source can go on anywhere,
 and a bad record spoils no other one.  Records are read column by column, which is fast.  If that
 fails, they are read one by one, which finds the reason.  The engine has a still faster reader for
-plain lines, in `lines.rs`.
+plain lines, in `source_lines.rs`.
 """
 
 from __future__ import annotations

@@ -16,8 +16,8 @@
 //! | read a question, pack its answer | `node/requests.rs`, `answers.rs` | `runtime/node/clients/questions.py` |
 //! | check the arguments of a call | `python/arguments.rs` | `runtime/client/service/wire.py` |
 //! | read and write frames | `values/wire.rs` | `runtime/evaluate/reference/frames.py` |
-//! | read the lines of a source | `python/lines.rs` | `runtime/input/stream_records.py` |
-//! | find what is left of a full journal | `store/changes.rs` | `runtime/store/net.py` |
+//! | read the lines of a source | `python/source_lines.rs` | `runtime/input/stream_records.py` |
+//! | find what is left of a full journal | `store/net_changes.rs` | `runtime/store/net.py` |
 //! | write rows for SQLite, and digests | `store/sql.rs`, `json.rs`, `digest.rs` | `runtime/store/tables.py` |
 //! | read a store | `store/pages.rs` | `sqlite3` |
 //! | hide and restore cells at a rollback | `maintenance/handover.rs` | `runtime/store/hidden.py` |
@@ -51,62 +51,71 @@ mod plan {
 
 /// Where rows are kept, and how they are found.
 mod relations {
-    pub mod cache;
+    pub mod hash_table;
     pub mod index;
     pub mod lanes;
-    pub mod ordered;
+    pub mod prefetch;
     pub mod relation;
     pub mod select;
-    pub mod sorted;
-    pub mod table;
+    pub mod sorted_index;
+    pub mod sorted_multiset;
 }
 
 /// How one join plan runs. Begin with `exec`.
 mod execution {
     pub mod atoms;
     pub mod batch;
-    pub mod columns;
+    pub mod call_timing;
     pub mod env;
     pub mod error;
     pub mod eval;
     pub mod exec;
     pub mod gil;
     pub mod limits;
-    pub mod packing;
+    pub mod log_packing;
+    pub mod log_rounds;
     pub mod ranges;
-    pub mod stopwatch;
-    pub mod turns;
+    pub mod vectorized;
 }
 
-/// How a tick brings all relations up to date. Begin with `engine`.
+/// How a tick brings all relations up to date.
+///
+/// - A tick: `engine` holds a node's state, and `tick` is the course of one tick. `agenda` lists
+///   its work, `selectors` skips rules, `staging` ends it, and `state` has what passes on.
+/// - Views: `strata` applies the changes of lower relations. `stored_matches` and `match_updates`
+///   keep the matches of a rule, and `cancelling_changes` drops changes that undo each other.
+/// - Aggregates: `aggregate` groups matches. `group_summary`, `ranks` and `totals` keep enough of
+///   a large group to update its result without reading it again.
+/// - Before a run: `indexes` builds what a plan reads, and `plan_prefetch` loads the plan.
+/// - Whole states: `snapshot` saves and restores one, and `handover` passes one to a new engine.
 mod maintenance {
     pub mod agenda;
     pub mod aggregate;
+    pub mod cancelling_changes;
     pub mod engine;
+    pub mod group_summary;
     pub mod handover;
     pub mod indexes;
-    pub mod keeping;
-    pub mod maintain;
-    pub mod matches;
-    pub mod plan_lines;
+    pub mod match_updates;
+    pub mod plan_prefetch;
     pub mod ranks;
     pub mod selectors;
     pub mod snapshot;
-    pub mod stage;
+    pub mod staging;
     pub mod state;
-    pub mod summary;
+    pub mod stored_matches;
+    pub mod strata;
     pub mod tick;
     pub mod totals;
-    pub mod twins;
 }
 
 /// The work that `runtime/store` does for each row. The store also has Python code for all of it.
 mod store {
     pub mod cells;
-    pub mod changes;
     pub mod digest;
     pub mod journal;
     pub mod json;
+    pub mod net_changes;
     pub mod pages;
     pub mod sql;
     pub mod stored_rows;
@@ -117,42 +126,42 @@ mod store {
 mod node {
     #[cfg(target_os = "linux")]
     pub mod answers;
+    #[cfg(target_os = "linux")]
+    pub mod clocks_and_polling;
+    #[cfg(target_os = "linux")]
+    pub mod connections;
     pub mod core;
     pub mod delivery;
+    pub mod durable_frames;
     pub mod frames;
     #[cfg(target_os = "linux")]
-    pub mod links;
-    pub mod messages;
-    #[cfg(target_os = "linux")]
-    pub mod outlet;
+    pub mod outbound;
     pub mod replies;
     pub mod requests;
     #[cfg(target_os = "linux")]
     pub mod steps;
-    #[cfg(target_os = "linux")]
-    pub mod system;
     pub mod tls;
     #[cfg(target_os = "linux")]
     pub mod traffic;
     #[cfg(target_os = "linux")]
-    pub mod updates;
+    pub mod watch_updates;
 }
 
 /// The evaluator as Python sees it.
 mod python {
     pub mod arguments;
-    pub mod batches;
     pub mod delivery;
-    pub mod lines;
+    pub mod fast_path;
+    pub mod fast_path_calls;
+    pub mod fast_path_questions;
     pub mod native_core;
     #[cfg(target_os = "linux")]
     pub mod native_loop;
     pub mod node;
-    pub mod plain;
-    pub mod plain_calls;
-    pub mod plain_questions;
     pub mod plan;
     pub mod questions;
+    pub mod request_batches;
+    pub mod source_lines;
 }
 
 #[global_allocator]
@@ -176,9 +185,9 @@ fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<python::plan::ReadPlan>()?;
     module.add_function(wrap_pyfunction!(python::questions::answered, module)?)?;
     module.add_class::<python::arguments::Forms>()?;
-    module.add_class::<python::batches::Batches>()?;
-    module.add_class::<python::lines::Lines>()?;
-    module.add_class::<store::changes::Net>()?;
+    module.add_class::<python::request_batches::Batches>()?;
+    module.add_class::<python::source_lines::Lines>()?;
+    module.add_class::<store::net_changes::Net>()?;
     module.add_class::<store::pages::Pages>()?;
     module.add_class::<store::sql::Translator>()?;
     module.add_function(wrap_pyfunction!(node::frames::crc32, module)?)?;

@@ -161,7 +161,7 @@ class AggregateColumn(NamedTuple):
 
 @dataclass
 class TwinPlan:
-    """How to find the changed rows of a literal that cancel each other: see `twins.rs`."""
+    """Finds the changed rows of a literal that cancel each other: see `cancelling_changes.rs`."""
 
     columns: list[int]  # the columns that the rest of the rule needs
     tests: list[Step]  # they read a changed row, and apply the tests that concern only that row

@@ -53,7 +53,7 @@ LONGEST_REST = 255
 
 
 class Times(NamedTuple):
-    """See `Times` in `steps.rs`."""
+    """See `TimeLimits` in `steps.rs`."""
 
     timeout: float
     look: float

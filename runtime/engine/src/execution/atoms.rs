@@ -1,8 +1,8 @@
 //! The steps of a join plan that read a relation: scans, deltas and lookups, and their negations.
 
-use crate::execution::batch::{Batch, Found, Registers, Trail};
+use crate::execution::batch::{Batch, Registers, RowLineage, StepResults};
 use crate::execution::env::Env;
-use crate::execution::exec::{Delta, Exec, Mode, Run, ALL};
+use crate::execution::exec::{Delta, Exec, Mode, TickResult, ALL};
 use crate::plan::steps::{Access, Atom, Branch, Order, UsedIndex};
 use crate::relations::lanes::{Lanes, LANES};
 use crate::relations::relation::Relation;
@@ -15,7 +15,7 @@ const WIDEST: usize = 16;
 
 /// Which rows of its relation an atom sees.
 #[derive(Clone, Copy, PartialEq)]
-enum Seen {
+enum Visibility {
     Alive,
     /// Live rows whose rank is below this.
     Older(u64),
@@ -31,7 +31,7 @@ enum Seen {
 struct Search<'s> {
     atom: &'s Atom,
     relation: &'s Relation,
-    seen: Seen,
+    seen: Visibility,
     /// Rows from this id on are not seen.
     cap: u32,
     /// Set if one row is enough for each partial match, because no second row can exist or is
@@ -45,17 +45,17 @@ impl Search<'_> {
         let relation = self.relation;
         id < self.cap
             && match self.seen {
-                Seen::Alive => relation.alive(id),
-                Seen::Older(rank) => relation.alive(id) && relation.rank(id) < rank,
-                Seen::Known => relation.known(id),
-                Seen::AtStart => id < relation.start() && relation.known(id),
-                Seen::Kept => relation.kept(id),
+                Visibility::Alive => relation.alive(id),
+                Visibility::Older(rank) => relation.alive(id) && relation.rank(id) < rank,
+                Visibility::Known => relation.is_alive_or_was(id),
+                Visibility::AtStart => id < relation.start() && relation.is_alive_or_was(id),
+                Visibility::Kept => relation.is_unchanged(id),
             }
     }
 
     /// Does the row match the atom in the columns that the lookup has not already compared?
     #[inline(always)]
-    fn passes(&self, regs: Registers, id: u32) -> bool {
+    fn matches_remaining_columns(&self, regs: Registers, id: u32) -> bool {
         let value = |column: u16| self.relation.row(id)[usize::from(column)];
         self.atom.checks.iter().all(|&(column, operand)| value(column) == regs.operand(operand))
             && self.atom.equal.iter().all(|&(a, b)| value(a) == value(b))
@@ -68,12 +68,13 @@ impl Search<'_> {
 
     /// Is each live row with the right key a match?
     fn takes_all_alive(&self) -> bool {
-        self.seen == Seen::Alive && self.has_no_checks()
+        self.seen == Visibility::Alive && self.has_no_checks()
     }
 
     /// Can the search find the row with one lookup of the primary key among the live rows?
     fn is_by_key(&self) -> bool {
-        self.atom.access == Access::Primary && !matches!(self.seen, Seen::Known | Seen::AtStart)
+        self.atom.access == Access::Primary
+            && !matches!(self.seen, Visibility::Known | Visibility::AtStart)
     }
 
     /// Write the values that a match looks up into `room`, and return them.
@@ -87,7 +88,7 @@ impl Search<'_> {
 
     /// Find the row with each match's key.
     #[inline(never)]
-    fn by_key(&self, batch: &Batch, found: &mut Found) {
+    fn look_up_keys(&self, batch: &Batch, found: &mut StepResults) {
         let takes_all = self.takes_all_alive() && self.cap == ALL;
         unrolled!(width = self.atom.key.len(), {
             let mut room = [0; WIDEST];
@@ -95,7 +96,8 @@ impl Search<'_> {
                 let regs = batch.lane(lane);
                 self.key(regs, &mut room[..width]);
                 if let Some(id) = self.relation.look_up(&room[..width]) {
-                    let fits = takes_all || self.is_visible(id) && self.passes(regs, id);
+                    let fits = takes_all
+                        || self.is_visible(id) && self.matches_remaining_columns(regs, id);
                     found.push_if(fits, lane, id);
                 }
             }
@@ -103,7 +105,7 @@ impl Search<'_> {
     }
 
     /// Prefetch the rows that a batch will look up by key, so that their cache misses overlap.
-    fn read_ahead(&self, batch: &Batch) {
+    fn prefetch_keys(&self, batch: &Batch) {
         if self.atom.key.is_empty() || !self.relation.is_large() || batch.lanes.size() < 4 {
             return;
         }
@@ -118,9 +120,11 @@ impl Search<'_> {
 impl Atom {
     /// Return the most rows that the atom reads for any match.
     #[inline(always)]
-    pub fn most_rows(&self, relations: &[Relation]) -> usize {
+    pub fn max_rows_per_match(&self, relations: &[Relation]) -> usize {
         match self.access {
-            Access::Index(slot) if !self.key.is_empty() => relations[self.relation].longest(slot),
+            Access::Index(slot) if !self.key.is_empty() => {
+                relations[self.relation].max_bucket_size(slot)
+            }
             Access::Index(_) | Access::Scan => relations[self.relation].live(),
             Access::Primary | Access::Delta => 1,
         }
@@ -128,9 +132,15 @@ impl Atom {
 
     /// Return how many rows the atom reads for one match. A range is counted only up to `limit`.
     #[inline(always)]
-    fn rows_for(&self, relations: &[Relation], env: &Env, regs: Registers, limit: usize) -> usize {
+    fn rows_per_match(
+        &self,
+        relations: &[Relation],
+        env: &Env,
+        regs: Registers,
+        limit: usize,
+    ) -> usize {
         let Access::Index(slot) = self.access else {
-            return self.most_rows(relations);
+            return self.max_rows_per_match(relations);
         };
         let (relation, mut room) = (&relations[self.relation], [0; WIDEST]);
         room.iter_mut().zip(&self.key[..]).for_each(|(word, &part)| *word = regs.operand(part));
@@ -169,12 +179,12 @@ impl Atom {
 impl<'a> Exec<'a, '_> {
     /// Return the only row of an atom's relation, if this run sees that row and no other.
     #[inline(always)]
-    pub fn lone_row(&self, at: usize, atom: &Atom) -> Option<&'a [Word]> {
+    pub fn only_visible_row(&self, at: usize, atom: &Atom) -> Option<&'a [Word]> {
         let (job, relation) = (self.job, &self.relations[atom.relation]);
-        let id = relation.lone().filter(|_| atom.access != Access::Delta)?;
+        let id = relation.only_row().filter(|_| atom.access != Access::Delta)?;
         let is_seen = match job.mode {
             Mode::Now => !atom.ordered || job.rank == u64::MAX,
-            Mode::Lost | Mode::Between => !relation.touched(),
+            Mode::Lost | Mode::Between => !relation.has_changes(),
         };
         (is_seen && job.caps.get(at).is_none_or(|&cap| id < cap)).then(|| relation.row(id))
     }
@@ -182,17 +192,17 @@ impl<'a> Exec<'a, '_> {
     /// Run each branch with the matches for which it begins with far fewer rows than the next step.
     /// Return the lanes of the other matches, or `None` if the run is over.
     #[inline(never)]
-    pub fn fork(
+    pub fn run_branches(
         &mut self,
         at: usize,
         branches: &[Branch],
         batch: &mut Batch,
-    ) -> Run<Option<Lanes>> {
+    ) -> TickResult<Option<Lanes>> {
         let (steps, relations) = (self.job.steps, self.relations);
-        let few = self.env.small_bucket(self.job.is_bulk);
+        let few = self.env.small_bucket_size(self.job.is_bulk);
         let (usual, mut staying) = (steps.atom(at + 1), batch.lanes);
         let needs_one_row = usual.binds.is_empty() && !self.job.counts;
-        if needs_one_row || usual.most_rows(relations) <= few {
+        if needs_one_row || usual.max_rows_per_match(relations) <= few {
             return Ok(Some(staying));
         }
         // A bucket may have grown since the run began. The branches then lack their indexes.
@@ -211,11 +221,12 @@ impl<'a> Exec<'a, '_> {
             // Counting a range takes as long as reading it. So count only as far as the least.
             let mut limit = if has_ranges { few } else { usize::MAX / 4 };
             loop {
-                let rows = usual.rows_for(relations, self.env, regs, 2 * limit + 1);
+                let rows = usual.rows_per_match(relations, self.env, regs, 2 * limit + 1);
                 if rows <= few {
                     break;
                 }
-                let sizes = rivals().map(|one| one.rows_for(relations, self.env, regs, limit + 1));
+                let sizes =
+                    rivals().map(|one| one.rows_per_match(relations, self.env, regs, limit + 1));
                 let (least, number) = sizes.zip(0..).min().unwrap_or((rows, 0));
                 if least <= limit || rows <= 2 * limit {
                     chosen[lane] = if 2 * least < rows { number } else { usize::MAX };
@@ -227,7 +238,7 @@ impl<'a> Exec<'a, '_> {
         for (number, branch) in branches.iter().enumerate() {
             let mut lanes = Lanes::default();
             staying.for_each(|lane| lanes.add_if(chosen[lane] == number, lane));
-            if !lanes.is_empty() && self.go(branch.start, batch.part(lanes))? {
+            if !lanes.is_empty() && self.run_steps(branch.start, batch.select_lanes(lanes))? {
                 return Ok(None);
             }
             staying = staying.without(lanes);
@@ -237,33 +248,35 @@ impl<'a> Exec<'a, '_> {
 
     /// Run the next steps with the rows that match an atom. Return true if the run is over.
     #[inline(never)]
-    pub fn rows(&mut self, at: usize, atom: &Atom, mut batch: Batch) -> Run<bool> {
+    pub fn rows(&mut self, at: usize, atom: &Atom, mut batch: Batch) -> TickResult<bool> {
         let job = self.job;
         let relation = &self.relations[atom.relation];
         let seen = match job.mode {
-            Mode::Now if atom.ordered && job.rank != u64::MAX => Seen::Older(job.rank),
-            Mode::Now => Seen::Alive,
-            Mode::Lost if relation.whole() => Seen::Alive,
-            Mode::Lost => Seen::Known,
-            Mode::Between if job.driver.is_some_and(|driver| atom.literal < driver) => Seen::Alive,
-            Mode::Between => Seen::AtStart,
+            Mode::Now if atom.ordered && job.rank != u64::MAX => Visibility::Older(job.rank),
+            Mode::Now => Visibility::Alive,
+            Mode::Lost if relation.has_no_dead_rows() => Visibility::Alive,
+            Mode::Lost => Visibility::Known,
+            Mode::Between if job.driver.is_some_and(|driver| atom.literal < driver) => {
+                Visibility::Alive
+            }
+            Mode::Between => Visibility::AtStart,
         };
         if atom.access == Access::Scan {
-            self.env.worked(relation.live() * batch.lanes.size());
+            self.env.count_work(relation.live() * batch.lanes.size());
         }
         let cap = job.caps.get(at).copied().unwrap_or(ALL);
         // If the atom binds nothing, a second matching row would only derive the same head row.
         let single = atom.binds.is_empty() && !job.counts
-            || seen == Seen::Alive && atom.access != Access::Delta && relation.live() == 1;
+            || seen == Visibility::Alive && atom.access != Access::Delta && relation.live() == 1;
         let mut search = Search { atom, relation, seen, cap, single };
         search.single |= search.is_by_key();
-        let mut found = Found::new();
+        let mut found = StepResults::new();
         let is_over = match (&atom.order, atom.access) {
             (Some(order), Access::Index(slot)) if order.first > 0 && !search.single => {
-                return self.in_order(at, &search, slot, order, batch);
+                return self.scan_in_order(at, &search, slot, order, batch);
             }
             (Some(order), Access::Index(slot)) => {
-                self.in_range(at, &search, (slot, order), &mut batch, &mut found)?
+                self.search_range(at, &search, (slot, order), &mut batch, &mut found)?
             }
             _ => self.search(at, &search, &mut batch, &mut found)?,
         };
@@ -272,25 +285,27 @@ impl<'a> Exec<'a, '_> {
 
     /// Like `search`, but read only a range of each bucket that has an order.
     #[inline(never)]
-    fn in_range(
+    fn search_range(
         &mut self,
         at: usize,
         search: &Search,
         (slot, order): (usize, &Order),
         batch: &mut Batch,
-        found: &mut Found,
-    ) -> Run<bool> {
+        found: &mut StepResults,
+    ) -> TickResult<bool> {
         let (relation, mut room) = (search.relation, [0; WIDEST]);
         for lane in batch.lanes {
             let key = search.key(batch.lane(lane), &mut room);
             let range = order.rows(relation, (slot, key), search.cap, batch.lane(lane), self.env);
-            let mut step = Gathering { exec: self, at, search, batch, lane, found };
-            let fits = |regs: Registers, id| search.is_visible(id) && search.passes(regs, id);
+            let mut step = RowCollector { exec: self, at, search, batch, lane, found };
+            let fits = |regs: Registers, id| {
+                search.is_visible(id) && search.matches_remaining_columns(regs, id)
+            };
             let mut visited = 0;
             let over = match range {
                 Some(ids) => step.gather(ids.inspect(|_| visited += 1), fits),
-                None if key.is_empty() => step.among(relation.span(), fits),
-                None => step.among(relation.rows_of(slot, key).iter().copied(), fits),
+                None if key.is_empty() => step.gather_matching(relation.span(), fits),
+                None => step.gather_matching(relation.rows_of(slot, key).iter().copied(), fits),
             };
             self.env.visited += visited;
             if over? {
@@ -302,14 +317,14 @@ impl<'a> Exec<'a, '_> {
 
     /// Run the next steps with the rows of an ordered index, for one match after the other.
     #[inline(never)]
-    fn in_order(
+    fn scan_in_order(
         &mut self,
         at: usize,
         search: &Search,
         slot: usize,
         order: &Order,
         mut batch: Batch,
-    ) -> Run<bool> {
+    ) -> TickResult<bool> {
         let mut room = [0; WIDEST];
         for lane in batch.lanes {
             let regs = batch.lane(lane);
@@ -328,10 +343,11 @@ impl<'a> Exec<'a, '_> {
             let mut row = next();
             // Rows of equal rank have no order among them, so all of them count.
             while row.is_some_and(|(rank, _)| derived.len() < wanted || Some(rank) == last) {
-                let (mut found, start) = (Found::new(), self.out.len());
+                let (mut found, start) = (StepResults::new(), self.out.len());
                 let counts = order.first > 0 && row.map(|(rank, _)| rank) != first_rank;
                 while let Some((rank, id)) = row.filter(|_| found.count < wanted.min(LANES)) {
-                    let fits = search.is_visible(id) && search.passes(batch.lane(lane), id);
+                    let fits = search.is_visible(id)
+                        && search.matches_remaining_columns(batch.lane(lane), id);
                     found.push_if(fits, lane, id);
                     self.env.visited += 1;
                     (last, row) = (Some(rank), next());
@@ -349,21 +365,26 @@ impl<'a> Exec<'a, '_> {
 
     /// Return the lanes for which no row matches an atom.
     #[inline(never)]
-    pub fn absent(&mut self, at: usize, atom: &Atom, batch: &mut Batch) -> Run<Lanes> {
+    pub fn unmatched_lanes(
+        &mut self,
+        at: usize,
+        atom: &Atom,
+        batch: &mut Batch,
+    ) -> TickResult<Lanes> {
         let relation = &self.relations[atom.relation];
         let seen = match (self.job.mode, self.job.driver) {
-            (Mode::Lost, Some(driver)) if atom.literal == driver => Seen::AtStart,
-            (Mode::Lost, _) => Seen::Kept,
-            (Mode::Between, Some(driver)) if atom.literal > driver => Seen::AtStart,
+            (Mode::Lost, Some(driver)) if atom.literal == driver => Visibility::AtStart,
+            (Mode::Lost, _) => Visibility::Kept,
+            (Mode::Between, Some(driver)) if atom.literal > driver => Visibility::AtStart,
             (Mode::Between, Some(driver)) if atom.literal == driver && self.job.loses => {
-                Seen::AtStart
+                Visibility::AtStart
             }
-            _ => Seen::Alive,
+            _ => Visibility::Alive,
         };
         let search = Search { atom, relation, seen, cap: ALL, single: true };
-        let mut found = Found::new();
+        let mut found = StepResults::new();
         self.search(at, &search, batch, &mut found)?;
-        Ok(batch.lanes.without(found.served()))
+        Ok(batch.lanes.without(found.lanes_with_results()))
     }
 
     /// Gather the matching rows in `found`. Run the next steps whenever they fill a batch.
@@ -375,15 +396,15 @@ impl<'a> Exec<'a, '_> {
         at: usize,
         search: &Search,
         batch: &mut Batch,
-        found: &mut Found,
-    ) -> Run<bool> {
+        found: &mut StepResults,
+    ) -> TickResult<bool> {
         let &Search { atom, relation, cap, .. } = search;
         if let Access::Index(slot) = atom.access {
             return self.search_index(at, search, slot, batch, found);
         }
-        search.read_ahead(batch);
+        search.prefetch_keys(batch);
         if search.is_by_key() {
-            search.by_key(batch, found);
+            search.look_up_keys(batch, found);
             self.env.visited += batch.lanes.size();
             return Ok(false);
         }
@@ -392,27 +413,32 @@ impl<'a> Exec<'a, '_> {
         let mut room = [0; WIDEST];
         for lane in batch.lanes {
             let key = search.key(batch.lane(lane), &mut room);
-            let mut step = Gathering { exec: self, at, search, batch, lane, found };
-            let fits = |regs: Registers, id| search.is_visible(id) && search.passes(regs, id);
+            let mut step = RowCollector { exec: self, at, search, batch, lane, found };
+            let fits = |regs: Registers, id| {
+                search.is_visible(id) && search.matches_remaining_columns(regs, id)
+            };
             let over = match (atom.access, &step.exec.job.delta) {
-                (Access::Delta, &Delta::Ids(ids)) => {
-                    step.among(ids.iter().copied(), |regs, id| search.passes(regs, id))
-                }
+                (Access::Delta, &Delta::Ids(ids)) => step
+                    .gather_matching(ids.iter().copied(), |regs, id| {
+                        search.matches_remaining_columns(regs, id)
+                    }),
                 (Access::Delta, &Delta::Range(from, to)) if search.has_no_checks() => {
-                    step.among(from..to, |_, id| relation.alive(id))
+                    step.gather_matching(from..to, |_, id| relation.alive(id))
                 }
-                (Access::Delta, &Delta::Range(from, to)) => {
-                    step.among(from..to, |regs, id| relation.alive(id) && search.passes(regs, id))
-                }
+                (Access::Delta, &Delta::Range(from, to)) => step
+                    .gather_matching(from..to, |regs, id| {
+                        relation.alive(id) && search.matches_remaining_columns(regs, id)
+                    }),
                 (Access::Delta, Delta::None) => Ok(false),
                 (Access::Scan, _) if takes_span => step.all(relation.span()),
                 (Access::Scan, _) if takes_all => {
-                    step.among(relation.span(), |_, id| id < cap && relation.alive(id))
+                    step.gather_matching(relation.span(), |_, id| id < cap && relation.alive(id))
                 }
-                (Access::Scan, _) => step.among(relation.span(), fits),
-                (Access::Primary, _) => {
-                    step.among(relation.find_known(key).into_iter().flatten(), fits)
-                }
+                (Access::Scan, _) => step.gather_matching(relation.span(), fits),
+                (Access::Primary, _) => step.gather_matching(
+                    relation.find_current_and_previous(key).into_iter().flatten(),
+                    fits,
+                ),
                 (Access::Index(_), _) => unreachable!("see `search_index`"),
             };
             if over? {
@@ -430,24 +456,24 @@ impl<'a> Exec<'a, '_> {
         search: &Search,
         slot: usize,
         batch: &mut Batch,
-        found: &mut Found,
-    ) -> Run<bool> {
+        found: &mut StepResults,
+    ) -> TickResult<bool> {
         let &Search { atom, relation, cap, .. } = search;
         let Some(index) = relation.index(slot) else {
             return Ok(false);
         };
-        let takes_all = search.takes_all_alive() && relation.whole();
+        let takes_all = search.takes_all_alive() && relation.has_no_dead_rows();
         let key = |lane, place: usize| batch.lane(lane).operand(atom.key[place]);
         let mut buckets = [0; LANES];
         let rows = (relation.words(), relation.arity);
         for lane in index.find_all(rows, batch.lanes, key, &mut buckets) {
             let ids = index.ids(buckets[lane]).iter().copied();
-            let mut step = Gathering { exec: self, at, search, batch, lane, found };
+            let mut step = RowCollector { exec: self, at, search, batch, lane, found };
             let over = match takes_all {
-                true => step.among(ids, |_, id| id < cap),
-                false => {
-                    step.among(ids, |regs, id| search.is_visible(id) && search.passes(regs, id))
-                }
+                true => step.gather_matching(ids, |_, id| id < cap),
+                false => step.gather_matching(ids, |regs, id| {
+                    search.is_visible(id) && search.matches_remaining_columns(regs, id)
+                }),
             };
             if over? {
                 return Ok(true);
@@ -458,12 +484,22 @@ impl<'a> Exec<'a, '_> {
 
     /// Bind the rows that were found, and run the next steps.
     #[inline(never)]
-    fn take(&mut self, at: usize, search: &Search, batch: &mut Batch, found: &Found) -> Run<bool> {
+    fn take(
+        &mut self,
+        at: usize,
+        search: &Search,
+        batch: &mut Batch,
+        found: &StepResults,
+    ) -> TickResult<bool> {
         let &Search { atom, relation, single, .. } = search;
-        let trail = Trail { before: batch.trail, atom: Some(atom), found, spread: !single };
+        let trail = RowLineage { before: batch.trail, atom: Some(atom), found, spread: !single };
         let next = match single {
-            true => Batch { columns: batch.columns, lanes: found.served(), trail: Some(&trail) },
-            false => batch.spread(self.job.registers, &atom.carried, &trail),
+            true => Batch {
+                columns: batch.columns,
+                lanes: found.lanes_with_results(),
+                trail: Some(&trail),
+            },
+            false => batch.expand_results(self.job.registers, &atom.carried, &trail),
         };
         for &(column, reg) in &atom.binds {
             let from = &relation.words()[usize::from(column)..];
@@ -476,30 +512,30 @@ impl<'a> Exec<'a, '_> {
                 false => values.zip(to).for_each(|(word, place)| *place = word),
             }
         }
-        self.go(at + 1, next)
+        self.run_steps(at + 1, next)
     }
 }
 
 /// Collects the rows that extend one partial match, the match in `lane`.
-struct Gathering<'g, 'a, 'e, 'b> {
+struct RowCollector<'g, 'a, 'e, 'b> {
     exec: &'g mut Exec<'a, 'e>,
     at: usize,
     search: &'g Search<'g>,
     batch: &'g mut Batch<'b>,
     lane: usize,
-    found: &'g mut Found,
+    found: &'g mut StepResults,
 }
 
-impl Gathering<'_, '_, '_, '_> {
+impl RowCollector<'_, '_, '_, '_> {
     /// Gather all these rows. Return true if the run is over.
-    fn all(&mut self, mut ids: Range<u32>) -> Run<bool> {
+    fn all(&mut self, mut ids: Range<u32>) -> TickResult<bool> {
         let full = self.exec.job.batch_size();
         while !ids.is_empty() {
             let end = ids.end.min(ids.start + (full - self.found.count) as u32);
             self.found.extend(self.lane, ids.start..end);
             self.exec.env.visited += (end - ids.start) as usize;
             ids.start = end;
-            if self.found.count == full && self.pass_on()? {
+            if self.found.count == full && self.flush_gathered()? {
                 return Ok(true);
             }
         }
@@ -508,11 +544,11 @@ impl Gathering<'_, '_, '_, '_> {
 
     /// Gather each row in `ids` for which `fits` holds. Return true if the run is over.
     #[inline(always)]
-    fn among(
+    fn gather_matching(
         &mut self,
         mut ids: impl Iterator<Item = u32>,
         fits: impl Fn(Registers, u32) -> bool,
-    ) -> Run<bool> {
+    ) -> TickResult<bool> {
         let before = ids.size_hint().0;
         let over = self.gather(&mut ids, fits);
         self.exec.env.visited += before.saturating_sub(ids.size_hint().0);
@@ -524,8 +560,8 @@ impl Gathering<'_, '_, '_, '_> {
         &mut self,
         mut ids: impl Iterator<Item = u32>,
         fits: impl Fn(Registers, u32) -> bool,
-    ) -> Run<bool> {
-        let Gathering { lane, search, .. } = *self;
+    ) -> TickResult<bool> {
+        let RowCollector { lane, search, .. } = *self;
         if search.single {
             if let Some(id) = ids.find(|&id| fits(self.batch.lane(lane), id)) {
                 self.found.push_if(true, lane, id);
@@ -539,7 +575,7 @@ impl Gathering<'_, '_, '_, '_> {
             if self.found.count < full {
                 return Ok(false);
             }
-            if self.pass_on()? {
+            if self.flush_gathered()? {
                 return Ok(true);
             }
         }
@@ -548,7 +584,7 @@ impl Gathering<'_, '_, '_, '_> {
     /// Run the next steps with the gathered rows, and empty `found`. Return true if the run is
     /// over.
     #[inline(always)]
-    fn pass_on(&mut self) -> Run<bool> {
+    fn flush_gathered(&mut self) -> TickResult<bool> {
         let over = self.exec.take(self.at, self.search, self.batch, self.found)?;
         self.found.count = 0;
         Ok(over)

@@ -45,7 +45,7 @@ pub struct Batch<'b> {
     pub columns: &'b mut [Column],
     /// The lanes whose matches have passed all steps so far.
     pub lanes: Lanes,
-    pub trail: Option<&'b Trail<'b>>,
+    pub trail: Option<&'b RowLineage<'b>>,
 }
 
 impl Batch<'_> {
@@ -78,13 +78,18 @@ impl Batch<'_> {
     }
 
     /// Return the part of this batch that has these lanes.
-    pub fn part(&mut self, lanes: Lanes) -> Batch<'_> {
+    pub fn select_lanes(&mut self, lanes: Lanes) -> Batch<'_> {
         Batch { columns: self.columns, lanes, trail: self.trail }
     }
 
     /// Return a new batch with a lane for each result of a step. Each lane gets a copy of the
     /// `carried` registers of the match that led to its result. `width` is the number of registers.
-    pub fn spread<'n>(&'n mut self, width: usize, carried: &[u16], trail: &'n Trail) -> Batch<'n> {
+    pub fn expand_results<'n>(
+        &'n mut self,
+        width: usize,
+        carried: &[u16],
+        trail: &'n RowLineage,
+    ) -> Batch<'n> {
         let (old, new) = self.columns.split_at_mut(width);
         for &reg in carried {
             let (from, to) = (&old[usize::from(reg)], &mut new[usize::from(reg)]);
@@ -97,15 +102,15 @@ impl Batch<'_> {
 }
 
 /// The results of a step: for each one, the lane that it belongs to, and the id of its row.
-pub struct Found {
+pub struct StepResults {
     lanes: [u8; LANES],
     ids: [u32; LANES],
     pub count: usize,
 }
 
-impl Found {
-    pub fn new() -> Found {
-        Found { lanes: [0; LANES], ids: [0; LANES], count: 0 }
+impl StepResults {
+    pub fn new() -> StepResults {
+        StepResults { lanes: [0; LANES], ids: [0; LANES], count: 0 }
     }
 
     /// Add a result if `fits` is true, without a branch. The caller ensures that there is room.
@@ -153,30 +158,30 @@ impl Found {
     }
 
     /// Return the lanes that have a result.
-    pub fn served(&self) -> Lanes {
+    pub fn lanes_with_results(&self) -> Lanes {
         Lanes(self.lanes().iter().fold(0, |all, &lane| all | 1 << (lane % LANES as u8)))
     }
 }
 
 /// The rows from which the matches of a batch were made: a linked list from the last step back to
 /// the first.
-pub struct Trail<'t> {
-    pub before: Option<&'t Trail<'t>>,
+pub struct RowLineage<'t> {
+    pub before: Option<&'t RowLineage<'t>>,
     /// The atom whose rows were found, or `None` if the step went through the elements of a set.
     pub atom: Option<&'t Atom>,
-    pub found: &'t Found,
+    pub found: &'t StepResults,
     /// Set if each result got a new lane.
     pub spread: bool,
 }
 
-impl Trail<'_> {
+impl RowLineage<'_> {
     /// Add the atoms that led to a match, each with the id of its row.
-    pub fn follow<'t>(&'t self, lane: usize, rows: &mut Vec<(&'t Atom, u32)>) {
+    pub fn collect_lineage<'t>(&'t self, lane: usize, rows: &mut Vec<(&'t Atom, u32)>) {
         let lanes = self.found.lanes();
         let nth = if self.spread { lane } else { lanes.partition_point(|&at| at < lane as u8) };
         rows.extend(self.atom.map(|atom| (atom, self.found.ids[nth])));
         if let Some(before) = self.before {
-            before.follow(lanes[nth].into(), rows);
+            before.collect_lineage(lanes[nth].into(), rows);
         }
     }
 }

@@ -1,11 +1,11 @@
 //! What a tick may use besides rows: values, Python functions and the clock.
 
-use crate::execution::error::{Attempt, Error, OVERFLOW};
+use crate::execution::call_timing::Stopwatch;
+use crate::execution::error::{Error, EvalResult, OVERFLOW};
 use crate::execution::gil::Gil;
-use crate::execution::limits::{Limits, Memory};
-use crate::execution::stopwatch::Stopwatch;
+use crate::execution::limits::{CallMemory, Limits};
 use crate::relations::relation::Relation;
-use crate::values::convert::{from_python, row_to_python, to_python, Converted};
+use crate::values::convert::{from_python, row_to_python, to_python, ConversionCache};
 use crate::values::interner::Interner;
 use crate::values::lattice::{self, Callbacks, Lattice, Type};
 use crate::values::operators::Arith;
@@ -34,7 +34,7 @@ pub struct Externals {
 }
 
 /// A call that takes too long, and the rule in which its time ran out.
-pub struct Overdue {
+pub struct OverdueCall {
     id: String,
     pub rule: usize,
     pub message: String,
@@ -43,7 +43,7 @@ pub struct Overdue {
 pub struct Env<'a> {
     pub interner: &'a mut Interner,
     pub externals: &'a Externals,
-    pub converted: &'a mut Converted,
+    pub converted: &'a mut ConversionCache,
     pub gil: &'a Gil<'a>,
     pub here: Word,
     pub now: f64,
@@ -72,12 +72,12 @@ pub struct Env<'a> {
     /// Set if a function was interrupted, or has met a fault of this machine. More calls could each
     /// take as long.
     pub has_fault: bool,
-    pub memory: Memory,
+    pub memory: CallMemory,
     pub stopwatch: Stopwatch,
     /// Set while a rule runs that counts towards the time limit of its call.
     pub timed: bool,
     /// The calls that exceeded their time limit in an earlier attempt at this tick.
-    pub overdue: &'a mut Vec<Overdue>,
+    pub overdue: &'a mut Vec<OverdueCall>,
 }
 
 struct Merges<'a> {
@@ -106,7 +106,7 @@ impl Callbacks for Merges<'_> {
 impl Env<'_> {
     /// Return the size up to which a bucket is read without a look at the branches of a fork.
     #[inline(always)]
-    pub fn small_bucket(&self, is_bulk: bool) -> usize {
+    pub fn small_bucket_size(&self, is_bulk: bool) -> usize {
         if is_bulk {
             self.few / 8
         } else {
@@ -119,7 +119,7 @@ impl Env<'_> {
     /// The limit is `allowed` plus the number of values that the node holds. So a node can always
     /// scan its tables and rebuild its views.
     #[inline(always)]
-    pub fn allows(&self, values: usize, relations: &[Relation]) -> bool {
+    pub fn is_within_value_limit(&self, values: usize, relations: &[Relation]) -> bool {
         let held = |relation: &Relation| relation.start() as usize * relation.arity.max(2);
         values <= self.allowed || values - self.allowed <= relations.iter().map(held).sum::<usize>()
     }
@@ -134,15 +134,15 @@ impl Env<'_> {
 
     /// Count `work` more matches or scanned rows.
     #[inline(always)]
-    pub fn worked(&mut self, work: usize) {
+    pub fn count_work(&mut self, work: usize) {
         self.stopwatch.add(work);
         // SAFETY: a tick has Python objects only within the methods of `Env`, and in `may_go_on`.
-        unsafe { self.gil.worked(work) };
+        unsafe { self.gil.count_work(work) };
     }
 
     /// Called before `+` makes a string or a tuple. If the result has more than `LONG` bytes, count
     /// it towards the limit of the tick.
-    pub fn spend(&mut self, bytes: usize) -> Attempt<()> {
+    pub fn count_allocation(&mut self, bytes: usize) -> EvalResult<()> {
         if bytes > LONG {
             self.derived += bytes / size_of::<Word>();
             if self.derived > self.allowed {
@@ -162,7 +162,7 @@ impl Env<'_> {
 
     /// Return a new tuple or set, unless it is nested too deeply.
     #[inline(always)]
-    pub fn shallow(&mut self, make: impl FnOnce(&mut Interner) -> Word) -> Attempt<Word> {
+    pub fn check_depth(&mut self, make: impl FnOnce(&mut Interner) -> Word) -> EvalResult<Word> {
         let word = make(self.interner);
         match self.is_shallow(word) {
             true => Ok(word),
@@ -178,7 +178,7 @@ impl Env<'_> {
             .unwrap_or_else(|error| error.to_string())
     }
 
-    pub fn call(&mut self, number: usize, args: &[Word]) -> Attempt<Word> {
+    pub fn call(&mut self, number: usize, args: &[Word]) -> EvalResult<Word> {
         if self.timed {
             self.stopwatch.before_function();
         }
@@ -193,14 +193,14 @@ impl Env<'_> {
         let value = run().map_err(|error| {
             let is_fault = error.value(py).getattr("is_fault").and_then(|one| one.extract());
             self.has_fault |= is_fault.unwrap_or(true);
-            Error::of_python(py, &error)
+            Error::from_python(py, &error)
         })?;
         Ok(from_python(self.interner, &value)?)
     }
 
     /// Charge a call with the time since the last clock reading. Return the call's record if it has
     /// now exceeded its time limit.
-    pub fn charge(&mut self, call: Word, rule: usize) -> Option<&Overdue> {
+    pub fn charge_call_time(&mut self, call: Word, rule: usize) -> Option<&OverdueCall> {
         let (gil, interner, stopwatch) = (self.gil, &*self.interner, &self.externals.stopwatch);
         let ask = |what| {
             let py = gil.py();
@@ -211,18 +211,18 @@ impl Env<'_> {
             return None;
         }
         let message = ask("message").map_or_else(|error| error.to_string(), |one| one.to_string());
-        self.overdue.push(Overdue { id: self.repr(call), rule, message });
+        self.overdue.push(OverdueCall { id: self.repr(call), rule, message });
         self.overdue.last()
     }
 
     /// Return the record of a call, if the call is already known to have exceeded its time limit.
-    pub fn known_overdue(&self, call: Word) -> Option<&Overdue> {
+    pub fn known_overdue(&self, call: Word) -> Option<&OverdueCall> {
         let id = self.repr(call);
         self.overdue.iter().find(|one| one.id == id)
     }
 
     /// Tell Python that a lenient rule has left out a match.
-    pub fn leave_out(&self, rule: usize, rows: &[(usize, Vec<Word>)], error: &Error) {
+    pub fn report_skipped_match(&self, rule: usize, rows: &[(usize, Vec<Word>)], error: &Error) {
         let report = || -> PyResult<_> {
             let converted = |(relation, row): &(usize, Vec<Word>)| {
                 Ok((*relation, row_to_python(self.gil.py(), self.interner, row)?))
@@ -240,7 +240,7 @@ impl Env<'_> {
         }
     }
 
-    pub fn priority(&mut self, rule: usize, group: &[Word], value: Word) -> Attempt<Vec<u8>> {
+    pub fn priority(&mut self, rule: usize, group: &[Word], value: Word) -> EvalResult<Vec<u8>> {
         let run = || -> PyResult<Vec<u8>> {
             let mut values = Vec::with_capacity(group.len());
             for &word in group {
@@ -253,11 +253,11 @@ impl Env<'_> {
                 .call1((rule, PyTuple::new(self.gil.py(), values)?, value))?
                 .extract()
         };
-        run().map_err(|error| Error::of_python(self.gil.py(), &error))
+        run().map_err(|error| Error::from_python(self.gil.py(), &error))
     }
 
     /// Add floats as Python's `math.fsum` does: rounded once, whatever the order.
-    pub fn exact_sum(&mut self, floats: &[f64]) -> Attempt<f64> {
+    pub fn exact_sum(&mut self, floats: &[f64]) -> EvalResult<f64> {
         let run = || -> PyResult<f64> {
             let math = self.gil.py().import("math")?;
             math.call_method1("fsum", (floats.to_vec(),))?.extract()
@@ -269,7 +269,7 @@ impl Env<'_> {
         })
     }
 
-    pub fn python_mean(&mut self, total: i128, count: usize) -> Attempt<Word> {
+    pub fn python_mean(&mut self, total: i128, count: usize) -> EvalResult<Word> {
         const EXACT: i128 = 1 << 53;
         if total.abs() <= EXACT {
             return Ok(self.interner.float(total as f64 / count as f64));
@@ -278,44 +278,49 @@ impl Env<'_> {
             let operator = self.gil.py().import("operator")?;
             operator.call_method1("truediv", (total, count))?.extract()
         };
-        let value = run().map_err(|error| Error::of_python(self.gil.py(), &error))?;
+        let value = run().map_err(|error| Error::from_python(self.gil.py(), &error))?;
         Ok(self.interner.float(value))
     }
 
     /// Let Python apply an operator, for operands that the engine does not handle.
-    pub fn python_arithmetic(&mut self, op: Arith, a: Word, b: Word) -> Attempt<Word> {
+    pub fn python_arithmetic(&mut self, op: Arith, a: Word, b: Word) -> EvalResult<Word> {
         if let Some((_, result)) = self.last_computed.filter(|last| last.0 == (op, a, b)) {
             return Ok(result);
         }
-        let result = self.with_scalars("computed", op.text(), &[a, b])?;
+        let result = self.call_scalar_function("computed", op.text(), &[a, b])?;
         self.last_computed = Some(((op, a, b), result));
         Ok(result)
     }
 
     /// Call a function of `bloomish.ir.scalars` with the name of an operation, and its operands.
-    pub fn with_scalars(&mut self, name: &str, op: &str, words: &[Word]) -> Attempt<Word> {
+    pub fn call_scalar_function(
+        &mut self,
+        name: &str,
+        op: &str,
+        words: &[Word],
+    ) -> EvalResult<Word> {
         let run = || -> PyResult<Bound<'_, PyAny>> {
             let operands = row_to_python(self.gil.py(), self.interner, words)?;
             self.gil.py().import("bloomish.ir.scalars")?.call_method1(name, (op, operands))
         };
-        let value = run().map_err(|error| Error::of_python(self.gil.py(), &error))?;
+        let value = run().map_err(|error| Error::from_python(self.gil.py(), &error))?;
         Ok(from_python(self.interner, &value)?)
     }
 
     /// Divide two ints that are too large for a float, and round once.
-    pub fn python_quotient(&mut self, x: i64, y: i64) -> Attempt<Word> {
+    pub fn python_quotient(&mut self, x: i64, y: i64) -> EvalResult<Word> {
         let run = || -> PyResult<f64> {
             let operator = self.gil.py().import("operator")?;
             operator.call_method1("truediv", (x, y))?.extract()
         };
-        let value = run().map_err(|error| Error::of_python(self.gil.py(), &error))?;
+        let value = run().map_err(|error| Error::from_python(self.gil.py(), &error))?;
         Ok(self.interner.float(value))
     }
 
     /// Convert a value to the form that a column of this type holds. Return `None` if the value
     /// does not fit the type.
     #[inline(always)]
-    pub fn fitted(&mut self, word: Word, type_: &Type) -> Option<Word> {
+    pub fn try_conform(&mut self, word: Word, type_: &Type) -> Option<Word> {
         if lattice::fits_at_sight(self.interner, word, type_) {
             return Some(word);
         }
@@ -334,14 +339,14 @@ impl Env<'_> {
     }
 
     #[inline(always)]
-    pub fn conform(&mut self, word: Word, type_: &Type, misfit: usize) -> Attempt<Word> {
-        self.fitted(word, type_).ok_or_else(|| self.misfit_text(misfit, word).into())
+    pub fn conform(&mut self, word: Word, type_: &Type, misfit: usize) -> EvalResult<Word> {
+        self.try_conform(word, type_).ok_or_else(|| self.misfit_text(misfit, word).into())
     }
 
     /// Convert a value to the form that a column of this type holds. A value that does not fit is
     /// returned unchanged, so it equals no value in the column.
-    pub fn shape(&mut self, word: Word, type_: &Type) -> Word {
-        self.fitted(word, type_).unwrap_or(word)
+    pub fn conform_to_column(&mut self, word: Word, type_: &Type) -> Word {
+        self.try_conform(word, type_).unwrap_or(word)
     }
 
     pub fn misfit_text(&self, misfit: usize, word: Word) -> String {
@@ -364,7 +369,12 @@ impl Env<'_> {
     }
 
     /// Merge two values for `|` in an expression. Where the lattice is unknown, both must be sets.
-    pub fn merge_values(&mut self, lattice: Option<&Lattice>, a: Word, b: Word) -> Attempt<Word> {
+    pub fn merge_values(
+        &mut self,
+        lattice: Option<&Lattice>,
+        a: Word,
+        b: Word,
+    ) -> EvalResult<Word> {
         if let Some(lattice) = lattice {
             return Ok(self.merge(a, b, lattice)?);
         }

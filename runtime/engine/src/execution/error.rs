@@ -15,7 +15,7 @@ pub struct Error {
 }
 
 /// The error is in a box, so that the result of a computation fits into two registers.
-pub type Attempt<T> = Result<T, Box<Error>>;
+pub type EvalResult<T> = Result<T, Box<Error>>;
 
 impl Error {
     #[cold]
@@ -30,7 +30,7 @@ impl Error {
 
     /// Return the error for an exception, which may have the attribute `cause`.
     #[cold]
-    pub fn of_python(py: Python<'_>, error: &PyErr) -> Box<Error> {
+    pub fn from_python(py: Python<'_>, error: &PyErr) -> Box<Error> {
         let cause = error.value(py).getattr("cause").and_then(|one| one.extract());
         Box::new(Error { message: error.value(py).to_string(), cause: cause.unwrap_or_default() })
     }

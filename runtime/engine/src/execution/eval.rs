@@ -5,9 +5,9 @@
 
 use crate::execution::batch::Registers;
 use crate::execution::env::Env;
-use crate::execution::error::{Attempt, Error, DIVISION_BY_ZERO};
-use crate::execution::packing;
-use crate::execution::turns;
+use crate::execution::error::{Error, EvalResult, DIVISION_BY_ZERO};
+use crate::execution::log_packing;
+use crate::execution::log_rounds;
 use crate::plan::expr::{Expr, Field, Packing};
 use crate::values::interner::Interner;
 use crate::values::lattice;
@@ -22,7 +22,7 @@ use std::cmp::Ordering;
 impl Field {
     /// Return the item in the usual case: the tuple is in a register, and nothing is converted.
     #[inline(always)]
-    fn at_sight(&self, regs: Registers, interner: &Interner) -> Option<Word> {
+    fn read_directly(&self, regs: Registers, interner: &Interner) -> Option<Word> {
         let Expr::Reg(reg) = self.of else {
             return None;
         };
@@ -36,10 +36,10 @@ impl Field {
             Expr::Tuple(items) if items.len() == 1 && self.place == 0 => {
                 let item = items[0].eval(regs, env)?;
                 let is_shallow = env.interner.depth(item) < env.externals.limits.depth;
-                if let Some(word) = env.fitted(item, &self.type_).filter(|_| is_shallow) {
+                if let Some(word) = env.try_conform(item, &self.type_).filter(|_| is_shallow) {
                     return Ok(word);
                 }
-                env.shallow(|all| all.tuple(&[item]))?
+                env.check_depth(|all| all.tuple(&[item]))?
             }
             of => of.eval(regs, env)?,
         };
@@ -48,29 +48,29 @@ impl Field {
             Value::None if self.lattice => return Ok(NONE),
             _ => None,
         };
-        item.and_then(|item| env.fitted(item, &self.type_))
+        item.and_then(|item| env.try_conform(item, &self.type_))
             .ok_or_else(|| env.misfit_text(self.misfit, word).into())
     }
 }
 
-pub type Eval = Attempt<Word>;
+pub type Eval = EvalResult<Word>;
 
 impl Expr {
     /// Return the value if it can be read directly. Return `None` if it must be computed.
     #[inline(always)]
-    pub fn at_sight(&self, regs: Registers, env: &Env) -> Option<Word> {
+    pub fn read_directly(&self, regs: Registers, env: &Env) -> Option<Word> {
         match self {
             Expr::Reg(reg) => Some(regs[*reg]),
             Expr::Const(word) => Some(*word),
             Expr::Here => Some(env.here),
-            Expr::Field(field) => field.at_sight(regs, env.interner),
+            Expr::Field(field) => field.read_directly(regs, env.interner),
             _ => None,
         }
     }
 
     #[inline(always)]
     pub fn eval(&self, regs: Registers, env: &mut Env) -> Eval {
-        match self.at_sight(regs, env) {
+        match self.read_directly(regs, env) {
             Some(word) => Ok(word),
             None => self.compute(regs, env),
         }
@@ -86,23 +86,23 @@ impl Expr {
                     Value::None => Ok(NONE),
                     Value::Int(value) => whole(env.interner, -i128::from(value)),
                     Value::Float(value) => Ok(env.interner.float(-value)),
-                    Value::Scalar(_) => env.with_scalars("computed", "-", &[word]),
+                    Value::Scalar(_) => env.call_scalar_function("computed", "-", &[word]),
                     _ => Err(format!("-{}: not a number", env.repr(word)).into()),
                 }
             }
             Expr::Not(operand) => {
-                let value = operand.truth(regs, env)?;
+                let value = operand.eval_condition(regs, env)?;
                 Ok(bool_word(!value))
             }
             Expr::Tried(inner) => Ok(inner.eval(regs, env).unwrap_or(TRUE)),
             Expr::And(left, right) => {
-                Ok(bool_word(left.truth(regs, env)? && right.truth(regs, env)?))
+                Ok(bool_word(left.eval_condition(regs, env)? && right.eval_condition(regs, env)?))
             }
             Expr::Or(left, right) => {
-                Ok(bool_word(left.truth(regs, env)? || right.truth(regs, env)?))
+                Ok(bool_word(left.eval_condition(regs, env)? || right.eval_condition(regs, env)?))
             }
             Expr::When(test, then, otherwise) => {
-                if test.truth(regs, env)? { then } else { otherwise }.eval(regs, env)
+                if test.eval_condition(regs, env)? { then } else { otherwise }.eval(regs, env)
             }
             Expr::Arith(op, left, right) => {
                 let (a, b) = (left.eval(regs, env)?, right.eval(regs, env)?);
@@ -125,7 +125,7 @@ impl Expr {
             }
             Expr::Unpacked(number, packed) => {
                 let packed = packed.eval(regs, env)?;
-                let value = packing::unpacked(env.interner, packed);
+                let value = log_packing::decode_msgpack(env.interner, packed);
                 value
                     .filter(|&it| env.is_shallow(it))
                     .map_or_else(|| env.call(*number, &[packed]), Ok)
@@ -147,15 +147,15 @@ impl Expr {
             }
             Expr::Batched(commands, slot) => {
                 let (commands, slot) = (commands.eval(regs, env)?, slot.eval(regs, env)?);
-                Ok(turns::batched(env.interner, commands, slot)?)
+                Ok(log_rounds::assign_rounds(env.interner, commands, slot)?)
             }
             Expr::Packed(how, value) => {
                 let value = value.eval(regs, env)?;
                 Ok(match how {
-                    Packing::AsReceived => packing::as_log_receives(env.interner, value),
-                    Packing::Marked => packing::with_set_marks(env.interner, value),
-                    Packing::Unmarked => packing::without_set_marks(env.interner, value),
-                    Packing::NextPage => packing::end_of_vote_page(env.interner, value),
+                    Packing::AsReceived => log_packing::as_log_receives(env.interner, value),
+                    Packing::Marked => log_packing::with_set_marks(env.interner, value),
+                    Packing::Unmarked => log_packing::without_set_marks(env.interner, value),
+                    Packing::NextPage => log_packing::end_of_vote_page(env.interner, value),
                 })
             }
             Expr::Here => Ok(env.here),
@@ -166,20 +166,20 @@ impl Expr {
                 let mut few = [NONE; 8];
                 let Some(words) = few.get_mut(..items.len()) else {
                     let words = list(items, regs, env)?;
-                    return env.shallow(|all| all.tuple(&words));
+                    return env.check_depth(|all| all.tuple(&words));
                 };
                 for (word, item) in words.iter_mut().zip(items) {
                     *word = item.eval(regs, env)?;
                 }
-                env.shallow(|all| all.tuple(words))
+                env.check_depth(|all| all.tuple(words))
             }
             Expr::Set(items) if items.len() == 1 => {
                 let word = items[0].eval(regs, env)?;
-                env.shallow(|all| all.sorted_set(&[word]))
+                env.check_depth(|all| all.sorted_set(&[word]))
             }
             Expr::Set(items) => {
                 let words = list(items, regs, env)?;
-                env.shallow(|all| all.set(words))
+                env.check_depth(|all| all.set(words))
             }
             Expr::Map(pairs) => {
                 let mut words = Vec::with_capacity(pairs.len());
@@ -188,7 +188,7 @@ impl Expr {
                     words.push(env.interner.tuple(&pair));
                 }
                 words.sort_by(|&a, &b| env.interner.cmp(a, b));
-                env.shallow(|all| all.tuple(&words))
+                env.check_depth(|all| all.tuple(&words))
             }
             Expr::Field(field) => field.eval(regs, env),
             Expr::Conform(type_, misfit, inner) => {
@@ -200,7 +200,7 @@ impl Expr {
 
     /// Return the value of a condition.
     #[inline(always)]
-    pub fn truth(&self, regs: Registers, env: &mut Env) -> Attempt<bool> {
+    pub fn eval_condition(&self, regs: Registers, env: &mut Env) -> EvalResult<bool> {
         if let Expr::Compare(op, left, right) = self {
             let (a, b) = (left.eval(regs, env)?, right.eval(regs, env)?);
             return Ok(compare(env.interner, *op, a, b));
@@ -215,7 +215,7 @@ impl Expr {
     }
 }
 
-fn list(items: &[Expr], regs: Registers, env: &mut Env) -> Attempt<Vec<Word>> {
+fn list(items: &[Expr], regs: Registers, env: &mut Env) -> EvalResult<Vec<Word>> {
     items.iter().map(|item| item.eval(regs, env)).collect()
 }
 
@@ -258,17 +258,17 @@ fn arithmetic(env: &mut Env, op: Arith, a: Word, b: Word) -> Eval {
     match (env.interner.value(a), env.interner.value(b)) {
         (Value::Str(x), Value::Str(y)) if op == Arith::Add => {
             let joined = [x.bytes(&mut [0; 9]), y.bytes(&mut [0; 9])].concat();
-            env.spend(joined.len())?;
+            env.count_allocation(joined.len())?;
             Ok(env.interner.text(&joined).expect("two strings make a string"))
         }
         (Value::Bytes(x), Value::Bytes(y)) if op == Arith::Add => {
             let joined = [x, y].concat();
-            env.spend(joined.len())?;
+            env.count_allocation(joined.len())?;
             Ok(env.interner.bytes(&joined))
         }
         (Value::Tuple(x), Value::Tuple(y)) if op == Arith::Add => {
             let joined = [x, y].concat();
-            env.spend(size_of_val(&joined[..]))?;
+            env.count_allocation(size_of_val(&joined[..]))?;
             Ok(env.interner.tuple(&joined))
         }
         (Value::None, _) | (_, Value::None) => Ok(NONE),
@@ -382,7 +382,7 @@ fn floor_and_mod(x: f64, y: f64) -> (f64, f64) {
 }
 
 /// Compare two numbers by value. An int equals the float, and the decimal, of the same value.
-fn numbers(interner: &Interner, a: Word, b: Word) -> Option<Ordering> {
+fn compare_numbers(interner: &Interner, a: Word, b: Word) -> Option<Ordering> {
     match (interner.value(a), interner.value(b)) {
         (Value::Int(x), Value::Int(y)) => Some(x.cmp(&y)),
         (Value::Float(x), Value::Float(y)) => x.partial_cmp(&y),
@@ -401,7 +401,7 @@ pub fn equal(interner: &Interner, a: Word, b: Word) -> bool {
     // Two values with the same tag are equal only if their words are. That does not hold for
     // interned values: an interned int may equal an interned float.
     let one_kind = a & TAG == b & TAG && a & TAG != OBJ;
-    a == b || !one_kind && numbers(interner, a, b) == Some(Ordering::Equal)
+    a == b || !one_kind && compare_numbers(interner, a, b) == Some(Ordering::Equal)
 }
 
 #[inline(always)]
@@ -415,7 +415,7 @@ pub fn compare(interner: &Interner, op: Compare, a: Word, b: Word) -> bool {
         return false;
     }
     let order = cmp_at_sight(a, b)
-        .or_else(|| numbers(interner, a, b))
+        .or_else(|| compare_numbers(interner, a, b))
         .unwrap_or_else(|| interner.cmp(a, b));
     match op {
         Compare::Lt => order == Ordering::Less,

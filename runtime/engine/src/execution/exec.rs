@@ -8,11 +8,11 @@
 //! A condition that cannot be computed fails the tick only if all other literals match. So the
 //! result never depends on the order of the literals.
 
-use crate::execution::batch::{Batch, Column, Found, Registers, Trail};
-use crate::execution::env::{Env, Overdue};
-use crate::execution::error::{Attempt, Error};
+use crate::execution::batch::{Batch, Column, Registers, RowLineage, StepResults};
+use crate::execution::env::{Env, OverdueCall};
+use crate::execution::error::{Error, EvalResult};
 use crate::execution::eval::{self, Eval};
-use crate::execution::limits::Role;
+use crate::execution::limits::MemoryRole;
 use crate::plan::expr::Expr;
 use crate::plan::program::{RulePlan, RULES};
 use crate::plan::steps::{Access, Atom, Computed, Each, Head, Hint, Operand, Step, Steps};
@@ -29,7 +29,7 @@ const SHOWN_DEPTH: u8 = 16;
 
 /// The reason why a tick failed.
 #[derive(Debug)]
-pub struct Fail {
+pub struct TickFailure {
     /// The rules and sources at fault, as `plan::ORIGINS` numbers them.
     pub origins: Vec<u32>,
     pub rows: Vec<(usize, Vec<Word>)>,
@@ -40,28 +40,32 @@ pub struct Fail {
     pub is_final: bool,
 }
 
-impl Fail {
-    pub fn new(origins: Vec<u32>, rows: Vec<(usize, Vec<Word>)>, message: String) -> Box<Fail> {
-        Box::new(Fail { origins, rows, message, cause: String::new(), is_final: false })
+impl TickFailure {
+    pub fn new(
+        origins: Vec<u32>,
+        rows: Vec<(usize, Vec<Word>)>,
+        message: String,
+    ) -> Box<TickFailure> {
+        Box::new(TickFailure { origins, rows, message, cause: String::new(), is_final: false })
     }
 
     /// Blame a rule for a value that it could not compute from these rows.
     #[cold]
-    pub fn of(rule: usize, rows: Vec<(usize, Vec<Word>)>, error: Error) -> Box<Fail> {
+    pub fn of(rule: usize, rows: Vec<(usize, Vec<Word>)>, error: Error) -> Box<TickFailure> {
         let (origins, Error { message, cause }) = (vec![RULES + rule as u32], error);
-        Box::new(Fail { origins, rows, message, cause, is_final: false })
+        Box::new(TickFailure { origins, rows, message, cause, is_final: false })
     }
 
     /// Blame a rule for exceeding a limit. No single row is at fault.
     #[cold]
-    pub fn beyond(rule: usize, message: &str) -> Box<Fail> {
-        let mut fail = Fail::new(vec![RULES + rule as u32], Vec::new(), message.into());
+    pub fn limit_exceeded(rule: usize, message: &str) -> Box<TickFailure> {
+        let mut fail = TickFailure::new(vec![RULES + rule as u32], Vec::new(), message.into());
         fail.is_final = true;
         fail
     }
 }
 
-pub type Run<T> = Result<T, Box<Fail>>;
+pub type TickResult<T> = Result<T, Box<TickFailure>>;
 
 /// Chooses among the failures of several matches, groups or keys: the least message wins.
 ///
@@ -69,22 +73,22 @@ pub type Run<T> = Result<T, Box<Fail>>;
 /// between replicas, which must give a failed call the same reason.
 #[derive(Default)]
 pub struct Failures {
-    least: Option<Box<Fail>>,
+    least: Option<Box<TickFailure>>,
     count: usize,
 }
 
 impl Failures {
     /// Keep the failure of a result. Fail only if the search for other failures must end.
     #[inline(always)]
-    pub fn note(&mut self, result: Run<()>, env: &Env) -> Run<()> {
+    pub fn note(&mut self, result: TickResult<()>, env: &Env) -> TickResult<()> {
         result.or_else(|fail| self.compare(fail, env))
     }
 
     #[cold]
-    fn compare(&mut self, fail: Box<Fail>, env: &Env) -> Run<()> {
+    fn compare(&mut self, fail: Box<TickFailure>, env: &Env) -> TickResult<()> {
         self.count += 1;
         let is_final = fail.is_final || env.has_fault || self.count >= env.compared_failures;
-        let is_less = |least: &Fail| {
+        let is_less = |least: &TickFailure| {
             let rows = fail.rows.iter().zip(&least.rows);
             let mut orders = rows.map(|(a, b)| env.interner.cmp_rows(&a.1, &b.1));
             let by_rows = || orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal);
@@ -108,7 +112,7 @@ impl Failures {
 
     /// Fail with the least failure so far, if there is one.
     #[inline(always)]
-    pub fn end(&mut self) -> Run<()> {
+    pub fn end(&mut self) -> TickResult<()> {
         self.least.take().map_or(Ok(()), Err)
     }
 }
@@ -220,7 +224,7 @@ pub fn run(
     env: &mut Env<'_>,
     columns: &mut Vec<Column>,
     out: &mut Vec<Word>,
-) -> Run<bool> {
+) -> TickResult<bool> {
     let needed = job.registers * (job.steps.depth + 1);
     if columns.len() < needed {
         columns.resize(needed, [NONE; LANES]);
@@ -234,7 +238,7 @@ pub fn run(
     if exec.env.timed && !exec.env.overdue.is_empty() {
         exec.refuse_overdue()?;
     }
-    match exec.go(0, Batch { columns, lanes: Lanes::first(1), trail: None }) {
+    match exec.run_steps(0, Batch { columns, lanes: Lanes::first(1), trail: None }) {
         Ok(over) => exec.failures.end().map(|()| over),
         Err(fail) if exec.failures.is_empty() => Err(fail),
         Err(fail) => exec.failures.compare(fail, exec.env).map(|()| false),
@@ -243,14 +247,14 @@ pub fn run(
 
 impl Exec<'_, '_> {
     /// Run the steps from the step `from` on. Return true if the run is over.
-    pub fn go(&mut self, from: usize, mut batch: Batch) -> Run<bool> {
+    pub fn run_steps(&mut self, from: usize, mut batch: Batch) -> TickResult<bool> {
         let job = self.job;
-        self.env.worked(batch.lanes.size());
+        self.env.count_work(batch.lanes.size());
         if self.env.timed {
             if let Some(lane) = batch.lanes.into_iter().next() {
-                self.keep_time(&batch, lane)?;
+                self.check_call_timeout(&batch, lane)?;
             }
-        } else if let Some(seconds) = self.env.stopwatch.long_run() {
+        } else if let Some(seconds) = self.env.stopwatch.long_run_seconds() {
             self.may_go_on(seconds)?;
         }
         for (step, at) in job.steps[from..].iter().zip(from..) {
@@ -258,36 +262,36 @@ impl Exec<'_, '_> {
                 return self.without_value(at, step, batch);
             }
             batch.lanes = match step {
-                Step::Rows(atom) => match self.lone_row(at, atom) {
+                Step::Rows(atom) => match self.only_visible_row(at, atom) {
                     Some(row) => atom.take_row(row, &mut batch),
                     None => return self.rows(at, atom, batch),
                 },
-                Step::Each(each) => return self.each(at, each, batch),
+                Step::Each(each) => return self.run_for_each_element(at, each, batch),
                 Step::End => break,
-                Step::Fork(branches) => match self.fork(at, branches, &mut batch)? {
+                Step::Fork(branches) => match self.run_branches(at, branches, &mut batch)? {
                     Some(lanes) => lanes,
                     None => return Ok(true),
                 },
-                Step::Hint(hint) if hint.is_idle(self.relations, self.env.few) => continue,
+                Step::Hint(hint) if hint.is_ignored(self.relations, self.env.few) => continue,
                 Step::Hint(hint) => match self.hint(at, hint, &mut batch)? {
                     Some(lanes) => lanes,
                     None => return Ok(true),
                 },
                 Step::Absent(atom) if self.blocks_nothing(atom) => continue,
-                Step::Absent(atom) => match self.lone_row(at, atom) {
+                Step::Absent(atom) => match self.only_visible_row(at, atom) {
                     Some(row) => batch.lanes.without(atom.take_row(row, &mut batch)),
-                    None => self.absent(at, atom, &mut batch)?,
+                    None => self.unmatched_lanes(at, atom, &mut batch)?,
                 },
                 Step::Test { test, .. } => match test.compare_all(&batch, self.env) {
                     Some(lanes) => lanes,
-                    None => self.keep(at, &mut batch, &[], |env, batch, lane| {
-                        test.truth(batch.lane(lane), env)
+                    None => self.filter_lanes(at, &mut batch, &[], |env, batch, lane| {
+                        test.eval_condition(batch.lane(lane), env)
                     })?,
                 },
                 Step::Same { reg, value, type_, .. } => {
-                    self.keep(at, &mut batch, &[], |env, batch, lane| {
+                    self.filter_lanes(at, &mut batch, &[], |env, batch, lane| {
                         let regs = batch.lane(lane);
-                        Ok(shaped(value, type_.as_ref(), regs, env)? == regs[*reg])
+                        Ok(conform_value(value, type_.as_ref(), regs, env)? == regs[*reg])
                     })?
                 }
                 Step::Let { reg, value, type_, .. } => {
@@ -295,8 +299,8 @@ impl Exec<'_, '_> {
                     if value.bind_all(*reg, form, &mut batch, self.env) {
                         continue;
                     }
-                    self.keep(at, &mut batch, &[*reg], |env, batch, lane| {
-                        let word = shaped(value, type_.as_ref(), batch.lane(lane), env)?;
+                    self.filter_lanes(at, &mut batch, &[*reg], |env, batch, lane| {
+                        let word = conform_value(value, type_.as_ref(), batch.lane(lane), env)?;
                         batch.set(*reg, lane, word);
                         Ok(true)
                     })?
@@ -324,37 +328,40 @@ impl Exec<'_, '_> {
     /// Set the register of a hint, and return the lanes in which it has a value. Run the other
     /// matches without that value. Return `None` if the run is over.
     #[inline(never)]
-    fn hint(&mut self, at: usize, hint: &Hint, batch: &mut Batch) -> Run<Option<Lanes>> {
+    fn hint(&mut self, at: usize, hint: &Hint, batch: &mut Batch) -> TickResult<Option<Lanes>> {
         let mut without = Lanes::default();
         for lane in batch.lanes {
             let value = hint.eval(batch.lane(lane), self.env);
-            self.keep_time(batch, lane)?;
+            self.check_call_timeout(batch, lane)?;
             match value {
                 Some(word) => batch.set(hint.reg, lane, word),
                 None => without.add_if(true, lane),
             }
         }
-        let is_over = !without.is_empty() && self.skip(at, &[hint.reg], batch.part(without))?;
+        let is_over =
+            !without.is_empty() && self.skip(at, &[hint.reg], batch.select_lanes(without))?;
         Ok((!is_over).then(|| batch.lanes.without(without)))
     }
 
     /// Return the lanes that pass a step. `binds` lists the registers that the step sets.
     #[inline(always)]
-    fn keep(
+    fn filter_lanes(
         &mut self,
         at: usize,
         batch: &mut Batch,
         binds: &[u16],
-        passes: impl Fn(&mut Env, &mut Batch, usize) -> Attempt<bool>,
-    ) -> Run<Lanes> {
+        passes: impl Fn(&mut Env, &mut Batch, usize) -> EvalResult<bool>,
+    ) -> TickResult<Lanes> {
         let mut kept = batch.lanes;
         for lane in batch.lanes {
             let passed = passes(self.env, batch, lane);
-            self.keep_time(batch, lane)?;
+            self.check_call_timeout(batch, lane)?;
             match passed {
                 Ok(true) => continue,
                 Ok(false) => {}
-                Err(error) => self.postpone(at, error, binds, batch.part(Lanes::only(lane)))?,
+                Err(error) => {
+                    self.defer_failure(at, error, binds, batch.select_lanes(Lanes::only(lane)))?
+                }
             }
             kept = kept.without(Lanes::only(lane));
         }
@@ -363,22 +370,27 @@ impl Exec<'_, '_> {
 
     /// Run the next steps with each element of a set or a tuple.
     #[inline(never)]
-    fn each(&mut self, at: usize, each: &Each, mut batch: Batch) -> Run<bool> {
+    fn run_for_each_element(
+        &mut self,
+        at: usize,
+        each: &Each,
+        mut batch: Batch,
+    ) -> TickResult<bool> {
         let width = self.job.registers;
-        let mut found = Found::new();
+        let mut found = StepResults::new();
         for lane in batch.lanes {
             let elements = self.elements(each, batch.lane(lane));
-            self.keep_time(&batch, lane)?;
+            self.check_call_timeout(&batch, lane)?;
             let items = match elements {
                 Ok(items) => items,
                 Err(error) => {
-                    // `postpone` overwrites the columns that hold the gathered elements, so pass
-                    // those elements on first.
+                    // `defer_failure` overwrites the columns that hold the gathered elements, so
+                    // pass those elements on first.
                     if self.take_elements(at, each, &mut batch, &mut found)? {
                         return Ok(true);
                     }
                     let binds: Vec<u16> = each.binds.iter().map(|bind| bind.1).collect();
-                    self.postpone(at, error, &binds, batch.part(Lanes::only(lane)))?;
+                    self.defer_failure(at, error, &binds, batch.select_lanes(Lanes::only(lane)))?;
                     continue;
                 }
             };
@@ -400,7 +412,7 @@ impl Exec<'_, '_> {
     }
 
     /// Return the parts of all elements, one element after the other.
-    fn elements(&mut self, each: &Each, regs: Registers) -> Attempt<Vec<Word>> {
+    fn elements(&mut self, each: &Each, regs: Registers) -> EvalResult<Vec<Word>> {
         let word = each.source.eval(regs, self.env)?;
         let mut items = match self.env.interner.value(word) {
             Value::None => Vec::new(),
@@ -436,21 +448,24 @@ impl Exec<'_, '_> {
         at: usize,
         each: &Each,
         batch: &mut Batch,
-        found: &mut Found,
-    ) -> Run<bool> {
-        let trail = Trail { before: batch.trail, atom: None, found, spread: true };
+        found: &mut StepResults,
+    ) -> TickResult<bool> {
+        let trail = RowLineage { before: batch.trail, atom: None, found, spread: true };
         let over = found.count > 0
-            && self.go(at + 1, batch.spread(self.job.registers, &each.carried, &trail))?;
+            && self.run_steps(
+                at + 1,
+                batch.expand_results(self.job.registers, &each.carried, &trail),
+            )?;
         found.count = 0;
         Ok(over)
     }
 
     /// Derive a row from each match.
     #[inline(never)]
-    fn emit(&mut self, mut batch: Batch) -> Run<bool> {
+    fn emit(&mut self, mut batch: Batch) -> TickResult<bool> {
         if let Some(error) = self.pending.clone() {
             for lane in batch.lanes {
-                self.stop(&batch, lane, &error)?;
+                self.fail_match(&batch, lane, &error)?;
             }
             return Ok(false);
         }
@@ -464,7 +479,7 @@ impl Exec<'_, '_> {
         let (start, width, count) = (self.out.len(), head.len(), batch.lanes.size());
         let end = start + count * width;
         if end > self.out.capacity() {
-            self.make_room(end)?;
+            self.reserve_output(end)?;
         }
         if end - start == width {
             batch.lanes.for_each(|lane| {
@@ -488,21 +503,25 @@ impl Exec<'_, '_> {
     /// Grow `out` so that it holds `values` words. Fail if that exceeds the limit of a tick or the
     /// available memory.
     #[cold]
-    fn make_room(&mut self, values: usize) -> Run<()> {
+    fn reserve_output(&mut self, values: usize) -> TickResult<()> {
         let more = (values + values / 2).max(1 << 6) - self.out.len();
         let bytes = values * size_of::<Word>();
-        if self.env.memory.role != Role::None && !self.env.has_memory(bytes) {
-            return Err(Fail::beyond(self.job.rule, &self.env.externals.limits.too_little_memory));
+        if self.env.memory.role != MemoryRole::None && !self.env.has_memory(bytes) {
+            return Err(TickFailure::limit_exceeded(
+                self.job.rule,
+                &self.env.externals.limits.too_little_memory,
+            ));
         }
-        let is_allowed = values <= self.job.most && self.env.allows(values, self.relations);
+        let is_allowed =
+            values <= self.job.most && self.env.is_within_value_limit(values, self.relations);
         if is_allowed && self.out.try_reserve_exact(more).is_ok() {
             return Ok(());
         }
-        Err(Fail::beyond(self.job.rule, &self.env.externals.limits.too_many_rows))
+        Err(TickFailure::limit_exceeded(self.job.rule, &self.env.externals.limits.too_many_rows))
     }
 
     /// Compute a column of the head. Drop the matches that derive no row.
-    fn compute(&mut self, column: &Computed, batch: &mut Batch) -> Run<()> {
+    fn compute(&mut self, column: &Computed, batch: &mut Batch) -> TickResult<()> {
         let &Computed { ref arg, reg, source } = column;
         if arg.value.bind_all(reg, &Type::Any, batch, self.env) {
             return Ok(());
@@ -523,7 +542,7 @@ impl Exec<'_, '_> {
                 }
                 value => value.eval(regs, self.env),
             };
-            self.keep_time(batch, lane)?;
+            self.check_call_timeout(batch, lane)?;
             match value {
                 Ok(NONE) if arg.known => {}
                 Ok(word) => {
@@ -531,7 +550,7 @@ impl Exec<'_, '_> {
                     last = (given, word);
                     continue;
                 }
-                Err(error) => self.stop(batch, lane, &error)?,
+                Err(error) => self.fail_match(batch, lane, &error)?,
             }
             batch.lanes = batch.lanes.without(Lanes::only(lane));
         }
@@ -542,7 +561,7 @@ impl Exec<'_, '_> {
 
     /// Fail the tick if the call of this match has taken too long.
     #[inline(always)]
-    fn keep_time(&mut self, batch: &Batch, lane: usize) -> Run<()> {
+    fn check_call_timeout(&mut self, batch: &Batch, lane: usize) -> TickResult<()> {
         match self.env.timed && self.env.stopwatch.is_due() {
             true => self.charge(batch, lane),
             false => Ok(()),
@@ -550,33 +569,33 @@ impl Exec<'_, '_> {
     }
 
     #[inline(never)]
-    fn charge(&mut self, batch: &Batch, lane: usize) -> Run<()> {
-        let rows = self.matched(batch, lane);
+    fn charge(&mut self, batch: &Batch, lane: usize) -> TickResult<()> {
+        let rows = self.matched_rows(batch, lane);
         let of_call = rows.iter().find(|(literal, ..)| self.job.calls.contains(literal));
         let call = of_call.map(|&(_, relation, id)| self.relations[relation].row(id)[0]);
-        in_time(call.and_then(|call| self.env.charge(call, self.job.rule)))
+        check_not_overdue(call.and_then(|call| self.env.charge_call_time(call, self.job.rule)))
     }
 
     /// Ask Python whether a long run may go on. A replica interrupts a command that hangs.
     #[cold]
-    fn may_go_on(&self, seconds: f64) -> Run<()> {
+    fn may_go_on(&self, seconds: f64) -> TickResult<()> {
         let stopwatch = self.env.externals.stopwatch.bind(self.env.gil.py());
         let answer = stopwatch.call_method1("why_to_end", (self.job.rule, seconds));
         match answer.map_or_else(|error| error.to_string(), |why| why.to_string()) {
             why if why.is_empty() => Ok(()),
-            why => Err(Fail::beyond(self.job.rule, &why)),
+            why => Err(TickFailure::limit_exceeded(self.job.rule, &why)),
         }
     }
 
     /// Fail at once if a call has already exceeded its time limit in an earlier attempt. The node
     /// tries a failed tick many times, and should not wait for that call each time.
     #[cold]
-    fn refuse_overdue(&self) -> Run<()> {
+    fn refuse_overdue(&self) -> TickResult<()> {
         for step in self.job.steps.iter() {
             let Step::Rows(atom) = step else { continue };
             if self.job.calls.contains(&atom.literal) {
                 let mut rows = self.relations[atom.relation].rows();
-                return in_time(rows.find_map(|row| self.env.known_overdue(row[0])));
+                return check_not_overdue(rows.find_map(|row| self.env.known_overdue(row[0])));
             }
         }
         Ok(())
@@ -587,7 +606,13 @@ impl Exec<'_, '_> {
     /// Continue with one match after a computation has failed to set the registers in `binds`. The
     /// failure counts only if all other literals match.
     #[cold]
-    fn postpone(&mut self, at: usize, error: Box<Error>, binds: &[u16], batch: Batch) -> Run<()> {
+    fn defer_failure(
+        &mut self,
+        at: usize,
+        error: Box<Error>,
+        binds: &[u16],
+        batch: Batch,
+    ) -> TickResult<()> {
         if self.job.mode == Mode::Lost || self.job.exists {
             // This run only checks old matches. A match that fails here was never derived, because
             // it would have failed an earlier tick.
@@ -602,13 +627,13 @@ impl Exec<'_, '_> {
 
     /// Run the steps after `at`, and mark the registers in `binds` as unknown.
     #[cold]
-    fn skip(&mut self, at: usize, binds: &[u16], mut batch: Batch) -> Run<bool> {
+    fn skip(&mut self, at: usize, binds: &[u16], mut batch: Batch) -> TickResult<bool> {
         let known = self.unknown.len();
         self.unknown.extend(binds);
         for &reg in binds {
             batch.lanes.for_each(|lane| batch.set(reg, lane, NONE));
         }
-        let over = self.go(at + 1, batch);
+        let over = self.run_steps(at + 1, batch);
         self.unknown.truncate(known);
         over
     }
@@ -636,7 +661,7 @@ impl Exec<'_, '_> {
     /// Run a step that needs a value which could not be computed. The unknown value matches
     /// anything.
     #[cold]
-    fn without_value(&mut self, at: usize, step: &Step, batch: Batch) -> Run<bool> {
+    fn without_value(&mut self, at: usize, step: &Step, batch: Batch) -> TickResult<bool> {
         let Step::Rows(atom) = step else {
             return self.skip(at, &step.binds(), batch);
         };
@@ -651,12 +676,12 @@ impl Exec<'_, '_> {
 
     /// Make the run fail, and report the matched rows. A lenient rule only reports them.
     #[cold]
-    fn stop(&mut self, batch: &Batch, lane: usize, error: &Error) -> Run<()> {
+    fn fail_match(&mut self, batch: &Batch, lane: usize, error: &Error) -> TickResult<()> {
         if self.job.mode == Mode::Lost {
             return Ok(());
         }
         if error.message == self.env.externals.limits.too_many_rows {
-            return Err(Fail::beyond(self.job.rule, &error.message));
+            return Err(TickFailure::limit_exceeded(self.job.rule, &error.message));
         }
         let shown = |(_, relation, id): (u16, usize, u32)| {
             (relation, self.relations[relation].row(id).to_vec())
@@ -665,24 +690,24 @@ impl Exec<'_, '_> {
             row.iter().all(|&word| self.env.interner.depth(word) <= SHOWN_DEPTH)
         };
         let rows: Vec<_> =
-            self.matched(batch, lane).into_iter().map(shown).filter(is_small).collect();
+            self.matched_rows(batch, lane).into_iter().map(shown).filter(is_small).collect();
         if self.job.lenient {
-            self.env.leave_out(self.job.rule, &rows, error);
+            self.env.report_skipped_match(self.job.rule, &rows, error);
             return Ok(());
         }
-        self.failures.compare(Fail::of(self.job.rule, rows, error.clone()), self.env)
+        self.failures.compare(TickFailure::of(self.job.rule, rows, error.clone()), self.env)
     }
 
     /// Return (literal, relation, row id) for each row of a partial match, in the order of the
     /// literals.
-    fn matched(&self, batch: &Batch, lane: usize) -> Vec<(u16, usize, u32)> {
+    fn matched_rows(&self, batch: &Batch, lane: usize) -> Vec<(u16, usize, u32)> {
         let mut rows = Vec::new();
-        batch.trail.inspect(|trail| trail.follow(lane, &mut rows));
+        batch.trail.inspect(|trail| trail.collect_lineage(lane, &mut rows));
         for step in self.job.steps.iter() {
             // If a relation has only one row, `trail` does not record that row.
             let Step::Rows(atom) = step else { continue };
             if rows.iter().all(|(other, _)| other.literal != atom.literal) {
-                rows.extend(self.relations[atom.relation].lone().map(|id| (atom, id)));
+                rows.extend(self.relations[atom.relation].only_row().map(|id| (atom, id)));
             }
         }
         rows.sort_by_key(|(atom, _)| atom.literal);
@@ -691,13 +716,13 @@ impl Exec<'_, '_> {
 }
 
 /// Fail if there is an overdue call.
-fn in_time(overdue: Option<&Overdue>) -> Run<()> {
-    overdue.map_or(Ok(()), |call| Err(Fail::beyond(call.rule, &call.message)))
+fn check_not_overdue(overdue: Option<&OverdueCall>) -> TickResult<()> {
+    overdue.map_or(Ok(()), |call| Err(TickFailure::limit_exceeded(call.rule, &call.message)))
 }
 
 /// Return a value in the form of a column's type, or unchanged if there is no type.
 #[inline(always)]
-fn shaped(value: &Expr, type_: Option<&Type>, regs: Registers, env: &mut Env) -> Eval {
+fn conform_value(value: &Expr, type_: Option<&Type>, regs: Registers, env: &mut Env) -> Eval {
     let word = value.eval(regs, env)?;
-    Ok(type_.map_or(word, |type_| env.shape(word, type_)))
+    Ok(type_.map_or(word, |type_| env.conform_to_column(word, type_)))
 }

@@ -32,7 +32,7 @@ impl<'py> Gil<'py> {
     ///
     /// No token from `py` may be in use, and no Python object may be dropped before the next `py`.
     #[inline(always)]
-    pub unsafe fn worked(&self, work: usize) {
+    pub unsafe fn count_work(&self, work: usize) {
         self.work.set(self.work.get() + work);
         if self.work.get() >= WORK {
             self.release();
@@ -43,7 +43,7 @@ impl<'py> Gil<'py> {
     ///
     /// # Safety
     ///
-    /// As for `worked`.
+    /// As for `count_work`.
     #[inline(always)]
     pub unsafe fn release(&self) {
         if self.released.get().is_none() {

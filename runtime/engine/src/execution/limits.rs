@@ -1,6 +1,6 @@
 //! How much a tick may derive. The numbers and the messages are those of `bloomish.ir.limits`.
 
-use crate::execution::turns::size_of;
+use crate::execution::log_rounds::size_of;
 use crate::plan::program::{Kind, Plan, RulePlan};
 use crate::relations::relation::Relation;
 use crate::values::interner::Interner;
@@ -59,7 +59,7 @@ const MOST: u64 = COPIES as u64 * u32::MAX as u64;
 
 /// How the rows of a rule count towards the memory that an ordered call needs.
 #[derive(Clone, Copy, Default, PartialEq)]
-pub enum Role {
+pub enum MemoryRole {
     #[default]
     None,
     Scratch,
@@ -71,18 +71,18 @@ pub enum Role {
     },
 }
 
-impl Role {
-    pub fn of(plan: &Plan, rule: &RulePlan) -> Role {
+impl MemoryRole {
+    pub fn of(plan: &Plan, rule: &RulePlan) -> MemoryRole {
         if plan.relations[rule.head].metered {
-            return Role::Scratch;
+            return MemoryRole::Scratch;
         }
         let of_call = rule.reads.iter().any(|&read| plan.relations[read].metered);
         let mut tables = plan.tables.iter().zip(0..).filter(|_| of_call);
         match tables.find(|(spec, _)| spec.sources().any(|source| source == rule.head)) {
             Some((spec, table)) => {
-                Role::Write { rows: 1 + u8::from(spec.replace.contains(&rule.head)), table }
+                MemoryRole::Write { rows: 1 + u8::from(spec.replace.contains(&rule.head)), table }
             }
-            None => Role::None,
+            None => MemoryRole::None,
         }
     }
 
@@ -90,9 +90,9 @@ impl Role {
     pub fn bytes(self, interner: &Interner, words: &[Word]) -> usize {
         let written = |&word: &Word| WRITTEN_WORD + COPIES * size_of(interner, word);
         match self {
-            Role::None => 0,
-            Role::Scratch => SCRATCH_WORD * words.len(),
-            Role::Write { rows, .. } => {
+            MemoryRole::None => 0,
+            MemoryRole::Scratch => SCRATCH_WORD * words.len(),
+            MemoryRole::Write { rows, .. } => {
                 usize::from(rows) * words.iter().map(written).sum::<usize>()
             }
         }
@@ -101,13 +101,13 @@ impl Role {
 
 /// A table, and the views that depend on it. The views change in the tick after a write, when the
 /// call can no longer fail. So their memory is estimated at the time of the write.
-pub struct Followers {
+pub struct DependentViews {
     table: usize,
     views: Vec<usize>,
 }
 
-impl Followers {
-    pub fn of(plan: &Plan, table: usize) -> Followers {
+impl DependentViews {
+    pub fn of(plan: &Plan, table: usize) -> DependentViews {
         let mut views = Vec::new();
         for stratum in plan.strata.iter().filter(|_| plan.budget.tables.contains(&table)) {
             let rules = stratum.rules.iter().map(|&rule| &plan.rules[rule]);
@@ -118,7 +118,7 @@ impl Followers {
                 views.extend(stratum.relations.iter().filter(is_view));
             }
         }
-        Followers { table, views }
+        DependentViews { table, views }
     }
 
     /// Return about how many bytes the views need if the table gains or loses `rows` rows.
@@ -160,9 +160,9 @@ pub fn unbuilt_indexes(plan: &Plan, relations: &[Relation]) -> usize {
 /// A call fails if it would make its replica run out of memory: see
 /// `runtime/evaluate/machine_faults.py`.
 #[derive(Default)]
-pub struct Memory {
+pub struct CallMemory {
     /// The role of the rule that runs.
-    pub role: Role,
+    pub role: MemoryRole,
     /// The bytes that the calls of this tick need so far.
     pub needed: usize,
     /// The bytes that views will need to follow the writes of these calls.
@@ -171,7 +171,7 @@ pub struct Memory {
     spare: Option<u64>,
 }
 
-impl Memory {
+impl CallMemory {
     /// Return whether the calls may use `more` additional bytes. `ask` returns the bytes that the
     /// replica can spare.
     pub fn allows(&mut self, more: usize, ask: impl FnOnce() -> Option<u64>) -> bool {

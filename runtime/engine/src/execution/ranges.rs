@@ -6,10 +6,10 @@
 use crate::execution::batch::{Column, Registers};
 use crate::execution::env::Env;
 use crate::plan::program::ComputedColumn;
-use crate::plan::steps::{Bound, Hint, Order, Safe};
+use crate::plan::steps::{Bound, Hint, Order, SafeRange};
 use crate::relations::lanes::LANES;
 use crate::relations::relation::Relation;
-use crate::relations::sorted::{self, Ranks, BOTTOM, FAILED};
+use crate::relations::sorted_index::{self, Ranks, BOTTOM, FAILED};
 use crate::values::interner::Interner;
 use crate::values::word::{mix, Value, Word, NONE};
 
@@ -21,7 +21,7 @@ const UP: i8 = 1;
 impl Hint {
     /// Return whether the step that reads the value ignores it in any case.
     #[inline(always)]
-    pub fn is_idle(&self, relations: &[Relation], few: usize) -> bool {
+    pub fn is_ignored(&self, relations: &[Relation], few: usize) -> bool {
         self.relation.is_some_and(|relation| relations[relation].span().len() <= few)
     }
 
@@ -68,20 +68,20 @@ impl Order {
             return ([NO_RANKS, rank..=rank, FAILED..=FAILED], None);
         }
         let rank = |bound: &Bound, outward| match self.safe {
-            Some(safe) => bound.shifted(interner, regs, safe, outward),
+            Some(safe) => bound.shifted_rank(interner, regs, safe, outward),
             None => bound.rank(interner, regs, outward),
         };
         let least = self.least.iter().filter_map(|one| rank(one, DOWN)).max();
         let most = self.most.iter().filter_map(|one| rank(one, UP)).min();
         if let Some(safe) = self.safe {
-            let [lowest, highest] = [safe.0, safe.1].map(sorted::of_float);
+            let [lowest, highest] = [safe.0, safe.1].map(sorted_index::of_float);
             let ranks =
                 least.unwrap_or(0).max(lowest + 1)..=most.unwrap_or(FAILED).min(highest - 1);
             return ([0..=lowest, ranks, highest..=FAILED], None);
         }
         // A bottom passes no comparison with a value.
         let most = most.unwrap_or(if least.is_some() { BOTTOM - 1 } else { BOTTOM });
-        let start = self.start.and_then(|start| sorted::rank(interner, regs.operand(start)));
+        let start = self.start.and_then(|start| sorted_index::rank(interner, regs.operand(start)));
         let ranks = match self.descending {
             true => least.unwrap_or(0)..=most.min(start.unwrap_or(BOTTOM)),
             false => least.max(start).unwrap_or(0)..=most,
@@ -94,31 +94,31 @@ impl Bound {
     /// Return the outermost rank of a value within this bound.
     fn rank(&self, interner: &Interner, regs: Registers, outward: i8) -> Option<u64> {
         let word = regs.operand(self.value);
-        let rank = sorted::rank(interner, word)?;
-        match self.is_strict && sorted::has_own_rank(interner, word) {
+        let rank = sorted_index::rank(interner, word)?;
+        match self.is_strict && sorted_index::has_own_rank(interner, word) {
             true => rank.checked_add_signed((-outward).into()),
             false => Some(rank),
         }
     }
 
     /// Return a rank so far beyond the shifted bound that no rounding matters.
-    fn shifted(
+    fn shifted_rank(
         &self,
         interner: &Interner,
         regs: Registers,
-        safe: Safe,
+        safe: SafeRange,
         outward: i8,
     ) -> Option<u64> {
-        let bound = sorted::number(interner, regs.operand(self.value))?;
+        let bound = sorted_index::number(interner, regs.operand(self.value))?;
         let slack = (bound.abs() + self.shift.abs()) * 16.0 * f64::EPSILON;
         let moved = bound + self.shift + f64::from(outward) * slack;
-        (safe.0 < bound && bound < safe.1).then(|| sorted::of_float(moved))
+        (safe.0 < bound && bound < safe.1).then(|| sorted_index::of_float(moved))
     }
 }
 
 /// Add a value to the rank of a hashed column.
 fn with_value(interner: &Interner, rank: u64, word: Word) -> u64 {
-    mix(rank ^ sorted::hash(interner, word)) >> 1
+    mix(rank ^ sorted_index::hash(interner, word)) >> 1
 }
 
 impl ComputedColumn {
@@ -131,7 +131,7 @@ impl ComputedColumn {
         let regs = Registers { columns, lane: 0 };
         let mut has_failed = false;
         for test in &self.tests {
-            match test.truth(regs, env) {
+            match test.eval_condition(regs, env) {
                 Ok(false) => return None,
                 passed => has_failed |= passed.is_err(),
             }
@@ -144,10 +144,10 @@ impl ComputedColumn {
             let Ok(word) = value.eval(regs, env) else {
                 return Some(FAILED);
             };
-            let word = env.shape(word, type_);
+            let word = env.conform_to_column(word, type_);
             rank = match self.is_hashed {
                 true => with_value(env.interner, rank, word),
-                false => sorted::rank_in_index(env.interner, word),
+                false => sorted_index::rank_in_index(env.interner, word),
             };
         }
         Some(rank)

@@ -8,11 +8,11 @@
 //! compact, and tells whether a rule has work without reading the rule or its relations.
 
 use crate::execution::batch::Column;
-use crate::execution::limits::{Followers, Role};
-use crate::execution::stopwatch::RuleClock;
-use crate::maintenance::matches::Matches;
-use crate::maintenance::plan_lines::PlanLines;
+use crate::execution::call_timing::RuleClock;
+use crate::execution::limits::{DependentViews, MemoryRole};
+use crate::maintenance::plan_prefetch::PlanLines;
 use crate::maintenance::selectors::{bit_of, selected, shared_selectors, Selector};
+use crate::maintenance::stored_matches::StoredMatches;
 use crate::plan::program::{Kind, Plan, RulePlan, StratumPlan};
 use crate::relations::relation::Relation;
 use crate::values::interner::Interner;
@@ -73,9 +73,9 @@ pub struct Agenda {
     pub later_facts: Vec<usize>,
     selectors: Vec<Selector>,
     /// For each rule: how its rows count towards the memory of ordered calls.
-    pub roles: Vec<Role>,
+    pub roles: Vec<MemoryRole>,
     /// For each table plan: the views that depend on the table.
-    pub followers: Vec<Followers>,
+    pub followers: Vec<DependentViews>,
     pub plan_lines: PlanLines,
 }
 
@@ -105,7 +105,7 @@ impl Agenda {
                 needed.sort_by_key(|read| std::cmp::Reverse((is_event(read), depth[*read])));
                 let watched: Vec<usize> = match spec.each_tick {
                     true => needed.iter().copied().filter(is_event).take(1).collect(),
-                    false => followed(plan, spec),
+                    false => watched_relations(plan, spec),
                 };
                 if spec.each_tick && !spec.reads.iter().any(is_event) {
                     undriven.push(rules);
@@ -154,8 +154,8 @@ impl Agenda {
             rules,
             later_facts,
             selectors,
-            roles: plan.rules.iter().map(|rule| Role::of(plan, rule)).collect(),
-            followers: plan.tables.iter().map(|it| Followers::of(plan, it.relation)).collect(),
+            roles: plan.rules.iter().map(|rule| MemoryRole::of(plan, rule)).collect(),
+            followers: plan.tables.iter().map(|it| DependentViews::of(plan, it.relation)).collect(),
             plan_lines: PlanLines::new(plan),
         }
     }
@@ -175,7 +175,7 @@ fn is_simple(plan: &Plan, stratum: &StratumPlan) -> bool {
 }
 
 /// Return the relations whose changes can give work to a rule that does not run at every tick.
-fn followed(plan: &Plan, rule: &RulePlan) -> Vec<usize> {
+fn watched_relations(plan: &Plan, rule: &RulePlan) -> Vec<usize> {
     let mut found: Vec<usize> = rule.deltas.iter().map(|delta| delta.relation).collect();
     // A row that a table loses comes back if the rule still derives it.
     found.extend(Some(rule.head).filter(|&head| plan.relations[head].kind == Kind::Table));
@@ -211,7 +211,7 @@ pub struct Work {
     /// For each rule: how many rows it has read so far, and the matches that are kept for it. A
     /// snapshot includes neither.
     pub visited: Vec<usize>,
-    pub matches: Vec<Option<Box<Matches>>>,
+    pub matches: Vec<Option<Box<StoredMatches>>>,
     /// For each rule: the time of its joins so far.
     pub clocks: Vec<RuleClock>,
 }
@@ -253,12 +253,12 @@ impl Work {
     }
 
     /// Clear the `CHANGED` flag of a relation, and note whether it has rows.
-    pub fn rest(&mut self, relation: usize, has_rows: bool) {
+    pub fn clear_changed(&mut self, relation: usize, has_rows: bool) {
         self.flags[relation] = if has_rows { USED } else { 0 };
     }
 
     /// Put the readers of a changed relation on the agenda.
-    pub fn change(&mut self, agenda: &Agenda, relation: usize) {
+    pub fn schedule_readers(&mut self, agenda: &Agenda, relation: usize) {
         if self.has_changed(relation) {
             return;
         }
@@ -312,7 +312,7 @@ impl Work {
     }
 
     /// Return a bit for each value that a selector finds in this tick.
-    pub fn found(
+    pub fn selector_bits(
         &mut self,
         agenda: &Agenda,
         selector: usize,

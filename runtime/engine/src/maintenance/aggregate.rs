@@ -3,19 +3,19 @@
 //! Such a rule fills a relation of its own. When rows of its body change, the engine updates only
 //! the groups that gained or lost a match, in the first of these ways that works:
 //!
-//! 1. From the old result and the changed matches alone, as for `count()`: see `Tallies`.
-//! 2. From the summary that a large group has: see `summary.rs`.
+//! 1. From the old result and the changed matches alone, as for `count()`: see `GroupDeltas`.
+//! 2. From the summary that a large group has: see `group_summary.rs`.
 //! 3. From all matches of the group, which a query finds that is bound to the group.
 //!
 //! If every match uses a new row, the engine computes all groups from those rows.
 
 use crate::execution::env::Env;
-use crate::execution::error::{Attempt, Error};
-use crate::execution::exec::{Fail, Failures, Mode, Run};
-use crate::maintenance::maintain::{Fixpoint, Source, CHUNK};
-use crate::maintenance::matches::Group;
+use crate::execution::error::{Error, EvalResult};
+use crate::execution::exec::{Failures, Mode, TickFailure, TickResult};
+use crate::maintenance::group_summary::GroupSummary;
 use crate::maintenance::ranks::ranked_rows;
-use crate::maintenance::summary::Summary;
+use crate::maintenance::stored_matches::Group;
+use crate::maintenance::strata::{Fixpoint, Source, CHUNK};
 use crate::plan::program::{AggregateColumn, AggregateName, AggregatePlan};
 use crate::plan::program::{BoundPlan, CutPlan, DeltaPlan, RULES};
 use crate::plan::steps::Steps;
@@ -23,15 +23,19 @@ use crate::relations::relation::Relation;
 use crate::values::interner::Interner;
 use crate::values::operators::Arith;
 use crate::values::scalar::Scalar;
-use crate::values::word::{alike, handle_of, same_words, Value, Word, NONE};
+use crate::values::word::{are_same_scalar_type, handle_of, same_words, Value, Word, NONE};
 use std::cmp::Ordering;
 
 /// Reorder the matches so that matches with the same first `width` columns are adjacent.
-fn grouped<'m>(matches: Vec<&'m [Word]>, width: usize, groups: &mut Relation) -> Vec<&'m [Word]> {
+fn sort_into_groups<'m>(
+    matches: Vec<&'m [Word]>,
+    width: usize,
+    groups: &mut Relation,
+) -> Vec<&'m [Word]> {
     if width == 0 || matches.len() < 3 {
         return matches;
     }
-    groups.recast(width);
+    groups.reuse_with_width(width);
     let group = |found: &&[Word]| groups.insert(&found[..width], 0).unwrap_or_else(|id| id);
     let ids: Vec<u32> = matches.iter().map(group).collect();
     if ids.is_sorted() {
@@ -59,7 +63,7 @@ fn in_chunks<T: Copy>(ids: &[u32], label: T) -> impl Iterator<Item = (&[u32], T)
 
 impl Fixpoint<'_, '_> {
     /// Update the relation of an aggregate, after the relations of the rule's body.
-    pub fn aggregate_view(&mut self, rule: usize) -> Run<()> {
+    pub fn aggregate_view(&mut self, rule: usize) -> TickResult<()> {
         let plan = self.plan;
         let spec = &plan.rules[rule];
         // A rule that is evaluated at each tick has no plan for a single group.
@@ -67,12 +71,14 @@ impl Fixpoint<'_, '_> {
         else {
             return self.recount(rule);
         };
-        if !self.has_all(spec, None) {
+        if !self.all_literals_have_rows(spec, None) {
             self.relations[spec.head].remove_all();
             self.forget(rule);
             return Ok(());
         }
-        if let Some(delta) = self.all_new(spec).filter(|_| !self.has_twins(rule)) {
+        if let Some(delta) =
+            self.literal_with_only_new_rows(spec).filter(|_| !self.has_cancelling_changes(rule))
+        {
             let relation = &self.relations[delta.relation];
             let source = Source::Range(relation.start(), relation.len());
             self.relations[spec.head].remove_all();
@@ -82,10 +88,10 @@ impl Fixpoint<'_, '_> {
         let denies = |delta: &DeltaPlan| delta.negated && self.work.has_changed(delta.relation);
         let has_denied = spec.deltas.iter().any(denies);
         if spec.counts_changes || aggregate.running && !has_denied {
-            let mut tallies = Tallies::new(aggregate);
+            let mut tallies = GroupDeltas::new(aggregate);
             let width = spec.args.len();
-            let counted = self.each_change(rule, |this, found, sign| {
-                tallies.expect(aggregate, found.len() / width);
+            let counted = self.for_each_changed_match(rule, |this, found, sign| {
+                tallies.reserve_groups(aggregate, found.len() / width);
                 for found in found.chunks_exact(width) {
                     tallies.take(this.env.interner, aggregate, found, sign);
                 }
@@ -93,7 +99,7 @@ impl Fixpoint<'_, '_> {
             if counted.is_ok() {
                 // With several deltas, a match may come and go within the tick.
                 let positive = spec.deltas.iter().filter(|delta| !delta.negated).count();
-                return self.carry_on(
+                return self.apply_group_deltas(
                     rule,
                     aggregate,
                     bound,
@@ -124,20 +130,20 @@ impl Fixpoint<'_, '_> {
         }
         let mut failures = Failures::default();
         for group in affected.rows() {
-            failures.note(self.group_anew(rule, aggregate, bound, group, 0), &self.env)?;
+            failures.note(self.recompute_group(rule, aggregate, bound, group, 0), &self.env)?;
         }
         failures.end()
     }
 
     /// Update the results of groups from the matches that they gained and lost.
-    fn carry_on(
+    fn apply_group_deltas(
         &mut self,
         rule: usize,
         aggregate: &AggregatePlan,
         bound: &BoundPlan,
-        tallies: &Tallies,
+        tallies: &GroupDeltas,
         once: bool,
-    ) -> Run<()> {
+    ) -> TickResult<()> {
         let (head, mut row) = (self.plan.rules[rule].head, Vec::new());
         let mut failures = Failures::default();
         for id in tallies.groups.ids() {
@@ -150,10 +156,12 @@ impl Fixpoint<'_, '_> {
             if is_known {
                 self.replace_group(head, aggregate, group, &row);
             } else {
-                let Tally { gained, count, .. } = tallies.counts[id as usize];
+                let GroupDelta { gained, count, .. } = tallies.counts[id as usize];
                 let changes = (2 * gained - count) as usize;
-                failures
-                    .note(self.group_anew(rule, aggregate, bound, group, changes), &self.env)?;
+                failures.note(
+                    self.recompute_group(rule, aggregate, bound, group, changes),
+                    &self.env,
+                )?;
             }
         }
         failures.end()
@@ -161,14 +169,14 @@ impl Fixpoint<'_, '_> {
 
     /// Compute the rows of one group from its summary, or else from all its matches. Give the group
     /// a summary if it is much larger than its `changes`.
-    fn group_anew(
+    fn recompute_group(
         &mut self,
         rule: usize,
         aggregate: &AggregatePlan,
         bound: &BoundPlan,
         group: &[Word],
         changes: usize,
-    ) -> Run<()> {
+    ) -> TickResult<()> {
         let mut rows = self.work.buffer();
         if self.update_by_summary(rule, aggregate, group, &mut rows).is_some() {
             self.work.give_back(rows);
@@ -192,9 +200,11 @@ impl Fixpoint<'_, '_> {
         let old = kept.and_then(|kept| kept.groups.get_mut(group)?.summary.take());
         let is_wanted = spec.counts_changes && (is_large || old.is_some()) && !matches.is_empty();
         let summary =
-            is_wanted.then(|| Summary::of(&mut self.env, aggregate, &matches, old.is_some()));
+            is_wanted.then(|| GroupSummary::of(&mut self.env, aggregate, &matches, old.is_some()));
         if let Some(summary) = summary.flatten() {
-            self.kept(rule).groups.insert(group.into(), Group::summarised(matches.len(), summary));
+            self.stored_matches(rule)
+                .groups
+                .insert(group.into(), Group::summarised(matches.len(), summary));
         } else if old.is_some() {
             self.forget(rule);
         }
@@ -215,7 +225,7 @@ impl Fixpoint<'_, '_> {
         let head = self.plan.rules[rule].head;
         let kept = self.work.matches[rule].as_mut()?.groups.get_mut(group)?;
         match kept.summary.as_mut()? {
-            Summary::Row(states) => {
+            GroupSummary::Row(states) => {
                 row.extend_from_slice(group);
                 for (state, column) in states.iter().zip(&aggregate.columns) {
                     row.push(state.result(&mut self.env, column.name, kept.count)?);
@@ -223,7 +233,7 @@ impl Fixpoint<'_, '_> {
                 row.extend(aggregate.running.then(|| self.env.interner.int(kept.count)));
                 self.replace_group(head, aggregate, group, row);
             }
-            Summary::Ranks(ranks) => {
+            GroupSummary::Ranks(ranks) => {
                 let (relation, visited) = (&mut self.relations[head], &mut self.work.visited[rule]);
                 ranks.update(self.env.interner, aggregate, group, row, |row, is_gained| {
                     if is_gained {
@@ -240,7 +250,7 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Evaluate the rule in full, and apply the difference.
-    pub fn recount(&mut self, rule: usize) -> Run<()> {
+    pub fn recount(&mut self, rule: usize) -> TickResult<()> {
         let plan = self.plan;
         self.count(rule, &plan.rules[rule].full, None, Source::All)
     }
@@ -252,7 +262,7 @@ impl Fixpoint<'_, '_> {
         steps: &Steps,
         driver: Option<u16>,
         source: Source<'_>,
-    ) -> Run<()> {
+    ) -> TickResult<()> {
         let plan = self.plan;
         let spec = &plan.rules[rule];
         let Some(aggregate) = &spec.aggregate else {
@@ -264,7 +274,9 @@ impl Fixpoint<'_, '_> {
         let (width, is_empty) = (aggregate.group, self.relations[spec.head].is_empty());
         let mut rows = self.work.buffer();
         let mut failures = Failures::default();
-        for members in grouped(all, width, &mut self.work.keys).chunk_by_mut(alike_in(width)) {
+        for members in
+            sort_into_groups(all, width, &mut self.work.keys).chunk_by_mut(alike_in(width))
+        {
             let made = group_rows(&mut self.env, rule, aggregate, members, &mut rows);
             failures.note(made, &self.env)?;
             if !is_empty && failures.is_empty() {
@@ -280,7 +292,7 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Return all rows of a collection whose relation has only the first ranks.
-    pub fn all_ranks(&mut self, cut: &CutPlan) -> Run<Relation> {
+    pub fn all_ranks(&mut self, cut: &CutPlan) -> TickResult<Relation> {
         let (plan, mut all) = (self.plan, self.relations[cut.relation].without_rows());
         let spec = &plan.rules[cut.rule];
         let Some(aggregate) = &spec.aggregate else {
@@ -340,9 +352,9 @@ impl Fixpoint<'_, '_> {
 const INTS: Word = 0;
 
 /// The matches that groups gained and lost.
-struct Tallies {
+struct GroupDeltas {
     groups: Relation,
-    counts: Vec<Tally>,
+    counts: Vec<GroupDelta>,
     /// For each group and column, `sums` has the change of a sum, and `best` has the best value
     /// gained for `min` or `max`. For a sum, `best` holds the type of the added values instead:
     /// `INTS`, or one of the added scalars.
@@ -353,7 +365,7 @@ struct Tallies {
 }
 
 #[derive(Clone, Copy, Default)]
-struct Tally {
+struct GroupDelta {
     /// How many matches the group gained. `count` is that number minus the matches that it lost.
     gained: i64,
     count: i64,
@@ -361,9 +373,9 @@ struct Tally {
     unsure: bool,
 }
 
-impl Tallies {
-    fn new(aggregate: &AggregatePlan) -> Tallies {
-        Tallies {
+impl GroupDeltas {
+    fn new(aggregate: &AggregatePlan) -> GroupDeltas {
+        GroupDeltas {
             groups: Relation::new(aggregate.group, aggregate.group, false, false, 0),
             counts: Vec::new(),
             sums: Vec::new(),
@@ -373,7 +385,7 @@ impl Tallies {
     }
 
     /// Reserve one group for each match, up to 256, so that the lists need not grow in steps.
-    fn expect(&mut self, aggregate: &AggregatePlan, matches: usize) {
+    fn reserve_groups(&mut self, aggregate: &AggregatePlan, matches: usize) {
         let groups = if aggregate.group == 0 { 1 } else { matches.min(1 << 8) };
         let more = groups.saturating_sub(self.counts.len());
         self.groups.reserve(more);
@@ -387,7 +399,7 @@ impl Tallies {
         let group = self.groups.insert(&found[..aggregate.group], 0).unwrap_or_else(|id| id);
         let (group, width) = (group as usize, aggregate.columns.len());
         if group == self.counts.len() {
-            self.counts.push(Tally::default());
+            self.counts.push(GroupDelta::default());
             self.sums.resize(self.sums.len() + width, 0);
             self.best.resize(self.best.len() + width, NONE);
             self.best_lost.resize(self.best.len(), NONE);
@@ -405,16 +417,17 @@ impl Tallies {
                 }
                 (AggregateName::Sum, Value::Scalar(_)) if handle_of(value).is_none() => {
                     let (small, other) = (Scalar::of_word(value), self.best[at]);
-                    let same = other == NONE || alike(value, other);
-                    tally.unsure |= !same || !small.adds_up();
+                    let same = other == NONE || are_same_scalar_type(value, other);
+                    tally.unsure |= !same || !small.is_summable();
                     self.sums[at] += small.number * i128::from(sign);
                     self.best[at] = value;
                 }
                 (AggregateName::Min | AggregateName::Max, _) if sign < 0 => {
-                    self.best_lost[at] = better(interner, column.name, self.best_lost[at], value);
+                    self.best_lost[at] =
+                        extreme_of(interner, column.name, self.best_lost[at], value);
                 }
                 (AggregateName::Min | AggregateName::Max, _) => {
-                    self.best[at] = better(interner, column.name, self.best[at], value);
+                    self.best[at] = extreme_of(interner, column.name, self.best[at], value);
                 }
                 _ => tally.unsure = true,
             }
@@ -459,7 +472,7 @@ impl Tallies {
                     let change = Scalar { number: self.sums[at], ..Scalar::of_word(self.best[at]) };
                     let sum = match old {
                         None => change,
-                        Some(_) if alike(known, self.best[at]) => Scalar {
+                        Some(_) if are_same_scalar_type(known, self.best[at]) => Scalar {
                             number: Scalar::of_word(known).number + change.number,
                             ..change
                         },
@@ -485,10 +498,10 @@ impl Tallies {
                 _ if all_new => self.best[at],
                 // The stored minimum or maximum was removed, or a better value was added and
                 // removed again within the tick.
-                _ if lost != NONE && better(env.interner, column.name, lost, known) == lost => {
+                _ if lost != NONE && extreme_of(env.interner, column.name, lost, known) == lost => {
                     return None;
                 }
-                _ => better(env.interner, column.name, known, self.best[at]),
+                _ => extreme_of(env.interner, column.name, known, self.best[at]),
             };
             row.push(value);
         }
@@ -498,7 +511,7 @@ impl Tallies {
 }
 
 /// Return the greater or the smaller of two values. A bottom never wins.
-fn better(interner: &Interner, name: AggregateName, a: Word, b: Word) -> Word {
+fn extreme_of(interner: &Interner, name: AggregateName, a: Word, b: Word) -> Word {
     if a == NONE || b == NONE {
         return if a == NONE { b } else { a };
     }
@@ -515,7 +528,7 @@ fn group_rows(
     aggregate: &AggregatePlan,
     matches: &mut [&[Word]],
     rows: &mut Vec<Word>,
-) -> Run<()> {
+) -> TickResult<()> {
     if matches.is_empty() {
         return Ok(());
     }
@@ -527,7 +540,8 @@ fn group_rows(
         return Ok(());
     }
     let plain = aggregate.plain.len();
-    let groups = grouped(matches.to_vec(), plain, &mut Relation::new(0, 0, false, false, 0));
+    let groups =
+        sort_into_groups(matches.to_vec(), plain, &mut Relation::new(0, 0, false, false, 0));
     let (mut made, mut base) = (Vec::new(), Vec::new());
     for members in groups.chunk_by(alike_in(plain)) {
         base.clear();
@@ -575,13 +589,13 @@ fn one_row(
     aggregate: &AggregatePlan,
     matches: &[&[Word]],
     row: &mut Vec<Word>,
-) -> Run<()> {
+) -> TickResult<()> {
     row.extend_from_slice(&matches[0][..aggregate.plain.len()]);
     for column in &aggregate.columns {
         row.push(match fold(env, aggregate, column, matches) {
             Ok(value) => value,
             Err(_) if aggregate.never_fails => NONE,
-            Err(error) => return Err(Fail::of(rule, Vec::new(), *error)),
+            Err(error) => return Err(TickFailure::of(rule, Vec::new(), *error)),
         });
     }
     if aggregate.running {
@@ -595,7 +609,7 @@ fn fold(
     aggregate: &AggregatePlan,
     column: &AggregateColumn,
     matches: &[&[Word]],
-) -> Attempt<Word> {
+) -> EvalResult<Word> {
     let values = || matches.iter().map(|found| found[column.value]);
     let known = || values().filter(|&value| value != NONE);
     Ok(match column.name {
@@ -648,14 +662,14 @@ fn fold(
 }
 
 /// Add exactly: ints as ints, floats rounded once at the end. So the order does not matter.
-fn sum(env: &mut Env, values: &[Word], mean: bool) -> Attempt<Word> {
+fn sum(env: &mut Env, values: &[Word], mean: bool) -> EvalResult<Word> {
     if values.is_empty() {
         return Ok(NONE);
     }
     if values.iter().any(|&value| matches!(env.interner.value(value), Value::Scalar(_))) {
         return match sum_of_scalars(env.interner, values).filter(|_| !mean) {
             Some(total) => Ok(env.interner.scalar_word(total)),
-            None => env.with_scalars("total", if mean { "avg" } else { "sum" }, values),
+            None => env.call_scalar_function("total", if mean { "avg" } else { "sum" }, values),
         };
     }
     let mut total = 0i128;
@@ -691,7 +705,7 @@ fn sum(env: &mut Env, values: &[Word], mean: bool) -> Attempt<Word> {
 /// Return the sum of scalars of one type, unless Python has to compute it.
 fn sum_of_scalars(interner: &Interner, values: &[Word]) -> Option<Scalar> {
     let mut all = values.iter().map(|&word| match interner.value(word) {
-        Value::Scalar(_) => Some(interner.scalar(word)).filter(|value| value.adds_up()),
+        Value::Scalar(_) => Some(interner.scalar(word)).filter(|value| value.is_summable()),
         _ => None,
     });
     let first = all.next()??;

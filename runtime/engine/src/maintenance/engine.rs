@@ -4,18 +4,18 @@
 //! rules to their fixpoint, and computes the rows with which the next tick starts. A tick that
 //! fails leaves no trace.
 
-use crate::execution::env::{Env, Externals, Overdue};
-use crate::execution::exec::{Fail, Run};
+use crate::execution::call_timing::Stopwatch;
+use crate::execution::env::{Env, Externals, OverdueCall};
+use crate::execution::exec::{TickFailure, TickResult};
 use crate::execution::gil::Gil;
-use crate::execution::limits::Memory;
-use crate::execution::stopwatch::Stopwatch;
+use crate::execution::limits::CallMemory;
 use crate::maintenance::agenda::{Agenda, Work};
-use crate::maintenance::maintain::Fixpoint;
-use crate::maintenance::state::{recycle, Change, Next, Outcome, Snapshot};
-use crate::maintenance::tick::Mark;
+use crate::maintenance::state::{recycle, Change, NextTick, Outcome, Snapshot};
+use crate::maintenance::strata::Fixpoint;
+use crate::maintenance::tick::TableSizeMark;
 use crate::plan::program::{origin_name, Kind, Plan, TABLE};
 use crate::relations::relation::Relation;
-use crate::values::convert::Converted;
+use crate::values::convert::ConversionCache;
 use crate::values::interner::Interner;
 use crate::values::lattice::{conform, NoCallbacks, Type};
 use crate::values::references::LongValues;
@@ -40,10 +40,10 @@ pub struct Engine {
     pub plan: Arc<Plan>,
     pub interner: Interner,
     pub externals: Arc<Externals>,
-    converted: Converted,
+    converted: ConversionCache,
     pub long: LongValues,
     /// The calls that have exceeded their time limit in attempts at the tick number `overdue_at`.
-    overdue: Vec<Overdue>,
+    overdue: Vec<OverdueCall>,
     overdue_at: i64,
     pub relations: Vec<Relation>,
     /// For each arrival plan: the rows for the next tick.
@@ -72,12 +72,12 @@ pub struct Engine {
     agenda: Arc<Agenda>,
     work: Work,
     /// What the current tick decides about the next one. It is adopted only if the tick succeeds.
-    next: Next,
+    next: NextTick,
     /// For each table plan: the changes since the last commit, if the table is durable.
-    nets: Vec<Option<Net>>,
+    nets: Vec<Option<NetChanges>>,
     /// The tables that have changes in `nets`.
     unsaved: Vec<usize>,
-    /// For each send plan: the standing rows at the last call of `resend_stood`.
+    /// For each send plan: the standing rows at the last call of `resend_unchanged`.
     stood: Vec<Relation>,
     /// For each send plan: may rows of several ticks share a frame? They may if the channel has no
     /// key, because the rows are then a plain set. On a durable channel, equal rows count twice.
@@ -99,12 +99,12 @@ pub struct Engine {
 }
 
 /// The changes of a durable table since they were last taken.
-struct Net {
+struct NetChanges {
     removed: Relation,
     added: Relation,
 }
 
-impl Net {
+impl NetChanges {
     fn take_out(&mut self, row: &[Word]) {
         match self.added.find(row) {
             Some(id) => self.added.remove(id),
@@ -122,7 +122,7 @@ impl Net {
 
 /// The result of several ticks in a row.
 #[derive(Default)]
-pub struct Series {
+pub struct TickSeries {
     pub ticks: usize,
     pub again: bool,
     /// The ticks that changed something that a client may watch.
@@ -131,9 +131,9 @@ pub struct Series {
     pub rows_out: usize,
 }
 
-impl Series {
+impl TickSeries {
     /// Add the results of `then`, a series that ran after this one.
-    pub fn follow(&mut self, then: Series) {
+    pub fn follow(&mut self, then: TickSeries) {
         self.ticks += then.ticks;
         self.again = then.again;
         self.shown.extend(then.shown);
@@ -170,7 +170,7 @@ macro_rules! fixpoint {
                     _ => usize::MAX,
                 },
                 has_fault: false,
-                memory: Memory::default(),
+                memory: CallMemory::default(),
                 stopwatch: Stopwatch::default(),
                 timed: false,
                 overdue: &mut $engine.overdue,
@@ -212,14 +212,14 @@ impl Engine {
         let nets = plan.tables.iter().map(|table| {
             let arity = plan.relations[table.relation].arity;
             let rows = || Relation::new(arity, arity, false, false, 0);
-            table.durable.then(|| Net { removed: rows(), added: rows() })
+            table.durable.then(|| NetChanges { removed: rows(), added: rows() })
         });
         let mixing = plan.sends.iter().map(|send| {
             let channel = &plan.relations[send.channel];
             channel.key == channel.arity && !send.durable
         });
         let (nets, mixing) = (nets.collect(), mixing.collect());
-        let (work, next) = (Work::new(&plan, &agenda), Next::new(&plan));
+        let (work, next) = (Work::new(&plan, &agenda), NextTick::new(&plan));
         Engine {
             arrivals: vec![Vec::new(); plan.arrivals.len()],
             pending: vec![Change::default(); plan.tables.len()],
@@ -231,7 +231,7 @@ impl Engine {
             externals: Arc::new(externals),
             overdue: Vec::new(),
             overdue_at: 0,
-            converted: Converted::default(),
+            converted: ConversionCache::default(),
             long: LongValues::default(),
             queue: vec![Vec::new(); stood.len()],
             stood,
@@ -260,7 +260,7 @@ impl Engine {
     }
 
     /// Run one tick.
-    pub fn tick(&mut self, gil: &Gil<'_>, now: f64) -> Run<Outcome> {
+    pub fn tick(&mut self, gil: &Gil<'_>, now: f64) -> TickResult<Outcome> {
         let mut arrivals = std::mem::take(&mut self.arrivals);
         let result = self.attempt(gil, now, &arrivals);
         if result.is_ok() {
@@ -269,7 +269,7 @@ impl Engine {
         self.arrivals = arrivals;
         match result {
             Ok((mut outcome, marks)) => {
-                outcome.rows_out = self.queue_up();
+                outcome.rows_out = self.queue_outgoing();
                 std::mem::swap(&mut self.pending, &mut self.next.pending);
                 std::mem::swap(&mut self.tables, &mut self.next.tables);
                 self.note_durable(&marks);
@@ -280,7 +280,7 @@ impl Engine {
                 recycle(&mut self.lapsed);
                 while let Some(place) = self.work.changed.pop() {
                     self.relations[place].commit();
-                    self.rest(place);
+                    self.note_relation_state(place);
                 }
                 outcome.again |= self.waking.iter().any(|&place| !self.relations[place].is_empty());
                 debug_assert!(self.is_between_ticks());
@@ -296,9 +296,9 @@ impl Engine {
 
     /// Between two ticks, note whether a relation has rows, and whether the next tick must empty
     /// it.
-    fn rest(&mut self, place: usize) {
+    fn note_relation_state(&mut self, place: usize) {
         let (spec, relation) = (&self.plan.relations[place], &mut self.relations[place]);
-        self.work.rest(place, !relation.is_empty());
+        self.work.clear_changed(place, !relation.is_empty());
         if spec.sourced && spec.kind == Kind::Table {
             relation.forget_origins();
         }
@@ -308,10 +308,10 @@ impl Engine {
     }
 
     /// Recompute which relations and tables the next tick must visit, after the state was replaced.
-    pub fn take_stock(&mut self) {
+    pub fn recompute_agenda(&mut self) {
         self.work.changed.clear();
         self.lapsing.clear();
-        (0..self.relations.len()).for_each(|place| self.rest(place));
+        (0..self.relations.len()).for_each(|place| self.note_relation_state(place));
         let is_busy = |&at: &usize| !(self.pending[at].is_empty() && self.contested[at].is_empty());
         self.tables = (0..self.pending.len()).filter(is_busy).collect();
     }
@@ -323,7 +323,7 @@ impl Engine {
     }
 
     /// Compute the ranks beyond the cut of a relation, if it has one, so that `rows` has them.
-    pub fn complete(&mut self, py: Python<'_>, place: usize) -> Run<()> {
+    pub fn complete(&mut self, py: Python<'_>, place: usize) -> TickResult<()> {
         let is_known = self.uncut.as_ref().is_some_and(|(known, _)| *known == place);
         let cut = self.plan.cuts.iter().find(|cut| cut.relation == place);
         if let Some(cut) = cut.filter(|_| !is_known && !self.relations[place].is_empty()) {
@@ -360,7 +360,7 @@ impl Engine {
         };
         let mut tables = self.plan.tables.iter().zip(&self.pending);
         let mut sends = self.plan.sends.iter().zip(&self.queue);
-        self.relations.iter().all(|relation| !relation.touched())
+        self.relations.iter().all(|relation| !relation.has_changes())
             && self
                 .relations
                 .iter()
@@ -385,9 +385,9 @@ impl Engine {
         limit: usize,
         patience: Duration,
         until_sent: bool,
-    ) -> Run<Series> {
+    ) -> TickResult<TickSeries> {
         let begun = Instant::now();
-        let mut series = Series::default();
+        let mut series = TickSeries::default();
         loop {
             let outcome = match self.tick(gil, now) {
                 Ok(outcome) => outcome,
@@ -398,7 +398,7 @@ impl Engine {
             series.again = outcome.again;
             series.rows_in += outcome.rows_in;
             series.rows_out += outcome.rows_out;
-            let sealed = outcome.rows_out > 0 && (until_sent || !self.may_mix());
+            let sealed = outcome.rows_out > 0 && (until_sent || !self.can_share_frame());
             if outcome.is_shown() {
                 series.shown.push(outcome);
             }
@@ -409,7 +409,7 @@ impl Engine {
     }
 
     /// May the rows that the last tick sent share a frame with those of the next tick?
-    fn may_mix(&self) -> bool {
+    fn can_share_frame(&self) -> bool {
         self.next.sends.iter().all(|&send| {
             let rows = &self.next.leaving[send];
             let mut peers = rows.iter().step_by(self.stood[send].arity.max(1));
@@ -418,7 +418,7 @@ impl Engine {
     }
 
     /// Add the tick's effect on durable tables to the changes that are to be committed.
-    fn note_durable(&mut self, marks: &[Mark]) {
+    fn note_durable(&mut self, marks: &[TableSizeMark]) {
         for &place in &self.tables {
             let (Some(net), table) = (&mut self.nets[place], &self.plan.tables[place]) else {
                 continue;
@@ -454,7 +454,7 @@ impl Engine {
     ) {
         self.unsaved.sort_unstable();
         for place in self.unsaved.drain(..) {
-            let Some(Net { removed, added }) = &mut self.nets[place] else {
+            let Some(NetChanges { removed, added }) = &mut self.nets[place] else {
                 continue;
             };
             if !removed.is_empty() || !added.is_empty() {
@@ -466,7 +466,12 @@ impl Engine {
     }
 
     /// Would a tick with these arrivals fail?
-    pub fn probe(&mut self, py: Python<'_>, now: f64, arrivals: &[Vec<Word>]) -> Option<Box<Fail>> {
+    pub fn would_tick_fail(
+        &mut self,
+        py: Python<'_>,
+        now: f64,
+        arrivals: &[Vec<Word>],
+    ) -> Option<Box<TickFailure>> {
         let result = self.attempt(&Gil::new(py), now, arrivals);
         self.undo();
         result.err()
@@ -491,7 +496,7 @@ impl Engine {
         for matches in &mut self.work.matches {
             matches.take_if(|matches| matches.tick > self.number);
         }
-        self.take_stock();
+        self.recompute_agenda();
     }
 
     fn attempt(
@@ -499,11 +504,11 @@ impl Engine {
         gil: &Gil<'_>,
         now: f64,
         arrivals: &[Vec<Word>],
-    ) -> Run<(Outcome, Vec<Mark>)> {
+    ) -> TickResult<(Outcome, Vec<TableSizeMark>)> {
         let number = self.number + 1;
         self.uncut = None;
         if number == 1 {
-            self.take_stock(); // tables may have been loaded
+            self.recompute_agenda(); // tables may have been loaded
         }
         if std::mem::replace(&mut self.overdue_at, number) != number {
             self.overdue.clear();
@@ -514,11 +519,11 @@ impl Engine {
         for &(place, tracked) in &self.lapsing {
             if tracked {
                 self.relations[place].remove_all();
-                self.work.change(&self.agenda, place);
+                self.work.schedule_readers(&self.agenda, place);
             } else {
                 // If this tick fails, the rows of the last tick come back.
                 self.lapsed_sizes.push(self.relations[place].move_into(&mut self.lapsed));
-                self.work.rest(place, false);
+                self.work.clear_changed(place, false);
             }
         }
         for &table in self.tables.iter().filter(|&&table| !self.contested[table].is_empty()) {
@@ -545,7 +550,7 @@ impl Engine {
     }
 
     /// Return a lattice value from outside in the normal form that its column holds.
-    pub fn normal(&mut self, word: Word, type_: &Type) -> Option<Word> {
+    pub fn normalize_lattice(&mut self, word: Word, type_: &Type) -> Option<Word> {
         match type_ {
             Type::Lattice(_) => conform(&mut self.interner, &mut NoCallbacks, word, type_).ok(),
             _ => Some(word),
@@ -553,7 +558,7 @@ impl Engine {
     }
 
     /// Queue the rows that leave. Return how many distinct rows there are.
-    fn queue_up(&mut self) -> usize {
+    fn queue_outgoing(&mut self) -> usize {
         let mut count = 0;
         for &send in &self.next.sends {
             count += self.next.leaving[send].len() / self.stood[send].arity;
@@ -585,7 +590,7 @@ impl Engine {
 
     /// Queue the standing sends that already stood at the last call. Return how many rows were
     /// queued, and how many stand now.
-    pub fn resend_stood(&mut self) -> (usize, usize) {
+    pub fn resend_unchanged(&mut self) -> (usize, usize) {
         let plan = Arc::clone(&self.plan);
         let (mut count, mut standing) = (0, 0);
         for ((send, queue), stood) in plan.sends.iter().zip(&mut self.queue).zip(&mut self.stood) {
@@ -659,7 +664,7 @@ impl Engine {
         let is_whole = std::mem::take(&mut self.must_sweep);
         if is_whole {
             self.interner.finish_sweep();
-            self.free_room();
+            self.shrink_empty_relations();
         }
         if is_whole || self.interner.wants_sweep() {
             self.mark();
@@ -672,7 +677,7 @@ impl Engine {
     }
 
     /// Give back the memory that empty relations keep for later ticks.
-    fn free_room(&mut self) {
+    fn shrink_empty_relations(&mut self) {
         let specs = self.plan.relations.iter().zip(&mut self.relations);
         let events = specs.filter(|(spec, _)| spec.ephemeral && !spec.tracked).map(|(_, one)| one);
         let nets =
@@ -719,7 +724,7 @@ impl Engine {
 }
 
 /// Return the names of the rules and sources that caused a failure.
-pub fn fault(plan: &Plan, origins: &[u32]) -> String {
+pub fn failure_sources(plan: &Plan, origins: &[u32]) -> String {
     let names: Vec<&str> = origins.iter().map(|&origin| origin_name(plan, origin)).collect();
     names.join(", ")
 }

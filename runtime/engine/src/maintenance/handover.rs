@@ -11,17 +11,17 @@ use crate::values::word::{Mixer, Word};
 use hashbrown::{HashMap, HashSet};
 
 /// Rows of the old engine, with the columns that the new engine wants.
-pub struct Held {
+pub struct OldEngineRows {
     /// The relation with the rows. A table that is hidden as a whole has none.
     pub source: Option<usize>,
-    pub revealing: Option<Revealing>,
+    pub revealing: Option<CellsToRestore>,
     /// For each new column, the old column that fills it. For `None`, `constants` has the value.
     pub places: Vec<Option<usize>>,
     pub constants: Vec<Word>,
 }
 
 /// The hidden cells that are appended to each row of the source.
-pub struct Revealing {
+pub struct CellsToRestore {
     /// The relation with the hidden rows of all tables.
     pub relation: usize,
     pub name: Word,
@@ -30,7 +30,7 @@ pub struct Revealing {
 }
 
 /// How rows become hidden rows: the first `key` columns are the key, and the others are the cells.
-pub struct Hiding {
+pub struct HiddenRowLayout {
     pub name: Word,
     pub key: usize,
     /// A row with exactly these cells is left out.
@@ -39,7 +39,7 @@ pub struct Hiding {
     pub block: usize,
 }
 
-impl Held {
+impl OldEngineRows {
     /// Call `visit` with each row, before `places` is applied.
     #[inline(always)]
     fn each_row(&self, from: &Engine, mut visit: impl FnMut(&[Word])) {
@@ -90,12 +90,12 @@ impl Engine {
     }
 
     /// Add the held rows to a table. Return false if two rows have the same key.
-    pub fn take_over(&mut self, table: usize, from: &Engine, held: &Held) -> bool {
+    pub fn take_over(&mut self, table: usize, from: &Engine, held: &OldEngineRows) -> bool {
         let (into, interner) = (&mut self.relations[table], &mut self.interner);
         let size = |place: usize| from.relations[place].live();
         let (visible, hidden) = (held.source.map(size), held.revealing.as_ref());
         let rows = visible.or(hidden.map(|one| size(one.relation))).unwrap_or(0);
-        into.reserve_whole(visible.unwrap_or(0));
+        into.reserve_with_words(visible.unwrap_or(0));
         let mut translation = Translation::new(&from.interner, rows * into.arity);
         let (mut words, mut fits) = (Vec::new(), true);
         held.each_row(from, |old| {
@@ -110,7 +110,13 @@ impl Engine {
     }
 
     /// Add the held rows to the table of hidden rows. Return false if two rows have the same key.
-    pub fn take_hidden(&mut self, table: usize, from: &Engine, held: &Held, how: &Hiding) -> bool {
+    pub fn take_hidden(
+        &mut self,
+        table: usize,
+        from: &Engine,
+        held: &OldEngineRows,
+        how: &HiddenRowLayout,
+    ) -> bool {
         let (width, mut found) = (held.places.len(), Vec::new());
         held.each_row(from, |old| {
             let is_default = |(&default, column)| held.cell(old, column) == default;

@@ -3,9 +3,9 @@
 //! An ordered index makes each write slower. So most are built only once a bucket is large. Until
 //! then, a step reads the whole bucket.
 
-use crate::maintenance::maintain::Fixpoint;
+use crate::maintenance::strata::Fixpoint;
 use crate::plan::steps::{Branch, Step, Steps, UsedIndex};
-use crate::relations::sorted::{self, Ranking};
+use crate::relations::sorted_index::{self, Ranking};
 use std::time::{Duration, Instant};
 
 /// A call with a time limit spends at most this long on an index. Later calls go on with it.
@@ -28,7 +28,7 @@ impl Fixpoint<'_, '_> {
     fn build_indexes(&mut self, steps: &Steps, branch: &Branch, lone: bool, is_bulk: bool) {
         for index in &branch.indexes {
             let relation = &mut self.relations[index.relation];
-            if lone && (relation.is_empty() || relation.lone().is_some()) {
+            if lone && (relation.is_empty() || relation.only_row().is_some()) {
                 continue;
             }
             match index.order {
@@ -37,8 +37,8 @@ impl Fixpoint<'_, '_> {
             }
         }
         for &at in &branch.forks {
-            let may_divert =
-                steps.atom(at + 1).most_rows(self.relations) > self.env.small_bucket(is_bulk);
+            let may_divert = steps.atom(at + 1).max_rows_per_match(self.relations)
+                > self.env.small_bucket_size(is_bulk);
             if let (Step::Fork(branches), true) = (&steps[at], may_divert) {
                 branches
                     .iter()
@@ -59,12 +59,12 @@ impl Fixpoint<'_, '_> {
             return;
         }
         relation.ensure_index(index.slot, &index.columns);
-        if is_small(relation.longest(index.slot)) {
+        if is_small(relation.max_bucket_size(index.slot)) {
             return;
         }
         let Some(number) = usize::from(column).checked_sub(relation.arity) else {
             return relation.sort(index.slot, column, |row| {
-                Ranking::At(sorted::rank_in_index(env.interner, row[usize::from(column)]))
+                Ranking::At(sorted_index::rank_in_index(env.interner, row[usize::from(column)]))
             });
         };
         let computed = &self.plan.relations[index.relation].computed[number];

@@ -5,7 +5,7 @@
 //! that it moves among those first ranks.
 
 use crate::plan::program::AggregatePlan;
-use crate::relations::ordered::{Entry, Ordered, Pair, UNRANKED};
+use crate::relations::sorted_multiset::{Entry, Pair, SortedMultiset, UNRANKED};
 use crate::values::interner::Interner;
 use crate::values::word::{Word, NONE};
 
@@ -38,7 +38,7 @@ pub fn ranked_rows(
 pub struct Ranks {
     /// For each row: the ranked value, and the plain columns outside the group. Several such columns
     /// make a tuple.
-    members: Ordered,
+    members: SortedMultiset,
     /// The value of `per`, which all matches must share.
     per: Word,
     /// If set, `members` lacks the rows above this value, because they are far from the cut.
@@ -56,12 +56,12 @@ pub struct Ranks {
 impl Ranks {
     /// If `is_whole` is set, the group never gets a horizon.
     pub fn new(per: Word, is_whole: bool) -> Ranks {
-        let (members, room) = (Ordered::default(), if is_whole { usize::MAX } else { 0 });
+        let (members, room) = (SortedMultiset::default(), if is_whole { usize::MAX } else { 0 });
         Ranks { members, per, horizon: None, room, edge: None, changed: None, moves: Vec::new() }
     }
 
     /// Add a match if `sign` is 1, and remove it if `sign` is -1.
-    pub fn take(
+    pub fn apply_delta(
         &mut self,
         interner: &mut Interner,
         aggregate: &AggregatePlan,
@@ -81,7 +81,7 @@ impl Ranks {
             ref others => [value, interner.tuple(others)],
         };
         let is_cut_off = is_above(interner, value, self.edge);
-        let rank_of_tie = |members: &Ordered| match is_cut_off {
+        let rank_of_tie = |members: &SortedMultiset| match is_cut_off {
             true => Some(UNRANKED),
             false => members.first_with(interner, value).map(|tied| tied.rank),
         };

@@ -20,7 +20,7 @@ impl Engine {
             .map(|(relation, frozen)| match frozen {
                 Some(shared) if shared.version == relation.version => Arc::clone(shared),
                 _ => {
-                    relation.name_version();
+                    relation.assign_new_version();
                     let shared = Arc::new(relation.clone());
                     *frozen = Some(Arc::clone(&shared));
                     shared
@@ -61,7 +61,7 @@ impl Engine {
         self.round = snapshot.round;
         self.loaded = snapshot.loaded;
         self.forget_matches();
-        self.take_stock();
+        self.recompute_agenda();
     }
 
     /// Adopt the state of another engine that runs the same plan. Its values are in `from`.
@@ -90,7 +90,7 @@ impl Engine {
         self.round = snapshot.round;
         self.loaded = snapshot.loaded;
         self.forget_matches();
-        self.take_stock();
+        self.recompute_agenda();
     }
 
     pub fn mark_snapshots(&mut self) {

@@ -8,15 +8,15 @@ use std::sync::Arc;
 pub type Rows = Vec<Vec<Word>>;
 
 /// Rows, by the output plan of their collection.
-pub type Shown = Vec<(usize, Rows)>;
+pub type OutputRows = Vec<(usize, Rows)>;
 
 #[derive(Default)]
 pub struct Outcome {
     pub number: i64,
     pub again: bool,
-    pub events: Shown,
-    pub added: Shown,
-    pub removed: Shown,
+    pub events: OutputRows,
+    pub added: OutputRows,
+    pub removed: OutputRows,
     pub rows_in: usize,
     pub rows_out: usize,
 }
@@ -57,7 +57,7 @@ pub fn recycle(words: &mut Vec<Word>) {
 /// What the current tick decides: the rows that it sends, and the state with which the next tick
 /// starts. [`Engine`](crate::maintenance::engine::Engine) explains the fields of that state.
 #[derive(Default)]
-pub struct Next {
+pub struct NextTick {
     pub pending: Vec<Change>,
     pub contested: Vec<Vec<Word>>,
     pub staged: Vec<(Vec<Word>, Change)>,
@@ -67,14 +67,14 @@ pub struct Next {
     pub sends: Vec<usize>,
 }
 
-impl Next {
-    pub fn new(plan: &Plan) -> Next {
-        Next {
+impl NextTick {
+    pub fn new(plan: &Plan) -> NextTick {
+        NextTick {
             pending: vec![Change::default(); plan.tables.len()],
             contested: vec![Vec::new(); plan.tables.len()],
             staged: vec![Default::default(); plan.staged.len()],
             leaving: vec![Vec::new(); plan.sends.len()],
-            ..Next::default()
+            ..NextTick::default()
         }
     }
 

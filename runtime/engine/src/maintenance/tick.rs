@@ -1,16 +1,16 @@
 //! The course of a tick: staged rows, facts and arrivals enter their relations. Then the agenda runs.
 
-use crate::execution::exec::{Run, ALL};
+use crate::execution::exec::{TickResult, ALL};
 use crate::maintenance::agenda::Task;
-use crate::maintenance::maintain::Fixpoint;
-use crate::maintenance::state::{Change, Next, Outcome};
+use crate::maintenance::state::{Change, NextTick, Outcome};
+use crate::maintenance::strata::Fixpoint;
 use crate::plan::program::{FactsPlan, Kind, ARRIVAL, FACT, ROSTER, STAGED, TABLE};
 use crate::relations::relation::Relation;
 use crate::values::word::Word;
 
 /// The size of a table's relation when the rules began to run: (table plan, number of rows, number
 /// of removals).
-pub type Mark = (usize, u32, usize);
+pub type TableSizeMark = (usize, u32, usize);
 
 impl Fixpoint<'_, '_> {
     pub fn start(
@@ -20,7 +20,7 @@ impl Fixpoint<'_, '_> {
         staged: &[(Vec<Word>, Change)],
         arrivals: &[Vec<Word>],
         loaded: bool,
-    ) -> Run<(usize, Vec<Mark>)> {
+    ) -> TickResult<(usize, Vec<TableSizeMark>)> {
         let plan = self.plan;
         let mut marks = Vec::new();
         for &place in tables.iter().filter(|&&place| !pending[place].is_empty()) {
@@ -28,36 +28,36 @@ impl Fixpoint<'_, '_> {
             self.apply(table, &pending[place], TABLE)?;
             let relation = &self.relations[table];
             marks.push((place, relation.len(), relation.removed_so_far().len()));
-            self.note(table);
+            self.schedule_readers(table);
         }
         let all: Vec<usize> = if self.first { (0..plan.facts.len()).collect() } else { Vec::new() };
         for &place in if self.first { &all } else { &self.agenda.later_facts } {
             let facts = &plan.facts[place];
             self.facts(facts, loaded)?;
-            self.relations[facts.relation].settle();
-            self.note(facts.relation);
+            self.relations[facts.relation].cancel_reinserted();
+            self.schedule_readers(facts.relation);
         }
         let mut rows_in = 0;
         for (spec, rows) in plan.arrivals.iter().zip(arrivals) {
             if !rows.is_empty() {
-                rows_in += self.arrive(spec.relation, rows)?;
-                self.note(spec.relation);
+                rows_in += self.insert_arrivals(spec.relation, rows)?;
+                self.schedule_readers(spec.relation);
             }
         }
         for (spec, (events, view)) in plan.staged.iter().zip(staged) {
             if let (Some((_, base)), false) = (spec.events, events.is_empty()) {
                 self.put_all(base, events, STAGED, ALL)?;
-                self.note(base);
+                self.schedule_readers(base);
             }
             if let (Some((_, base)), false) = (spec.view, view.is_empty()) {
                 self.apply(base, view, STAGED)?;
-                self.note(base);
+                self.schedule_readers(base);
             }
         }
         for &place in &self.work.changed {
             // A row that was removed at the end of the last tick may have arrived again.
             if plan.relations[place].kind != Kind::Table {
-                self.relations[place].settle();
+                self.relations[place].cancel_reinserted();
             }
         }
         Ok((rows_in, marks))
@@ -68,25 +68,27 @@ impl Fixpoint<'_, '_> {
         &mut self,
         contested: &[Vec<Word>],
         hidden: &[bool],
-        next: &mut Next,
+        next: &mut NextTick,
         outcome: &mut Outcome,
-    ) -> Run<()> {
+    ) -> TickResult<()> {
         let (plan, mut from) = (self.plan, 0);
         while let Some(task) = self.work.next_task(self.agenda, &mut from) {
             match task {
-                Task::Event(rule) => self.event(rule as usize)?,
+                Task::Event(rule) => self.run_event_rule(rule as usize)?,
                 Task::Selected { rule, selector, bit } => {
                     let (agenda, interner) = (self.agenda, &*self.env.interner);
-                    if self.work.found(agenda, selector.into(), self.relations, interner) >> bit & 1
+                    if self.work.selector_bits(agenda, selector.into(), self.relations, interner)
+                        >> bit
+                        & 1
                         != 0
                     {
-                        self.event(rule as usize)?;
+                        self.run_event_rule(rule as usize)?;
                     }
                 }
                 Task::Stratum { stratum, first } => {
                     let stratum = &plan.strata[stratum as usize];
-                    self.stratum(stratum, first as usize)?;
-                    stratum.relations.iter().for_each(|&relation| self.note(relation));
+                    self.update_stratum(stratum, first as usize)?;
+                    stratum.relations.iter().for_each(|&relation| self.schedule_readers(relation));
                     from = first as usize + stratum.rules.len();
                 }
                 Task::Table(place) => {
@@ -107,7 +109,7 @@ impl Fixpoint<'_, '_> {
                 }
                 Task::Send(place) => {
                     next.sends.push(place as usize);
-                    self.leaving(place as usize, &mut next.leaving[place as usize])?;
+                    self.collect_outgoing(place as usize, &mut next.leaving[place as usize])?;
                 }
                 Task::Output(place) => self.output(place as usize, hidden[place as usize], outcome),
             }
@@ -115,7 +117,7 @@ impl Fixpoint<'_, '_> {
         Ok(())
     }
 
-    fn apply(&mut self, head: usize, change: &Change, origin: u32) -> Run<()> {
+    fn apply(&mut self, head: usize, change: &Change, origin: u32) -> TickResult<()> {
         let arity = self.plan.relations[head].arity.max(1);
         for row in change.out.chunks_exact(arity) {
             if let Some(id) = self.relations[head].find_exact(row) {
@@ -125,7 +127,7 @@ impl Fixpoint<'_, '_> {
         self.put_all(head, &change.new, origin, ALL)
     }
 
-    fn facts(&mut self, facts: &FactsPlan, loaded: bool) -> Run<()> {
+    fn facts(&mut self, facts: &FactsPlan, loaded: bool) -> TickResult<()> {
         let number = self.env.tick;
         let arity = self.plan.relations[facts.relation].arity.max(1);
         let origin = if facts.roster { ROSTER } else { FACT };
@@ -154,7 +156,7 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Insert the arrivals of one collection. Return the number of distinct rows.
-    fn arrive(&mut self, head: usize, rows: &[Word]) -> Run<usize> {
+    fn insert_arrivals(&mut self, head: usize, rows: &[Word]) -> TickResult<usize> {
         let spec = &self.plan.relations[head];
         let arity = spec.arity.max(1);
         if spec.key == spec.arity {

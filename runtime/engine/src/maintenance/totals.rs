@@ -10,10 +10,10 @@
 //! An invariant needs a total as it will be after a call. The engine applies the matches that the
 //! call adds and ends to the summary of the group, reads the result, and takes them back.
 
-use crate::execution::exec::{Failures, Job, Run};
-use crate::maintenance::maintain::Fixpoint;
-use crate::maintenance::matches::Group;
-use crate::maintenance::summary::Summary;
+use crate::execution::exec::{Failures, Job, TickResult};
+use crate::maintenance::group_summary::GroupSummary;
+use crate::maintenance::stored_matches::Group;
+use crate::maintenance::strata::Fixpoint;
 use crate::plan::program::{Totals, RULES};
 use crate::values::word::{Mixer, Value, Word};
 use hashbrown::HashMap;
@@ -53,19 +53,19 @@ impl Fixpoint<'_, '_> {
         if waste == 0 || spec.reads.len() == 1 {
             return false;
         }
-        self.kept(rule).upkeep += waste;
-        self.kept(rule).upkeep > UPKEEP * self.rows_read(spec)
+        self.stored_matches(rule).upkeep += waste;
+        self.stored_matches(rule).upkeep > UPKEEP * self.rows_read(spec)
     }
 
     fn drop_totals(&mut self, rule: usize) {
         let head = self.plan.rules[rule].head;
         self.relations[head].remove_all();
-        self.note(head);
+        self.schedule_readers(head);
         self.forget(rule);
     }
 
     /// Derive the rows of an aggregate over an event. Begin to keep its totals if that pays.
-    pub fn count_or_look_up(&mut self, rule: usize, totals: &Totals) -> Run<()> {
+    pub fn count_or_look_up(&mut self, rule: usize, totals: &Totals) -> TickResult<()> {
         let (plan, keeping) = (self.plan, totals.keeping);
         let (head, rows) = (plan.rules[keeping].head, self.rows_read(&plan.rules[keeping]) as i64);
         if !self.relations[head].is_empty() {
@@ -73,7 +73,7 @@ impl Fixpoint<'_, '_> {
                 return Ok(());
             }
             self.drop_totals(keeping);
-            self.kept(rule).waste = -PATIENCE * rows;
+            self.stored_matches(rule).waste = -PATIENCE * rows;
         }
         let before = self.work.visited[rule];
         self.recount(rule)?;
@@ -82,12 +82,12 @@ impl Fixpoint<'_, '_> {
         if waste == 0 {
             return Ok(());
         }
-        self.kept(rule).waste += waste as i64;
-        if 2 * self.kept(rule).waste >= rows {
+        self.stored_matches(rule).waste += waste as i64;
+        if 2 * self.stored_matches(rule).waste >= rows {
             self.forget(keeping);
             let is_kept = self.recount(keeping).is_ok();
-            self.note(head);
-            self.kept(rule).waste = if is_kept { 0 } else { -PATIENCE * rows };
+            self.schedule_readers(head);
+            self.stored_matches(rule).waste = if is_kept { 0 } else { -PATIENCE * rows };
             if !is_kept {
                 self.drop_totals(keeping);
             }
@@ -96,7 +96,11 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Add the matches of a rule's further bodies to those of its `first` body.
-    pub fn with_more(&mut self, rule: usize, first: Run<Vec<Word>>) -> Run<Vec<Word>> {
+    pub fn with_more(
+        &mut self,
+        rule: usize,
+        first: TickResult<Vec<Word>>,
+    ) -> TickResult<Vec<Word>> {
         let (plan, mut failures, mut all) = (self.plan, Failures::default(), Vec::new());
         let spec = &plan.rules[rule];
         failures.note(first.map(|found| all = found), &self.env)?;
@@ -105,15 +109,15 @@ impl Fixpoint<'_, '_> {
         }
         failures.end()?;
         if plan.relations[spec.head].metered {
-            self.afford(rule, all.len() / spec.args.len() * 3)?;
+            self.check_budget(rule, all.len() / spec.args.len() * 3)?;
         }
         Ok(all)
     }
 
     /// Append the matches of a rule that belongs to no stratum.
-    fn add_matches(&mut self, rule: usize, all: &mut Vec<Word>) -> Run<()> {
+    fn add_matches(&mut self, rule: usize, all: &mut Vec<Word>) -> TickResult<()> {
         let spec = &self.plan.rules[rule];
-        if self.has_all(spec, None) {
+        if self.all_literals_have_rows(spec, None) {
             self.prepare(&spec.full, true);
             let found =
                 self.matches_of(&Job { counts: true, ..Job::new(rule, spec, &spec.full) })?;
@@ -124,7 +128,7 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Derive the rows of a rule from its totals. Return false if the totals cannot tell them.
-    fn look_up(&mut self, rule: usize, totals: &Totals) -> Run<bool> {
+    fn look_up(&mut self, rule: usize, totals: &Totals) -> TickResult<bool> {
         let spec = &self.plan.rules[rule];
         let mut found = [self.work.buffer(), Vec::new(), Vec::new()];
         let rules = [&[totals.reading][..], &spec.more, &totals.ended];
@@ -145,7 +149,7 @@ impl Fixpoint<'_, '_> {
         }
         // The budget of a call is the same with totals and without.
         if self.plan.relations[spec.head].metered {
-            self.afford(rule, matches * 3)?;
+            self.check_budget(rule, matches * 3)?;
         }
         Ok(true)
     }
@@ -195,7 +199,9 @@ impl Fixpoint<'_, '_> {
         for (named, Overlay { changes, key }) in overlays {
             let mut group = match key {
                 Some(key) => self.borrow_group(totals.keeping, key)?,
-                None => Group::summarised(0, Summary::of(&mut self.env, aggregate, &[], false)?),
+                None => {
+                    Group::summarised(0, GroupSummary::of(&mut self.env, aggregate, &[], false)?)
+                }
             };
             let count = group.count + changes.iter().map(|change| change.1).sum::<i64>();
             if count > 0 {
@@ -222,7 +228,7 @@ impl Fixpoint<'_, '_> {
     /// back, the totals must be dropped.
     fn borrow_group(&mut self, keeping: usize, key: &[Word]) -> Option<Group> {
         let spec = &self.plan.rules[keeping];
-        if let Some(group) = self.kept(keeping).groups.get_mut(key) {
+        if let Some(group) = self.stored_matches(keeping).groups.get_mut(key) {
             if let Some(summary) = group.summary.take() {
                 return Some(Group::summarised(group.count as usize, summary));
             }
@@ -230,7 +236,7 @@ impl Fixpoint<'_, '_> {
         let found = self.group_matches(keeping, spec.bound.as_ref()?, key).ok()?;
         let matches: Vec<&[Word]> = found.chunks_exact(spec.args.len()).collect();
         let aggregate = spec.aggregate.as_ref().filter(|_| !matches.is_empty())?;
-        let summary = Summary::of(&mut self.env, aggregate, &matches, false)?;
+        let summary = GroupSummary::of(&mut self.env, aggregate, &matches, false)?;
         Some(Group::summarised(matches.len(), summary))
     }
 
@@ -238,7 +244,7 @@ impl Fixpoint<'_, '_> {
     fn return_group(&mut self, keeping: usize, key: &[Word], group: Group) {
         let plan = self.plan;
         let is_wanted = group.count as usize > plan.few && plan.rules[keeping].counts_changes;
-        let groups = &mut self.kept(keeping).groups;
+        let groups = &mut self.stored_matches(keeping).groups;
         match groups.get_mut(key) {
             Some(kept) => *kept = group,
             None if is_wanted => drop(groups.insert(key.into(), group)),

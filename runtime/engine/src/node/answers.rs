@@ -2,11 +2,11 @@
 //! `runtime/node/clients/questions.py`.
 
 use crate::maintenance::engine::Engine;
-use crate::maintenance::state::{Rows, Shown};
+use crate::maintenance::state::{OutputRows, Rows};
+use crate::node::clocks_and_polling::monotonic;
+use crate::node::connections::Connections;
 use crate::node::frames::USUAL;
-use crate::node::links::Links;
 use crate::node::replies::messages;
-use crate::node::system::monotonic;
 use crate::node::traffic::Calls;
 use crate::values::wire::{Reader, Writer};
 use crate::values::word::Mixer;
@@ -58,7 +58,7 @@ pub struct Answers<'a> {
     /// Pairs of a waiting time in seconds, and the number of questions that waited that long.
     pub waits: Vec<(f64, usize)>,
     /// Rows that Python must send to their clients.
-    pub untold: Shown,
+    pub untold: OutputRows,
     /// The counts of calls for the console; `None` unless a console is watching.
     pub calls: Option<Calls>,
 }
@@ -69,14 +69,14 @@ impl Answers<'_> {
     }
 
     /// Send those rows of an output that answer questions.
-    pub fn send(&mut self, engine: &Engine, links: &mut Links, output: usize, rows: &Rows) {
+    pub fn send(&mut self, engine: &Engine, links: &mut Connections, output: usize, rows: &Rows) {
         let mut writer = Writer::new(&engine.interner);
         let packed = writer.first_rows(rows, AT_ONCE);
         let (later, packed) = (&rows[packed.len()..], rows.iter().zip(packed));
         let (usual, long): (Vec<_>, Vec<_>) = packed.partition(|one| one.1.len() <= USUAL);
         let mut untold: Rows = long.into_iter().map(|one| one.0).chain(later).cloned().collect();
         let questions =
-            self.take(links, &usual.iter().map(|one| name_in(one.1)).collect::<Vec<_>>());
+            self.take(links, &usual.iter().map(|one| question_name(one.1)).collect::<Vec<_>>());
         let (mut by_client, now) = (Vec::<(RawFd, Vec<_>)>::new(), monotonic());
         for ((row, bytes), question) in usual.into_iter().zip(questions) {
             let Some((socket, number, since)) = question else { continue };
@@ -85,7 +85,7 @@ impl Answers<'_> {
                 continue;
             }
             if let Some(calls) = &mut self.calls {
-                _ = calls.answered(bytes, now - since); // a failure to count must not fail the call
+                _ = calls.count_answer(bytes, now - since); // a failure to count must not fail the call
             }
             match self.waits.last_mut() {
                 Some((seconds, count)) if *seconds == now - since => *count += 1,
@@ -99,7 +99,7 @@ impl Answers<'_> {
         for (socket, answers) in by_client {
             let Some(in_one) = links.get(socket).map(|link| link.reads_batches) else { continue };
             for body in messages(&engine.plan.outputs[output].name, &answers, in_one) {
-                links.gather_kept(socket, body);
+                links.queue_retained_frame(socket, body);
             }
         }
         if !untold.is_empty() {
@@ -110,12 +110,13 @@ impl Answers<'_> {
 
     /// Remove and return the open questions with these names. A negative socket means that Python
     /// keeps the question, and must send its answer.
-    fn take(&mut self, links: &mut Links, names: &[&str]) -> Vec<Option<Question>> {
+    fn take(&mut self, links: &mut Connections, names: &[&str]) -> Vec<Option<Question>> {
         let mut asked = self.asked.lock();
         let mut found: Vec<_> = names.iter().map(|&name| asked.remove(name)).collect();
         drop(asked);
         if self.older > 0 && found.contains(&None) {
-            let older = links.ask(|lender| lender.call_method1("take_older", (names,))?.extract());
+            let older =
+                links.call_python(|lender| lender.call_method1("take_older", (names,))?.extract());
             for (one, other) in
                 found.iter_mut().zip::<Vec<Option<Question>>>(older.unwrap_or_default())
             {
@@ -128,7 +129,7 @@ impl Answers<'_> {
 }
 
 /// Return the name of the question that a packed row answers.
-fn name_in(row: &[u8]) -> &str {
+fn question_name(row: &[u8]) -> &str {
     let mut reader = Reader::new(row);
     reader.array().and_then(|_| reader.str()).unwrap_or_default()
 }

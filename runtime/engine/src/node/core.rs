@@ -3,11 +3,11 @@
 //! `runtime/node/step/core.py` defines that policy, and explains it. This file repeats its ordinary
 //! part, function by function. `tests/runtime/node/step/test_native_core.py` requires equal decisions.
 
-use crate::execution::exec::Run;
+use crate::execution::exec::TickResult;
 use crate::execution::gil::Gil;
-use crate::maintenance::engine::{Engine, Series};
-use crate::node::delivery::{Addressed, Delivery};
-use crate::node::frames::{Mark, Post};
+use crate::maintenance::engine::{Engine, TickSeries};
+use crate::node::delivery::{AddressedFrames, Delivery};
+use crate::node::frames::{ArrivalMark, Destination};
 use crate::store::journal::{take_changes, Changes};
 use crate::values::word::Word;
 use std::mem::take;
@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 /// Frames, each with its destination.
 pub type Frames = Vec<(Word, Vec<u8>)>;
 
-pub fn interned(engine: &mut Engine, frames: Addressed) -> Frames {
+pub fn interned(engine: &mut Engine, frames: AddressedFrames) -> Frames {
     frames.into_iter().map(|(to, body)| (engine.interner.str(&to), body)).collect()
 }
 
@@ -70,7 +70,7 @@ pub struct Core<'a, D> {
     pub policy: &'a Policy,
     pub state: &'a mut State,
     pub engine: &'a mut Engine,
-    pub post: &'a Post,
+    pub post: &'a Destination,
     pub gil: &'a Gil<'a>,
     pub driver: &'a mut D,
     pub now: f64,
@@ -78,7 +78,7 @@ pub struct Core<'a, D> {
 
 impl<D: Driver> Core<'_, D> {
     /// Run one tick, and the further ticks that follow it directly.
-    pub fn tick(&mut self) -> Run<Series> {
+    pub fn tick(&mut self) -> TickResult<TickSeries> {
         self.offer();
         self.driver.delivery().accept();
         self.engine.sweep(self.gil);
@@ -93,7 +93,7 @@ impl<D: Driver> Core<'_, D> {
     }
 
     /// Return whether the disk must have the writes before anything else leaves the node.
-    pub fn is_urgent(&mut self, done: &Series, is_seen: bool) -> bool {
+    pub fn is_urgent(&mut self, done: &TickSeries, is_seen: bool) -> bool {
         self.state.has_voted || (done.rows_out > 0 || is_seen) && self.must_sync()
     }
 
@@ -106,12 +106,12 @@ impl<D: Driver> Core<'_, D> {
         let mut frames = take(&mut self.state.early);
         frames.append(&mut self.state.held);
         frames.append(&mut self.queued());
-        frames.append(&mut interned(self.engine, self.driver.delivery().due()));
+        frames.append(&mut interned(self.engine, self.driver.delivery().messages_due()));
         frames.sort_by(|a, b| self.engine.interner.cmp(a.0, b.0));
         frames
     }
 
-    fn series(&mut self) -> Run<Series> {
+    fn series(&mut self) -> TickResult<TickSeries> {
         let Policy { has_disk, limit, patience, .. } = *self.policy;
         let (mut done, has_written) = self.run(limit, patience, has_disk)?;
         if !(has_disk && done.again && done.rows_out > 0) || done.ticks == limit {
@@ -132,12 +132,12 @@ impl<D: Driver> Core<'_, D> {
         Ok(done)
     }
 
-    fn leave_early(&mut self, done: &mut Series) {
+    fn leave_early(&mut self, done: &mut TickSeries) {
         self.release_early();
         self.state.rows_early = take(&mut done.rows_out);
     }
 
-    fn whole_series(&mut self) -> Run<Series> {
+    fn whole_series(&mut self) -> TickResult<TickSeries> {
         let Policy { limit, patience, .. } = *self.policy;
         let end = Instant::now() + patience;
         let (mut done, has_written) = self.run(limit, patience, true)?;
@@ -167,8 +167,12 @@ impl<D: Driver> Core<'_, D> {
         self.driver.delivery().has_waiting() && !self.has_rows(&self.policy.signals)
     }
 
-    fn run_with_next_messages(&mut self, limit: usize, patience: Duration) -> Run<(Series, bool)> {
-        let mark = Mark::of(self.engine);
+    fn run_with_next_messages(
+        &mut self,
+        limit: usize,
+        patience: Duration,
+    ) -> TickResult<(TickSeries, bool)> {
+        let mark = ArrivalMark::of(self.engine);
         self.offer();
         let ran = self.run(limit, patience, false);
         match ran {
@@ -210,7 +214,7 @@ impl<D: Driver> Core<'_, D> {
             self.state.is_unusual |= to != self.engine.here && !self.driver.knows(&receiver);
             let plain = match self.state.is_unusual {
                 true => Some(frame),
-                false => self.driver.delivery().keep(&receiver, frame),
+                false => self.driver.delivery().add_to_outbox(&receiver, frame),
             };
             rest.extend(plain.map(|frame| (to, frame)));
         }
@@ -222,7 +226,12 @@ impl<D: Driver> Core<'_, D> {
     }
 
     /// Run some ticks, and record their writes. Also return whether they wrote anything.
-    fn run(&mut self, limit: usize, patience: Duration, until_sent: bool) -> Run<(Series, bool)> {
+    fn run(
+        &mut self,
+        limit: usize,
+        patience: Duration,
+        until_sent: bool,
+    ) -> TickResult<(TickSeries, bool)> {
         let done = self.engine.run(self.gil, self.now, limit, patience, until_sent)?;
         let (changes, has_called) = (take_changes(self.engine), self.driver.has_called());
         if changes.is_empty() {

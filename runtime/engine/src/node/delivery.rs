@@ -4,26 +4,28 @@
 //! function by function. `tests/runtime/node/step/test_native_delivery.py` requires equal results.
 
 use crate::maintenance::engine::Engine;
-use crate::node::frames::{is_regular, take_frame, Mark, USUAL};
-use crate::node::messages::{channels_in, frame_of_rows, packed_channels, put_taken};
-use crate::node::messages::{Channel, Message, Taken};
+use crate::node::durable_frames::{
+    channels_in, frame_of_rows, packed_channels, put_received_numbers,
+};
+use crate::node::durable_frames::{Channel, Message, ReceivedNumbers};
+use crate::node::frames::{can_take_frame, take_frame, ArrivalMark, USUAL};
 use crate::store::stored_rows::StoredRows;
 use crate::values::wire::{put_array, put_blob, put_int, put_str};
 use crate::values::word::Word;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 
 /// Frames, each with the node at the other end.
-pub type Addressed = Vec<(String, Vec<u8>)>;
+pub type AddressedFrames = Vec<(String, Vec<u8>)>;
 /// For each stream of a sender, oldest first: which of its messages a tick has taken.
-pub type Streams = Vec<(String, Taken)>;
+pub type Streams = Vec<(String, ReceivedNumbers)>;
 /// The sender, the stream and the number of a message.
-type Name = (String, String, i64);
+type MessageId = (String, String, i64);
 /// The first number in the sender's outbox, and the frame of a message.
-type Waiting = (i64, Vec<u8>);
+type WaitingMessage = (i64, Vec<u8>);
 
 /// `Terms` of `runtime/node/step/native_delivery.py`.
 #[derive(Default, pyo3::FromPyObject)]
-pub struct Terms {
+pub struct DeliverySettings {
     address: String,
     stream: String,
     channels: HashMap<String, Option<usize>>,
@@ -42,7 +44,7 @@ pub struct Outgoing {
 
 #[derive(Default)]
 pub struct Delivery {
-    terms: Terms,
+    terms: DeliverySettings,
     pub least_number: i64,
     pub outbox: StoredRows<(String, i64), Vec<u8>>,
     pub sent: StoredRows<String, (String, i64)>,
@@ -50,17 +52,17 @@ pub struct Delivery {
     pub outgoing: BTreeMap<String, Outgoing>,
     /// The messages that wait for a tick, their order, and how many of them the last `offer` put
     /// into the tick.
-    waiting: HashMap<Name, Waiting>,
-    order: VecDeque<Name>,
+    waiting: HashMap<MessageId, WaitingMessage>,
+    order: VecDeque<MessageId>,
     offered: usize,
     /// For each sender: its latest stream, and the FIFO messages that must wait until their
     /// predecessors are taken. These messages are keyed by number.
-    early: HashMap<String, (String, HashMap<i64, Waiting>)>,
+    early: HashMap<String, (String, HashMap<i64, WaitingMessage>)>,
     owed: BTreeSet<(String, String)>,
 }
 
 impl Delivery {
-    pub fn new(terms: Terms) -> Delivery {
+    pub fn new(terms: DeliverySettings) -> Delivery {
         Delivery { terms, least_number: 1, ..Delivery::default() }
     }
 
@@ -73,9 +75,9 @@ impl Delivery {
     }
 
     /// Return whether the engine can read all messages that have arrived and are not yet taken.
-    pub fn is_regular(&self, engine: &mut Engine) -> bool {
+    pub fn can_read_all(&self, engine: &mut Engine) -> bool {
         let early = self.early.values().flat_map(|one| one.1.values());
-        self.waiting.values().chain(early).all(|(_, frame)| is_regular(engine, frame))
+        self.waiting.values().chain(early).all(|(_, frame)| can_take_frame(engine, frame))
     }
 
     pub fn has_fifo(&self) -> bool {
@@ -97,7 +99,7 @@ impl Delivery {
     }
 
     /// Put the durable rows of a frame for a known node into the outbox. Return the other rows.
-    pub fn keep(&mut self, receiver: &str, frame: Vec<u8>) -> Option<Vec<u8>> {
+    pub fn add_to_outbox(&mut self, receiver: &str, frame: Vec<u8>) -> Option<Vec<u8>> {
         let channels = channels_in(&frame).expect("the engine has made the frame");
         let (durable, plain): (Vec<_>, Vec<_>) =
             channels.into_iter().partition(|one| self.terms.channels.contains_key(one.0));
@@ -114,7 +116,7 @@ impl Delivery {
     }
 
     /// Return the messages to send now. They must have been committed.
-    pub fn due(&mut self) -> Addressed {
+    pub fn messages_due(&mut self) -> AddressedFrames {
         let mut due = Vec::new();
         for (receiver, Outgoing { numbers, sent }) in &mut self.outgoing {
             while *sent < numbers.len().min(self.terms.window) {
@@ -131,7 +133,12 @@ impl Delivery {
     }
 
     /// Forget the messages that the receiver has committed.
-    pub fn acknowledged(&mut self, receiver: &str, stream: &str, (below, beyond): Taken) {
+    pub fn drop_acknowledged(
+        &mut self,
+        receiver: &str,
+        stream: &str,
+        (below, beyond): ReceivedNumbers,
+    ) {
         let Some(Outgoing { numbers, sent }) = self.outgoing.get_mut(receiver) else { return };
         if self.sent.rows[receiver].0 != stream {
             return;
@@ -154,7 +161,7 @@ impl Delivery {
         accepts: impl FnOnce(&[u8]) -> bool,
     ) -> Option<()> {
         match Message::read(message).ok()? {
-            Message::Committed { stream, taken } => self.acknowledged(peer, stream, taken),
+            Message::Committed { stream, taken } => self.drop_acknowledged(peer, stream, taken),
             Message::Kept { stream, first, number, rows } => {
                 let frame = Some(frame_of_rows(peer, rows)).filter(|frame| accepts(frame))?;
                 let (below, beyond) = self.taken_of(peer, stream);
@@ -184,13 +191,17 @@ impl Delivery {
         self.has_fifo() && channels_in(frame).is_some_and(|all| all.iter().any(is_fifo))
     }
 
-    fn wait(&mut self, name: Name, message: Waiting) {
+    fn wait(&mut self, name: MessageId, message: WaitingMessage) {
         if self.waiting.insert(name.clone(), message).is_none() {
             self.order.push_back(name);
         }
     }
 
-    fn early_of(&mut self, sender: &str, stream: &str) -> Option<&mut HashMap<i64, Waiting>> {
+    fn early_of(
+        &mut self,
+        sender: &str,
+        stream: &str,
+    ) -> Option<&mut HashMap<i64, WaitingMessage>> {
         self.early.get_mut(sender).filter(|one| one.0 == stream).map(|one| &mut one.1)
     }
 
@@ -210,7 +221,7 @@ impl Delivery {
         let mut there = HashSet::new();
         self.offered = 0;
         for name in &self.order {
-            let (mark, frame) = (Mark::of(engine), &self.waiting[name].1);
+            let (mark, frame) = (ArrivalMark::of(engine), &self.waiting[name].1);
             if take_frame(engine, frame).is_none() {
                 if self.offered > 0 {
                     break;
@@ -239,8 +250,8 @@ impl Delivery {
     }
 
     /// Return the keys of the rows that have arrived since `mark`, each with its arrival plan.
-    fn keys(&self, engine: &Engine, mark: &Mark) -> HashSet<(usize, Vec<Word>)> {
-        let keys = mark.later_rows(engine).map(|(place, row)| {
+    fn keys(&self, engine: &Engine, mark: &ArrivalMark) -> HashSet<(usize, Vec<Word>)> {
+        let keys = mark.rows_since(engine).map(|(place, row)| {
             let wire = engine.plan.arrivals[place].wire.as_ref();
             let columns = wire.and_then(|wire| *self.terms.channels.get(wire)?);
             (place, row[..columns.unwrap_or(row.len())].to_vec())
@@ -267,13 +278,13 @@ impl Delivery {
         self.owed.insert((sender, stream));
     }
 
-    fn taken_of(&self, sender: &str, stream: &str) -> Taken {
+    fn taken_of(&self, sender: &str, stream: &str) -> ReceivedNumbers {
         let mut streams = self.taken.rows.get(sender).into_iter().flatten();
         streams.find(|one| one.0 == stream).map(|one| one.1.clone()).unwrap_or_default()
     }
 
     /// Return the acknowledgements that the senders get after a commit.
-    pub fn acknowledgements(&mut self) -> Addressed {
+    pub fn acknowledgements(&mut self) -> AddressedFrames {
         let owed = std::mem::take(&mut self.owed).into_iter();
         let answer = |(sender, stream): (String, String)| {
             let taken = self.taken_of(&sender, &stream);
@@ -300,7 +311,7 @@ impl Delivery {
             for (stream, taken) in streams {
                 begin_row(out, 2, stream);
                 put_array(out, 2);
-                put_taken(out, taken);
+                put_received_numbers(out, taken);
             }
         });
         let tables = [("-outbox", outbox), ("-sent", sent), ("-taken", taken)];
@@ -314,7 +325,7 @@ fn begin_row(out: &mut Vec<u8>, columns: usize, first: &str) {
 }
 
 /// Add `number` to the taken numbers. All numbers below `first` count as taken, too.
-fn with_number((below, beyond): Taken, first: i64, number: i64) -> Taken {
+fn with_number((below, beyond): ReceivedNumbers, first: i64, number: i64) -> ReceivedNumbers {
     let mut below = below.max(first.saturating_sub(1));
     let later = beyond.into_iter().chain([number]).filter(|&other| other > below);
     let mut beyond: BTreeSet<i64> = later.collect();

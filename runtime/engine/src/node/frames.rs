@@ -2,7 +2,7 @@
 
 use crate::maintenance::engine::Engine;
 use crate::maintenance::state::recycle;
-use crate::values::wire::{self, Frames, Odd, Reader};
+use crate::values::wire::{self, Frames, Reader, Undecodable};
 use crate::values::word::{same_words, Mixer, Word};
 use hashbrown::HashMap;
 use pyo3::pyfunction;
@@ -12,22 +12,25 @@ use std::sync::Arc;
 pub const USUAL: usize = 1 << 20;
 
 /// The name of a node, and the order in which its frames list their channels.
-pub struct Post {
+pub struct Destination {
     pub address: String,
     /// The send plans, sorted by the channel's name on the network.
     wires: Vec<usize>,
 }
 
-impl Post {
-    pub fn new(engine: &Engine, address: String) -> Post {
+impl Destination {
+    pub fn new(engine: &Engine, address: String) -> Destination {
         let sends = &engine.plan.sends;
         let mut wires: Vec<usize> = (0..sends.len()).collect();
         wires.sort_by(|&a, &b| sends[a].wire.cmp(&sends[b].wire));
-        Post { address, wires }
+        Destination { address, wires }
     }
 
     /// Return the queue grouped by destination: (destination, send plan, sorted rows).
-    pub fn runs<'e>(&self, engine: &'e Engine) -> Vec<(Word, usize, Vec<&'e [Word]>)> {
+    pub fn rows_by_destination<'e>(
+        &self,
+        engine: &'e Engine,
+    ) -> Vec<(Word, usize, Vec<&'e [Word]>)> {
         let Engine { plan, interner, queue, .. } = engine;
         let mut runs = Vec::new();
         for &place in self.wires.iter().filter(|&&place| !queue[place].is_empty()) {
@@ -57,7 +60,7 @@ impl Post {
             return found;
         }
         let mut frames = Frames::new(&engine.interner, &self.address, limit);
-        for peer in self.runs(engine).chunk_by(|a, b| a.0 == b.0) {
+        for peer in self.rows_by_destination(engine).chunk_by(|a, b| a.0 == b.0) {
             for (_, place, rows) in peer {
                 frames.add(&engine.plan.sends[*place].wire, rows);
             }
@@ -69,15 +72,15 @@ impl Post {
 }
 
 /// How many words of each channel had arrived for the next tick at one moment.
-pub struct Mark(Vec<usize>);
+pub struct ArrivalMark(Vec<usize>);
 
-impl Mark {
-    pub fn of(engine: &Engine) -> Mark {
-        Mark(engine.arrivals.iter().map(Vec::len).collect())
+impl ArrivalMark {
+    pub fn of(engine: &Engine) -> ArrivalMark {
+        ArrivalMark(engine.arrivals.iter().map(Vec::len).collect())
     }
 
     /// Return the rows that have arrived since this mark, each with the place of its channel.
-    pub fn later_rows<'a>(
+    pub fn rows_since<'a>(
         &'a self,
         engine: &'a Engine,
     ) -> impl Iterator<Item = (usize, &'a [Word])> {
@@ -103,7 +106,7 @@ pub fn take_frame<'f>(engine: &mut Engine, frame: &'f [u8]) -> Option<(usize, &'
     if frame.len() > wire::LARGEST {
         return None;
     }
-    let mark = Mark::of(engine);
+    let mark = ArrivalMark::of(engine);
     let taken = read_frame(engine, frame).ok();
     if taken.is_none() {
         mark.undo(engine);
@@ -112,44 +115,47 @@ pub fn take_frame<'f>(engine: &mut Engine, frame: &'f [u8]) -> Option<(usize, &'
 }
 
 /// Would `take_frame` take a frame?
-pub fn is_regular(engine: &mut Engine, frame: &[u8]) -> bool {
-    let mark = Mark::of(engine);
+pub fn can_take_frame(engine: &mut Engine, frame: &[u8]) -> bool {
+    let mark = ArrivalMark::of(engine);
     let is_taken = take_frame(engine, frame).is_some();
     mark.undo(engine);
     is_taken
 }
 
-fn read_frame<'f>(engine: &mut Engine, frame: &'f [u8]) -> Result<(usize, &'f str), Odd> {
+fn read_frame<'f>(engine: &mut Engine, frame: &'f [u8]) -> Result<(usize, &'f str), Undecodable> {
     let plan = Arc::clone(&engine.plan);
     let mut reader = Reader::new(frame);
     let sender = reader.sender()?;
     let mut count = 0;
     for _ in 0..reader.map()? {
         let name = Some(reader.str()?);
-        let place =
-            plan.arrivals.iter().position(|spec| spec.wire.as_deref() == name).ok_or(Odd)?;
+        let place = plan
+            .arrivals
+            .iter()
+            .position(|spec| spec.wire.as_deref() == name)
+            .ok_or(Undecodable)?;
         let types = &plan.relations[plan.arrivals[place].relation].types;
         let rows = reader.array()?;
         let mut last_row = vec![None; types.len()];
         for _ in 0..rows {
             if reader.array()? != types.len() {
-                return Err(Odd);
+                return Err(Undecodable);
             }
             let start = engine.arrivals[place].len();
             for (type_, last) in types.iter().zip(&mut last_row) {
-                let word = reader.unless_repeated(last, |reader| {
+                let word = reader.read_unless_repeated(last, |reader| {
                     let word = reader.value(&mut engine.interner, type_)?;
-                    engine.normal(word, type_).ok_or(Odd)
+                    engine.normalize_lattice(word, type_).ok_or(Undecodable)
                 })?;
                 engine.arrivals[place].push(word);
             }
             if engine.arrivals[place][start] != engine.here {
-                return Err(Odd);
+                return Err(Undecodable);
             }
         }
         count += rows;
     }
-    reader.at_end().then_some((count, sender)).ok_or(Odd)
+    reader.at_end().then_some((count, sender)).ok_or(Undecodable)
 }
 
 /// Split off the first frame, if it is complete. Return its body and the bytes after it.

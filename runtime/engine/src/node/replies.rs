@@ -1,8 +1,8 @@
 //! Writes and reads the messages that answer the requests of a client.
 
 use crate::node::frames::USUAL;
-use crate::store::changes::next_value;
-use crate::values::wire::{put_array, put_int, put_str, require, Odd, Reader};
+use crate::store::net_changes::next_value;
+use crate::values::wire::{put_array, put_int, put_str, require, Reader, Undecodable};
 
 /// How these messages begin: `[8, number, nil, [output, row]]` and `[12, output, numbers, rows]`.
 const REPLY: &[u8] = b"\x94\x08";
@@ -53,7 +53,7 @@ pub fn answers_message(output: &str, answers: &[(i64, &[u8])]) -> Vec<u8> {
 /// The name of the output, and for each answer the number of its request and its packed row.
 type Replies<'b> = (&'b str, Vec<(i64, &'b [u8])>);
 
-pub fn replies(body: &[u8]) -> Result<Replies<'_>, Odd> {
+pub fn replies(body: &[u8]) -> Result<Replies<'_>, Undecodable> {
     let mut reader = Reader::new(body);
     if reader.expect(REPLY).is_ok() {
         let number = reader.int()?;
@@ -66,5 +66,5 @@ pub fn replies(body: &[u8]) -> Result<Replies<'_>, Odd> {
     require(reader.array()? == numbers.len())?;
     let mut rest = reader.rest();
     let rows = numbers.into_iter().map(|number| Ok((number, next_value(&mut rest)?)));
-    Ok((output, rows.collect::<Result<_, Odd>>()?))
+    Ok((output, rows.collect::<Result<_, Undecodable>>()?))
 }

@@ -7,7 +7,7 @@ use crate::maintenance::engine::Engine;
 use crate::node::frames::first_frame;
 use crate::values::interner::Interner;
 use crate::values::lattice::{conform, NoCallbacks, Type};
-use crate::values::wire::{require, Odd, Reader};
+use crate::values::wire::{require, Reader, Undecodable};
 use crate::values::word::Word;
 use std::ops::Range;
 
@@ -53,37 +53,41 @@ pub fn take_questions(
 }
 
 /// Put the rows of `[7, number, "insert", [input, rows]]` into the next tick. Return the number.
-pub fn take_insert(engine: &mut Engine, body: &[u8], inputs: &[String]) -> Result<i64, Odd> {
+pub fn take_insert(
+    engine: &mut Engine,
+    body: &[u8],
+    inputs: &[String],
+) -> Result<i64, Undecodable> {
     let Engine { plan, interner, externals, arrivals, .. } = engine;
     let mut reader = Reader::new(body);
     reader.expect(REQUEST)?;
     let number = reader.int()?;
     reader.expect(INSERT)?;
     let input = reader.str()?;
-    inputs.iter().find(|&one| one == input).ok_or(Odd)?;
-    let place = plan.arrivals.iter().position(|spec| spec.name == input).ok_or(Odd)?;
+    inputs.iter().find(|&one| one == input).ok_or(Undecodable)?;
+    let place = plan.arrivals.iter().position(|spec| spec.name == input).ok_or(Undecodable)?;
     let (types, mut words) = (&plan.relations[plan.arrivals[place].relation].types, Vec::new());
     for _ in 0..reader.array()? {
         if reader.array()? != types.len() {
-            return Err(Odd);
+            return Err(Undecodable);
         }
         for type_ in types {
             words.push(value(&mut reader, interner, type_, externals.limits.depth)?);
         }
     }
-    reader.at_end().then_some(()).ok_or(Odd)?;
+    reader.at_end().then_some(()).ok_or(Undecodable)?;
     arrivals[place].append(&mut words);
     Ok(number)
 }
 
 /// Read `[7, number, "confirm", [answers]]`. Return both numbers.
-pub fn read_confirmation(body: &[u8]) -> Result<(i64, i64), Odd> {
+pub fn read_confirmation(body: &[u8]) -> Result<(i64, i64), Undecodable> {
     let mut reader = Reader::new(body);
     reader.expect(REQUEST)?;
     let number = reader.int()?;
     reader.expect(CONFIRM)?;
     let answers = reader.int()?;
-    reader.at_end().then_some((number, answers)).ok_or(Odd)
+    reader.at_end().then_some((number, answers)).ok_or(Undecodable)
 }
 
 /// Read a value. It must fit its column, and nest fewer than `limit` levels deep.
@@ -92,12 +96,12 @@ fn value(
     interner: &mut Interner,
     type_: &Type,
     limit: u8,
-) -> Result<Word, Odd> {
+) -> Result<Word, Undecodable> {
     let word = reader.value(interner, type_)?;
     if interner.depth(word) >= limit {
-        return Err(Odd);
+        return Err(Undecodable);
     }
-    conform(interner, &mut NoCallbacks, word, type_).map_err(|_| Odd)
+    conform(interner, &mut NoCallbacks, word, type_).map_err(|_| Undecodable)
 }
 
 /// Reads requests, and keeps the questions of the last one.
@@ -125,7 +129,7 @@ impl<'b> Questions<'b> {
         is_input: &impl Fn(&str) -> bool,
         prefix: &str,
         body: &'b [u8],
-    ) -> Result<Range<i64>, Odd> {
+    ) -> Result<Range<i64>, Undecodable> {
         self.found.clear();
         self.words.clear();
         self.names.clear();
@@ -135,13 +139,13 @@ impl<'b> Questions<'b> {
         let count = match reader.str()? {
             "ask" => 1,
             "ask_all" => reader.array()?,
-            _ => return Err(Odd),
+            _ => return Err(Undecodable),
         };
         require(count <= self.quota)?;
-        let numbers = first..first.checked_add(count as i64).ok_or(Odd)?;
+        let numbers = first..first.checked_add(count as i64).ok_or(Undecodable)?;
         for number in numbers.clone() {
             reader.expect(QUESTION)?;
-            let place = self.arrival(engine, is_input, reader.str()?).ok_or(Odd)?;
+            let place = self.arrival(engine, is_input, reader.str()?).ok_or(Undecodable)?;
             let start = self.names.len();
             self.names.extend([prefix, ".", itoa::Buffer::new().format(number)]);
             let name = engine.interner.str(&self.names[start..]);
@@ -149,7 +153,7 @@ impl<'b> Questions<'b> {
             reader.expect(FIRST_TIME)?;
             self.found.push((place, width, self.names.len()));
         }
-        (count > 0 && reader.at_end()).then_some(numbers).ok_or(Odd)
+        (count > 0 && reader.at_end()).then_some(numbers).ok_or(Undecodable)
     }
 
     /// Return the arrival plan of an input, if the input takes questions.
@@ -175,19 +179,19 @@ impl<'b> Questions<'b> {
         engine: &mut Engine,
         place: usize,
         name: Word,
-    ) -> Result<usize, Odd> {
+    ) -> Result<usize, Undecodable> {
         let Engine { plan, interner, externals, .. } = engine;
         let types = &plan.relations[plan.arrivals[place].relation].types;
-        let (first, others) = types.split_first().ok_or(Odd)?;
+        let (first, others) = types.split_first().ok_or(Undecodable)?;
         if reader.array()? != types.len() {
-            return Err(Odd);
+            return Err(Undecodable);
         }
         reader.str()?;
-        self.words.push(conform(interner, &mut NoCallbacks, name, first).map_err(|_| Odd)?);
+        self.words.push(conform(interner, &mut NoCallbacks, name, first).map_err(|_| Undecodable)?);
         self.last.resize(others.len(), None);
         for (type_, last) in others.iter().zip(&mut self.last) {
             let read = |reader: &mut Reader| value(reader, interner, type_, externals.limits.depth);
-            self.words.push(reader.unless_repeated(last, read)?);
+            self.words.push(reader.read_unless_repeated(last, read)?);
         }
         Ok(types.len())
     }

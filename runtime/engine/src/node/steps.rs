@@ -2,17 +2,19 @@
 //!
 //! `runtime/node/step/native_loop.py` starts a *run* of such steps, and takes note of what it has done.
 
-use crate::execution::exec::Fail;
-use crate::maintenance::engine::{Engine, Series};
+use crate::execution::exec::TickFailure;
+use crate::maintenance::engine::{Engine, TickSeries};
 use crate::node::answers::Answers;
+use crate::node::clocks_and_polling::{monotonic, uptime, wait};
+use crate::node::connections::READ;
 use crate::node::core::{interned, Core, Driver, Policy, State};
-use crate::node::frames::{first_frame, first_intact_frame, is_regular, take_frame, Post};
-use crate::node::links::READ;
-use crate::node::outlet::Outlet;
+use crate::node::frames::{
+    can_take_frame, first_frame, first_intact_frame, take_frame, Destination,
+};
+use crate::node::outbound::Outbound;
 use crate::node::replies::{reply, CONFIRMED, INSERTED};
 use crate::node::requests::{read_confirmation, take_insert, take_questions};
-use crate::node::system::{monotonic, uptime, wait};
-use crate::node::updates::{Update, Updates};
+use crate::node::watch_updates::{Update, Updates};
 use crate::store::journal::{join, Commit, Journal};
 use crate::values::wire::put_str;
 use crate::values::word::Mixer;
@@ -26,7 +28,7 @@ const ACK: &[u8] = b"\x92\x06";
 /// The time limits of a run, in seconds from its start, and the time that its rules read as
 /// `now()`.
 #[derive(FromPyObject)]
-pub struct Times {
+pub struct TimeLimits {
     /// When the next timer of Python's event loop is due.
     timeout: f64,
     /// After this time, the run starts no tick, and leaves the next one to Python.
@@ -44,14 +46,14 @@ pub struct Times {
 }
 
 /// Why Python must finish a step.
-pub enum Unfinished {
-    Failed(Box<Fail>),
-    Unusual(Series),
+pub enum HandoffReason {
+    Failed(Box<TickFailure>),
+    Unusual(TickSeries),
 }
 
 /// What the steps of a run have done.
 #[derive(Default)]
-pub struct Done {
+pub struct StepReport {
     pub ticks: usize,
     pub rows_in: usize,
     pub rows_out: usize,
@@ -68,12 +70,12 @@ pub struct Done {
     /// The inserts that have no reply yet: the socket, the number and the request of each.
     pub inserts: Vec<(RawFd, i64, Vec<u8>)>,
     /// The last step, with its time, if Python must finish it.
-    pub unfinished: Option<(Unfinished, f64)>,
+    pub unfinished: Option<(HandoffReason, f64)>,
 }
 
 pub struct Steps<'a> {
     pub engine: &'a mut Engine,
-    pub post: &'a Post,
+    pub post: &'a Destination,
     pub policy: &'a Policy,
     /// The inputs that take questions. The next fields list the inputs that take inserts now, and
     /// the outputs with answers.
@@ -88,16 +90,16 @@ pub struct Steps<'a> {
     pub journal: Option<Journal>,
     /// The serial numbers of the long values that the journal has.
     pub known: &'a mut HashSet<u64, Mixer>,
-    pub outlet: Outlet<'a>,
+    pub outlet: Outbound<'a>,
     pub answers: Answers<'a>,
-    pub done: Done,
+    pub done: StepReport,
 }
 
 impl Steps<'_> {
     /// Take steps until Python has work. `room` is the buffer for one read.
     ///
     /// Return whether Python must check the sockets.
-    pub fn run(&mut self, poller: RawFd, times: &Times, room: &mut [u8]) -> bool {
+    pub fn run(&mut self, poller: RawFd, times: &TimeLimits, room: &mut [u8]) -> bool {
         let (began, mut end, mut commit) = (uptime(), times.timeout, f64::INFINITY);
         loop {
             let left = end.min(commit) - (uptime() - began);
@@ -182,7 +184,7 @@ impl Steps<'_> {
                     let Some((rows, _)) = take_frame(self.engine, body) else { break };
                     self.outlet.wants_tick |= rows > 0;
                 } else {
-                    let accepts = |rows: &[u8]| is_regular(self.engine, rows);
+                    let accepts = |rows: &[u8]| can_take_frame(self.engine, rows);
                     let Some(()) = self.outlet.delivery.receive(peer, body, accepts) else { break };
                     self.outlet.wants_tick |= self.outlet.delivery.has_waiting();
                 }
@@ -203,7 +205,7 @@ impl Steps<'_> {
         link.unread.drain(..link.unread.len() - rest.len());
         self.outlet.links.need_python |= needs_python;
         for number in confirmations {
-            self.outlet.links.gather(socket, &reply(number, CONFIRMED));
+            self.outlet.links.queue_frame(socket, &reply(number, CONFIRMED));
         }
         self.outlet.links.flush();
         Some(())
@@ -231,7 +233,7 @@ impl Steps<'_> {
         }
         self.updates.send(&mut self.outlet.links, &updates);
         for (socket, number, _) in self.done.inserts.drain(..) {
-            self.outlet.links.gather_kept(socket, reply(number, INSERTED));
+            self.outlet.links.queue_retained_frame(socket, reply(number, INSERTED));
         }
         if may_answer {
             self.answer(&series);
@@ -247,27 +249,27 @@ impl Steps<'_> {
     }
 
     /// Take a series of ticks, and find the updates for its watchers.
-    fn tick(&mut self, now: f64) -> Result<(Series, Vec<Update>), Unfinished> {
-        let series = self.core(now).tick().map_err(Unfinished::Failed)?;
+    fn tick(&mut self, now: f64) -> Result<(TickSeries, Vec<Update>), HandoffReason> {
+        let series = self.core(now).tick().map_err(HandoffReason::Failed)?;
         let may_need_slow_disk = self.has_slow_disk() && self.core(now).is_urgent(&series, true);
         let is_unusual = self.state.is_unusual || may_need_slow_disk;
         let is_usual = !is_unusual && self.is_only_for_clients(&series);
         match is_usual.then(|| self.updates.of(self.engine, &mut self.outlet.links, &series)) {
             Some(Some(updates)) => Ok((series, updates)),
-            _ => Err(Unfinished::Unusual(series)),
+            _ => Err(HandoffReason::Unusual(series)),
         }
     }
 
     /// Is every output row of the series either an answer or an update for watchers? Then Python
     /// need not read these rows. A hidden output shows no rows.
-    fn is_only_for_clients(&self, series: &Series) -> bool {
+    fn is_only_for_clients(&self, series: &TickSeries) -> bool {
         let all = series.shown.iter().flat_map(|tick| [&tick.events, &tick.added, &tick.removed]);
         all.flatten().all(|(output, rows)| {
             rows.is_empty() || self.answering.contains(output) || self.updates.is_watched(*output)
         })
     }
 
-    fn count(&mut self, series: &Series, seconds: f64) {
+    fn count(&mut self, series: &TickSeries, seconds: f64) {
         let done = &mut self.done;
         done.ticks += series.ticks;
         done.rows_in += series.rows_in;
@@ -307,7 +309,7 @@ impl Steps<'_> {
         true
     }
 
-    fn answer(&mut self, series: &Series) {
+    fn answer(&mut self, series: &TickSeries) {
         for tick in &series.shown {
             for &output in self.answering {
                 let found = tick.events.iter().chain(&tick.added).filter(|one| one.0 == output);
@@ -320,7 +322,7 @@ impl Steps<'_> {
 }
 
 impl<'a> Steps<'a> {
-    fn core(&mut self, now: f64) -> Core<'_, Outlet<'a>> {
+    fn core(&mut self, now: f64) -> Core<'_, Outbound<'a>> {
         let Steps { policy, state, engine, post, outlet, .. } = self;
         Core { policy, state, engine, post, gil: outlet.gil, driver: outlet, now }
     }

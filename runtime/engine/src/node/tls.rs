@@ -74,7 +74,8 @@ fn settings(roots: Vec<Vec<u8>>, chain: &[u8], key: &[u8], offer: &str) -> Falli
     // No resumption, so every connection must present its certificates.
     server.send_tls13_tickets = 0;
 
-    let servers = AnyName { roots, algorithms: provider.signature_verification_algorithms };
+    let servers =
+        NamelessVerifier { roots, algorithms: provider.signature_verification_algorithms };
     let mut client = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .dangerous()
@@ -88,12 +89,12 @@ fn settings(roots: Vec<Vec<u8>>, chain: &[u8], key: &[u8], offer: &str) -> Falli
 /// Verifies a server's certificate, except for its name. Python compares the name with the node's
 /// address.
 #[derive(Debug)]
-struct AnyName {
+struct NamelessVerifier {
     roots: Arc<RootCertStore>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl ServerCertVerifier for AnyName {
+impl ServerCertVerifier for NamelessVerifier {
     fn verify_server_cert(
         &self,
         own: &CertificateDer,

@@ -1,8 +1,8 @@
 //! Counts calls and rows while a console is watching: see `runtime/node/status/traffic.py`.
 
-use crate::node::messages::KEPT;
-use crate::store::changes::next_value;
-use crate::values::wire::{Odd, Reader};
+use crate::node::durable_frames::KEPT;
+use crate::store::net_changes::next_value;
+use crate::values::wire::{Reader, Undecodable};
 use crate::values::word::Mixer;
 use hashbrown::HashMap;
 
@@ -28,7 +28,7 @@ pub struct Calls {
 
 impl Calls {
     /// Count a packed row `[name, [outcome, reason, rows], token]`.
-    pub fn answered(&mut self, row: &[u8], seconds: f64) -> Result<(), Odd> {
+    pub fn count_answer(&mut self, row: &[u8], seconds: f64) -> Result<(), Undecodable> {
         let mut reader = Reader::new(row);
         let name = reader.array().and_then(|_| reader.str())?;
         let input = self.open.remove(name);
@@ -54,7 +54,7 @@ pub struct Sent(pub HashMap<String, usize, Mixer>);
 
 impl Sent {
     /// Count the rows in a frame between nodes. An acknowledgement has none.
-    pub fn frame(&mut self, body: &[u8]) -> Result<(), Odd> {
+    pub fn count_frame(&mut self, body: &[u8]) -> Result<(), Undecodable> {
         let mut reader = Reader::new(body);
         if reader.expect(KEPT).is_ok() {
             let (_stream, _first, _number) = (reader.str()?, reader.int()?, reader.int()?);

@@ -47,7 +47,7 @@ pub enum Expr {
     Conform(Type, usize, Box<Expr>),
 }
 
-/// The functions of `execution::packing`.
+/// The functions of `execution::log_packing`.
 #[derive(Clone, Copy, Debug)]
 pub enum Packing {
     AsReceived,

@@ -77,7 +77,8 @@ pub struct DeltaPlan {
     pub twins: Option<Box<TwinPlan>>,
 }
 
-/// How to find the changed rows of a literal that cancel each other: see `maintenance/twins.rs`.
+/// How to find the changed rows of a literal that cancel each other: see
+/// `maintenance/cancelling_changes.rs`.
 pub struct TwinPlan {
     /// The columns that the rest of the rule needs.
     pub columns: Vec<usize>,

@@ -59,7 +59,7 @@ pub struct Order {
     /// The scan may start at this value. Rows with exactly this value do not count towards `first`.
     pub start: Option<Operand>,
     /// Set if a bound has a shift.
-    pub safe: Option<Safe>,
+    pub safe: Option<SafeRange>,
     /// Set if a small bucket is read as a whole.
     pub is_lazy: bool,
 }
@@ -76,7 +76,7 @@ pub struct Bound {
 /// The comparisons with a shift cannot fail for values between these two. Any other row is read in
 /// any case, and any other bound is ignored.
 #[derive(Clone, Copy, Debug, FromPyObject)]
-pub struct Safe(pub f64, pub f64);
+pub struct SafeRange(pub f64, pub f64);
 
 #[derive(Clone, Debug)]
 #[repr(u8)] // a plain tag is quicker to test

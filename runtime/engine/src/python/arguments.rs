@@ -4,7 +4,7 @@
 //! Python takes over at anything unusual, such as a subclass, and says what is wrong with a value.
 
 use crate::plan::read::read_type;
-use crate::values::convert::{quick, to_python};
+use crate::values::convert::{convert_unchanged, to_python};
 use crate::values::interner::Interner;
 use crate::values::lattice::{conform, NoCallbacks, Type};
 use crate::values::word::{Value, Word};
@@ -37,12 +37,12 @@ impl Forms {
             return None;
         }
         let pairs = || values.iter().zip(&self.types);
-        if pairs().all(|(value, type_)| is_formed(&value, type_)) {
+        if pairs().all(|(value, type_)| is_canonical(&value, type_)) {
             return Some(values);
         }
         let mut interner = self.constants.clone();
         let formed = pairs().map(|(value, type_)| {
-            if is_formed(&value, type_) {
+            if is_canonical(&value, type_) {
                 return Some(value);
             }
             let word = plain(&mut interner, &value, self.levels)?;
@@ -54,7 +54,7 @@ impl Forms {
 }
 
 /// Does a quick test show that a value already has its canonical form?
-fn is_formed(value: &Bound<'_, PyAny>, type_: &Type) -> bool {
+fn is_canonical(value: &Bound<'_, PyAny>, type_: &Type) -> bool {
     match type_ {
         Type::Str => value.cast_exact::<PyString>().is_ok_and(|text| text.to_str().is_ok()),
         Type::Int => value.is_exact_instance_of::<PyInt>() && value.extract::<i64>().is_ok(),
@@ -74,7 +74,7 @@ fn plain(interner: &mut Interner, value: &Bound<'_, PyAny>, levels: usize) -> Op
     {
         value.try_iter()
     } else {
-        return quick(interner, value, &Type::Any);
+        return convert_unchanged(interner, value, &Type::Any);
     };
     let below = levels.checked_sub(1)?;
     let items = parts.ok()?.map(|part| plain(interner, &part.ok()?, below));

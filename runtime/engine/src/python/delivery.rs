@@ -1,6 +1,6 @@
 //! The durable channels of a node, for `runtime/node/step/native_delivery.py`.
 
-use crate::node::delivery::{self, Addressed, Streams, Terms};
+use crate::node::delivery::{self, AddressedFrames, DeliverySettings, Streams};
 use crate::python::node::Node;
 use pyo3::prelude::*;
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ pub struct Delivery(pub delivery::Delivery);
 #[pymethods]
 impl Delivery {
     #[new]
-    fn new(terms: Terms) -> Delivery {
+    fn new(terms: DeliverySettings) -> Delivery {
         Delivery(delivery::Delivery::new(terms))
     }
 
@@ -33,8 +33,8 @@ impl Delivery {
         self.0.is_unfinished()
     }
 
-    fn due(&mut self) -> Addressed {
-        self.0.due()
+    fn due(&mut self) -> AddressedFrames {
+        self.0.messages_due()
     }
 
     fn unacknowledged(&self) -> BTreeMap<&str, i64> {
@@ -47,7 +47,7 @@ impl Delivery {
         all.filter_map(|(name, one)| Some((name.as_str(), *one.numbers.back()?))).collect()
     }
 
-    fn acknowledgements(&mut self) -> Addressed {
+    fn acknowledgements(&mut self) -> AddressedFrames {
         self.0.acknowledgements()
     }
 
@@ -56,7 +56,7 @@ impl Delivery {
     }
 
     fn _keep(&mut self, receiver: &str, frame: &[u8]) -> Option<Vec<u8>> {
-        self.0.keep(receiver, frame.to_vec())
+        self.0.add_to_outbox(receiver, frame.to_vec())
     }
 
     fn _behind(&self, backlog: usize) -> Vec<&str> {
@@ -72,7 +72,7 @@ impl Delivery {
 
     fn _drop(&mut self, receiver: &str) {
         if let Some((stream, last)) = self.0.sent.rows.get(receiver).cloned() {
-            self.0.acknowledged(receiver, &stream, (last, Vec::new()));
+            self.0.drop_acknowledged(receiver, &stream, (last, Vec::new()));
         }
     }
 
@@ -81,7 +81,7 @@ impl Delivery {
         self.0.receive(peer, frame, |_| true).is_some()
     }
 
-    fn _offer(&mut self, node: &mut Node) -> Addressed {
+    fn _offer(&mut self, node: &mut Node) -> AddressedFrames {
         self.0.offer(&mut node.engine).into_iter().collect()
     }
 

@@ -15,7 +15,7 @@ type Names = std::collections::HashSet<String>;
 
 /// `Policy` of `runtime/node/step/core.py`.
 #[derive(FromPyObject)]
-pub struct GivenPolicy {
+pub struct PythonPolicy {
     has_disk: bool,
     commits_series: bool,
     limit: usize,
@@ -29,7 +29,7 @@ pub struct GivenPolicy {
     signals: Vec<String>,
 }
 
-impl GivenPolicy {
+impl PythonPolicy {
     /// Return this policy, with indexes into the node's plan instead of names.
     pub fn of(self, node: &Node) -> PyResult<Policy> {
         let plan = &node.engine.plan;
@@ -62,7 +62,7 @@ pub fn named(engine: &Engine, frames: Frames) -> Vec<(Option<String>, Vec<u8>)> 
 
 /// A driver that collects the early frames instead of sending them. It asks Python for `has_called`
 /// and `knows`.
-struct Collecting<'a> {
+struct CollectingDriver<'a> {
     gil: &'a Gil<'a>,
     python: &'a Py<PyAny>,
     delivery: &'a mut delivery::Delivery,
@@ -70,14 +70,14 @@ struct Collecting<'a> {
     error: Option<PyErr>,
 }
 
-impl Collecting<'_> {
+impl CollectingDriver<'_> {
     fn ask(&mut self, question: impl FnOnce(&Bound<PyAny>) -> PyResult<bool>) -> bool {
         let answer = self.gil.with(|py| question(self.python.bind(py)));
         answer.map_err(|error| self.error = Some(error)).unwrap_or_default()
     }
 }
 
-impl Driver for Collecting<'_> {
+impl Driver for CollectingDriver<'_> {
     fn send(&mut self, _: &mut Engine, mut frames: Frames) {
         self.sent.append(&mut frames);
     }
@@ -105,7 +105,7 @@ pub struct NativeCore {
 #[pymethods]
 impl NativeCore {
     #[new]
-    fn new(node: Bound<'_, Node>, delivery: Py<Delivery>, given: GivenPolicy) -> PyResult<Self> {
+    fn new(node: Bound<'_, Node>, delivery: Py<Delivery>, given: PythonPolicy) -> PyResult<Self> {
         let policy = given.of(&node.borrow())?;
         Ok(NativeCore { node: node.unbind(), delivery, policy })
     }
@@ -123,13 +123,13 @@ impl NativeCore {
         let mut node = self.node.bind(py).try_borrow_mut()?;
         let delivery = &mut self.delivery.bind(py).try_borrow_mut()?.0;
         let Node { engine, post, .. } = &mut *node;
-        if !delivery.is_regular(engine) {
+        if !delivery.can_read_all(engine) {
             return Ok(None);
         }
         let (must_sync, unsynced, has_voted) = flags;
         let mut state = State { must_sync, unsynced, has_voted, ..State::default() };
         let (gil, python, policy) = (&Gil::new(py), python.as_unbound(), &self.policy);
-        let mut driver = Collecting { gil, python, delivery, sent: Vec::new(), error: None };
+        let mut driver = CollectingDriver { gil, python, delivery, sent: Vec::new(), error: None };
         let mut core =
             Core { policy, state: &mut state, engine, post, gil, driver: &mut driver, now };
         let ticked = core.tick();

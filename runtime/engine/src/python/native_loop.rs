@@ -3,14 +3,14 @@
 use crate::execution::gil::Gil;
 use crate::maintenance::engine::Engine;
 use crate::node::answers::{Answers, Asked};
+use crate::node::connections::{Connection, Connections, READ};
 use crate::node::core::{Policy, State};
-use crate::node::links::{Link, Links, READ};
-use crate::node::outlet::Outlet;
-use crate::node::steps::{Done, Steps, Times, Unfinished};
+use crate::node::outbound::Outbound;
+use crate::node::steps::{HandoffReason, StepReport, Steps, TimeLimits};
 use crate::node::traffic::{Calls, Sent};
-use crate::node::updates::Updates;
+use crate::node::watch_updates::Updates;
 use crate::python::delivery::Delivery;
-use crate::python::native_core::{named, GivenPolicy};
+use crate::python::native_core::{named, PythonPolicy};
 use crate::python::node::Node;
 use crate::store::journal::{Changes, Journal};
 use crate::values::word::Mixer;
@@ -57,7 +57,7 @@ impl NativeLoop {
         node: Bound<'_, Node>,
         delivery: Py<Delivery>,
         asked: Py<Asked>,
-        given: GivenPolicy,
+        given: PythonPolicy,
         inputs: (Vec<String>, Vec<String>),
         answering: Vec<String>,
     ) -> PyResult<NativeLoop> {
@@ -83,7 +83,7 @@ impl NativeLoop {
     fn run<'py>(
         &mut self,
         lender: &Bound<'py, PyAny>,
-        times: (RawFd, Times),
+        times: (RawFd, TimeLimits),
         unsaved: Unsaved<'py>,
         journal: Option<(Journal, Bound<'py, PyDict>)>,
         awaited: Awaited,
@@ -101,9 +101,9 @@ impl NativeLoop {
         let (calls, sent) = (counts.0.then(Calls::default), counts.1.then(Sent::default));
         let updates = Updates::new(outputs(&node.engine, &watched));
         let (Node { engine, post, .. }, gil) = (&mut *node, Gil::new(py));
-        let mut links = Links::new(&gil, lender.as_unbound());
+        let mut links = Connections::new(&gil, lender.as_unbound());
         self.sockets.iter().for_each(|&socket| _ = links.get(socket));
-        self.peers.iter().for_each(|peer| _ = links.to(peer));
+        self.peers.iter().for_each(|peer| _ = links.socket_to(peer));
         let (poller, times) = times;
         let (delivery, wants_tick) = (&mut delivery.0, times.wants_tick);
         let mut steps = Steps {
@@ -118,7 +118,7 @@ impl NativeLoop {
             state: State { must_sync, unsynced, has_voted, writes, ..State::default() },
             journal,
             known: &mut self.known,
-            outlet: Outlet { gil: &gil, links, delivery, unsent: Vec::new(), wants_tick, sent },
+            outlet: Outbound { gil: &gil, links, delivery, unsent: Vec::new(), wants_tick, sent },
             answers: Answers {
                 asked: self.asked.get(),
                 older,
@@ -126,7 +126,7 @@ impl NativeLoop {
                 untold: vec![],
                 calls,
             },
-            done: Done::default(),
+            done: StepReport::default(),
         };
         // SAFETY: a run has Python objects only within `Gil::with`, and within a tick.
         unsafe { gil.release() };
@@ -134,8 +134,13 @@ impl NativeLoop {
         gil.py();
         let Steps { state, outlet, answers: Answers { waits, untold, calls, .. }, done, .. } =
             steps;
-        let Outlet { links: Links { sockets, peers, error, .. }, unsent, wants_tick, sent, .. } =
-            outlet;
+        let Outbound {
+            links: Connections { sockets, peers, error, .. },
+            unsent,
+            wants_tick,
+            sent,
+            ..
+        } = outlet;
         if let Some(error) = error {
             return Err(PyRuntimeError::new_err(error));
         }
@@ -158,7 +163,7 @@ impl NativeLoop {
         run.set_item("unsaved", (state.must_sync, state.unsynced, state.has_voted, writes))?;
         let (held, early) = (named(&node.engine, state.held), named(&node.engine, state.early));
         run.set_item("waiting", (held, early, state.rows_early))?;
-        run.set_item("used", used.into_iter().map(use_of).collect::<Vec<_>>())?;
+        run.set_item("used", used.into_iter().map(connection_usage).collect::<Vec<_>>())?;
         run.set_item("unsent", unsent)?;
         run.set_item("wants_tick", wants_tick)?;
         run.set_item("waits", waits)?;
@@ -190,7 +195,7 @@ fn outputs<'a>(engine: &'a Engine, names: &'a [String]) -> impl Iterator<Item = 
     names.iter().filter_map(|name| engine.plan.outputs.iter().position(|one| one.name == *name))
 }
 
-fn report<'py>(py: Python<'py>, node: &Node, done: Done) -> PyResult<Bound<'py, PyDict>> {
+fn report<'py>(py: Python<'py>, node: &Node, done: StepReport) -> PyResult<Bound<'py, PyDict>> {
     let run = PyDict::new(py);
     run.set_item("number", node.engine.number)?;
     run.set_item("ticks", done.ticks)?;
@@ -204,8 +209,8 @@ fn report<'py>(py: Python<'py>, node: &Node, done: Done) -> PyResult<Bound<'py, 
     run.set_item("fault", done.fault)?;
     run.set_item("has_news", done.has_news)?;
     let unfinished = match done.unfinished {
-        Some((Unfinished::Failed(fail), now)) => Some((node.failure(py, &fail)?, now)),
-        Some((Unfinished::Unusual(series), now)) => Some((node.done(py, &series, &[])?, now)),
+        Some((HandoffReason::Failed(fail), now)) => Some((node.failure(py, &fail)?, now)),
+        Some((HandoffReason::Unusual(series), now)) => Some((node.done(py, &series, &[])?, now)),
         None => None,
     };
     run.set_item("unfinished", unfinished)?;
@@ -223,10 +228,10 @@ fn report_traffic(run: &Bound<PyDict>, engine: &Engine, calls: Calls, sent: Sent
 
 /// Return the fields of a `Use` of `runtime/node/step/lender.py`.
 #[allow(clippy::type_complexity)]
-fn use_of(
-    (socket, link): (RawFd, Link),
+fn connection_usage(
+    (socket, link): (RawFd, Connection),
 ) -> (RawFd, (usize, usize), usize, (Option<i64>, i64), Vec<Vec<u8>>, Vec<u8>, Vec<u8>) {
-    let Link { frames_in, bytes_in, bytes_out, sent, unwritten, unread, .. } = link;
+    let Connection { frames_in, bytes_in, bytes_out, sent, unwritten, unread, .. } = link;
     let requests = (link.last_request, link.confirmed);
     (socket, (frames_in, bytes_in), bytes_out, requests, sent, unwritten, unread)
 }

@@ -4,27 +4,27 @@
 //! them, and the exceptions.
 
 use crate::execution::env::Externals;
-use crate::execution::exec::Fail;
+use crate::execution::exec::TickFailure;
 use crate::execution::gil::Gil;
 use crate::execution::limits::{unbuilt_indexes, Limits};
-use crate::maintenance::engine::{fault, Engine, Series};
-use crate::maintenance::handover::{Held, Hiding, Revealing};
-use crate::maintenance::state::{recycle, Outcome, Shown, Snapshot};
-use crate::node::frames::{take_frame, Post, USUAL};
+use crate::maintenance::engine::{failure_sources, Engine, TickSeries};
+use crate::maintenance::handover::{CellsToRestore, HiddenRowLayout, OldEngineRows};
+use crate::maintenance::state::{recycle, Outcome, OutputRows, Snapshot};
+use crate::node::frames::{take_frame, Destination, USUAL};
 use crate::plan::program::TABLE;
-use crate::python::plain::Any;
+use crate::python::fast_path::Any;
 use crate::python::plan::ReadPlan;
-use crate::python::questions::Taker;
+use crate::python::questions::QuestionReader;
 use crate::relations::lanes::LANES;
 use crate::relations::relation::Relation;
 use crate::relations::select::{Selection, Test};
 use crate::store::journal::{take_changes, Changes};
 use crate::store::pages::Pages;
-use crate::values::convert::{from_python, quick, row_to_python, to_python, Shared};
+use crate::values::convert::{convert_unchanged, from_python, row_to_python, to_python, Shared};
 use crate::values::interner::Interner;
 use crate::values::lattice::Type;
 use crate::values::references::{LongValues, Packer};
-use crate::values::wire::{put_array, require, Odd, Reader};
+use crate::values::wire::{put_array, require, Reader, Undecodable};
 use crate::values::word::{Mixer, Word};
 use hashbrown::HashMap;
 use pyo3::exceptions::{PyKeyError, PyRuntimeError, PyValueError};
@@ -97,7 +97,7 @@ impl Selected {
 #[pyclass(subclass)]
 pub struct Node {
     pub engine: Engine,
-    pub post: Post,
+    pub post: Destination,
     /// `conform(collection, rows) -> rows`. It raises `RowRefused`.
     conform: Py<PyAny>,
     /// `odd_frame(node, bytes) -> Received`: the full decoder, for frames that the fast decoder
@@ -165,7 +165,7 @@ impl Node {
     }
 
     /// Return rows, by the name of their output.
-    fn shown<'py>(&self, py: Python<'py>, shown: &Shown) -> PyResult<Bound<'py, PyDict>> {
+    fn shown<'py>(&self, py: Python<'py>, shown: &OutputRows) -> PyResult<Bound<'py, PyDict>> {
         let dict = PyDict::new(py);
         for (output, rows) in shown {
             dict.set_item(&self.engine.plan.outputs[*output].name, self.rows_out(py, rows)?)?;
@@ -174,7 +174,11 @@ impl Node {
     }
 
     /// Return rows, each list with the name of its output. An output may come several times.
-    pub fn untold<'py>(&self, py: Python<'py>, shown: &Shown) -> PyResult<Vec<(&str, Rows<'py>)>> {
+    pub fn untold<'py>(
+        &self,
+        py: Python<'py>,
+        shown: &OutputRows,
+    ) -> PyResult<Vec<(&str, Rows<'py>)>> {
         let name = |output: usize| &self.engine.plan.outputs[output].name[..];
         shown.iter().map(|(output, rows)| Ok((name(*output), self.rows_out(py, rows)?))).collect()
     }
@@ -228,7 +232,7 @@ impl Node {
     pub fn done<'py>(
         &self,
         py: Python<'py>,
-        series: &Series,
+        series: &TickSeries,
         changes: &[Changes],
     ) -> PyResult<Bound<'py, PyAny>> {
         let shown = series.shown.iter().map(|outcome| self.show(py, outcome, PyDict::new(py)));
@@ -261,14 +265,14 @@ impl Node {
         ))
     }
 
-    pub fn failure<'py>(&self, py: Python<'py>, fail: &Fail) -> PyResult<Bound<'py, PyAny>> {
+    pub fn failure<'py>(&self, py: Python<'py>, fail: &TickFailure) -> PyResult<Bound<'py, PyAny>> {
         let plan = &self.engine.plan;
         let mut rows = Vec::new();
         for (relation, row) in &fail.rows {
             let row = row_to_python(py, &self.engine.interner, row)?;
             rows.push((plan.relations[*relation].name.clone(), row));
         }
-        let rule = fault(plan, &fail.origins);
+        let rule = failure_sources(plan, &fail.origins);
         self.failed.bind(py).call1((rule, rows, &fail.message, &fail.cause))
     }
 
@@ -353,7 +357,11 @@ fn packed_form<'py>(rows: &Bound<'py, PyAny>) -> Option<Bound<'py, PyBytes>> {
 }
 
 /// Read an array of rows in MessagePack, unless some value must be converted.
-fn packed_rows(engine: &mut Engine, packed: &[u8], types: &[Type]) -> Result<Vec<Word>, Odd> {
+fn packed_rows(
+    engine: &mut Engine,
+    packed: &[u8],
+    types: &[Type],
+) -> Result<Vec<Word>, Undecodable> {
     let mut reader = Reader::new(packed);
     let rows = reader.array()?;
     let mut words = Vec::with_capacity(packed.len().min(rows * types.len()));
@@ -361,7 +369,7 @@ fn packed_rows(engine: &mut Engine, packed: &[u8], types: &[Type]) -> Result<Vec
         require(reader.array()? == types.len())?;
         for type_ in types {
             let word = reader.value(&mut engine.interner, type_)?;
-            words.push(engine.normal(word, type_).ok_or(Odd)?);
+            words.push(engine.normalize_lattice(word, type_).ok_or(Undecodable)?);
         }
     }
     require(reader.at_end()).map(|()| words)
@@ -379,7 +387,7 @@ fn quick_row(
     };
     row.len() == types.len()
         && row.iter_borrowed().zip(types).all(|(item, type_)| {
-            let word = quick(interner, &item, type_);
+            let word = convert_unchanged(interner, &item, type_);
             words.extend(word);
             word.is_some()
         })
@@ -414,7 +422,7 @@ impl Node {
         let engine = Engine::new(plan, Arc::clone(&read.agenda), interner, externals, here);
         Ok(Node {
             named: engine.plan.contents.iter().cloned().collect(),
-            post: Post::new(&engine, address),
+            post: Destination::new(&engine, address),
             engine,
             conform,
             odd_frame,
@@ -535,7 +543,7 @@ impl Node {
         arrivals: &Bound<'py, PyAny>,
     ) -> PyResult<Option<Bound<'py, PyAny>>> {
         let given = self.given(arrivals)?;
-        match self.engine.probe(py, now, &given) {
+        match self.engine.would_tick_fail(py, now, &given) {
             Some(fail) => self.failure(py, &fail).map(Some),
             None => Ok(None),
         }
@@ -585,7 +593,7 @@ impl Node {
         py: Python<'py>,
     ) -> PyResult<Vec<(Bound<'py, PyAny>, String, Bound<'py, PyTuple>)>> {
         let mut found = Vec::new();
-        for (peer, place, rows) in self.post.runs(&self.engine) {
+        for (peer, place, rows) in self.post.rows_by_destination(&self.engine) {
             let peer = to_python(py, &self.engine.interner, peer)?;
             for row in rows {
                 let row = row_to_python(py, &self.engine.interner, row)?;
@@ -602,7 +610,7 @@ impl Node {
     }
 
     fn resend_stood(&mut self) -> (usize, usize) {
-        self.engine.resend_stood()
+        self.engine.resend_unchanged()
     }
 
     /// Let a tick ask for another one if one of these collections has rows.
@@ -612,12 +620,13 @@ impl Node {
         self.engine.waking = named.map(|(_, relation)| *relation).collect();
     }
 
-    /// Put the questions at the start of a client's frames into the next tick: see `Taker`.
+    /// Put the questions at the start of a client's frames into the next tick: see
+    /// `QuestionReader`.
     fn take_questions(
         &mut self,
         buffer: &Bound<'_, PyByteArray>,
         span: (usize, usize),
-        taker: Taker<'_>,
+        taker: QuestionReader<'_>,
     ) -> PyResult<(usize, usize, i64)> {
         // SAFETY: the buffer belongs to one connection, which reads nothing until this returns.
         let frames = unsafe { buffer.as_bytes() }.get(span.0..span.1).unwrap_or_default();
@@ -777,7 +786,8 @@ impl Node {
         Ok(())
     }
 
-    /// Load rows that another node holds. The arguments after `other` are the fields of `Held`.
+    /// Load rows that another node holds. The arguments after `other` are the fields of
+    /// `OldEngineRows`.
     #[allow(clippy::too_many_arguments)]
     fn take_over(
         &mut self,
@@ -793,18 +803,18 @@ impl Node {
         let source = (!collection.is_empty()).then(|| other.relation(collection)).transpose()?;
         let revealing = match revealing {
             None => None,
-            Some((hidden, name, defaults)) => Some(Revealing {
+            Some((hidden, name, defaults)) => Some(CellsToRestore {
                 relation: other.relation(&hidden)?,
                 name: other.word(&name)?,
                 defaults: other.words(&defaults)?,
             }),
         };
-        let held = Held { source, revealing, places, constants: other.words(&constants)? };
+        let held = OldEngineRows { source, revealing, places, constants: other.words(&constants)? };
         let fits = match hiding {
             None => self.engine.take_over(place, &other.engine, &held),
             Some((name, key, defaults, block)) => {
                 let defaults = defaults.map(|row| other.words(&row)).transpose()?;
-                let how = Hiding { name: other.word(&name)?, key, defaults, block };
+                let how = HiddenRowLayout { name: other.word(&name)?, key, defaults, block };
                 self.engine.take_hidden(place, &other.engine, &held, &how)
             }
         };

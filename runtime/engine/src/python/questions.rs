@@ -7,7 +7,7 @@ use pyo3::types::{PyDict, PyList, PyTuple};
 
 /// Takes the questions of one session.
 #[derive(FromPyObject)]
-pub struct Taker<'py>(
+pub struct QuestionReader<'py>(
     /// The inputs that take questions.
     Bound<'py, PyAny>,
     /// A dictionary that receives `(session, number, time)` under the name of each question.
@@ -20,13 +20,13 @@ pub struct Taker<'py>(
     usize,
 );
 
-impl Taker<'_> {
+impl QuestionReader<'_> {
     /// Put questions into the next tick, up to the first frame that has anything irregular.
     ///
     /// Return the number of bytes read, the number of questions, and the request number of the last
     /// question.
     pub fn take(self, engine: &mut Engine, frames: &[u8]) -> PyResult<(usize, usize, i64)> {
-        let Taker(inputs, asked, session, prefix, time, quota) = self;
+        let QuestionReader(inputs, asked, session, prefix, time, quota) = self;
         let (mut last, mut noted) = (0, Ok(()));
         let is_input = |name: &str| inputs.contains(name).unwrap_or(false);
         let (size, count) =

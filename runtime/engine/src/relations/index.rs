@@ -5,10 +5,10 @@
 //! size. When an id is removed, the last id of the bucket takes its place. So adding and removing
 //! take constant time, however many rows share a key.
 
-use crate::relations::cache::prefetch_item;
+use crate::relations::hash_table::Table;
 use crate::relations::lanes::{Lanes, LANES};
-use crate::relations::sorted::{Ranking, Sorted};
-use crate::relations::table::Table;
+use crate::relations::prefetch::prefetch_item;
+use crate::relations::sorted_index::{Ranking, SortedIndex};
 use crate::values::word::{hash_words, unrolled, Word};
 
 /// In an index with fewer buckets than this, new rows are added one after the other.
@@ -39,7 +39,7 @@ pub struct Index {
     /// For each row: its position in its bucket. This is empty until a search for an id is too long.
     places: Vec<u32>,
     /// The same rows in the order of a column, for each column that plans ask for.
-    orders: Vec<Sorted>,
+    orders: Vec<SortedIndex>,
     /// No bucket has more rows than this.
     pub longest: u32,
 }
@@ -69,7 +69,7 @@ impl Index {
         self.free.iter_mut().for_each(Vec::clear);
         self.places.clear();
         self.longest = 1;
-        self.orders.iter_mut().for_each(|order| *order = Sorted::new(order.column));
+        self.orders.iter_mut().for_each(|order| *order = SortedIndex::new(order.column));
     }
 
     /// Return the ids of the rows in a bucket.
@@ -139,7 +139,7 @@ impl Index {
                 self.heads.prefetch(numbers[lane].into());
             }
             for lane in lanes {
-                let guess = self.heads.guess(numbers[lane].into());
+                let guess = self.heads.probe_first_slots(numbers[lane].into());
                 numbers[lane] = guess.id;
                 open.add_if(!guess.is_absent, lane);
                 prefetch_item(&self.buckets, guess.id as usize);
@@ -331,18 +331,18 @@ impl Index {
         rank: impl FnMut(&[Word]) -> Ranking,
     ) {
         let at = self.orders.iter().position(|order| order.column == column).unwrap_or_else(|| {
-            let mut order = Sorted::new(column);
+            let mut order = SortedIndex::new(column);
             for number in 0..self.buckets.len() as u32 {
                 self.ids(number).iter().for_each(|&id| order.link(number, id));
             }
             self.orders.push(order);
             self.orders.len() - 1
         });
-        self.orders[at].catch_up(data, arity, rank);
+        self.orders[at].insert_waiting(data, arity, rank);
     }
 
     /// Return the ordered index on `column`.
-    pub fn order(&self, column: u16) -> Option<&Sorted> {
+    pub fn order(&self, column: u16) -> Option<&SortedIndex> {
         self.orders.iter().find(|order| order.column == column)
     }
 

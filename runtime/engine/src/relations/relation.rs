@@ -4,13 +4,13 @@
 //! Removing a row only marks it (`GONE`) until the tick is over, so that joins can still find what
 //! depended on it. [`Relation::commit`] then drops the marked rows. [`Relation::undo`] restores
 //! them instead, and drops the rows that came. Ids grow with time, which gives the rows of
-//! recursive views their age (see `maintain`).
+//! recursive views their age (see `strata`).
 
-use crate::relations::cache::prefetch_item;
+use crate::relations::hash_table::Table;
 use crate::relations::index::Index;
 use crate::relations::lanes::{Lanes, LANES};
-use crate::relations::sorted::{Ranking, Sorted};
-use crate::relations::table::Table;
+use crate::relations::prefetch::prefetch_item;
+use crate::relations::sorted_index::{Ranking, SortedIndex};
 use crate::values::word::{hash_words, same_words, unrolled, Word};
 use std::borrow::Cow;
 use std::ops::Range;
@@ -100,7 +100,7 @@ impl Relation {
     }
 
     /// Give the current content a new, unique version.
-    pub fn name_version(&mut self) {
+    pub fn assign_new_version(&mut self) {
         self.version = VERSIONS.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -143,7 +143,7 @@ impl Relation {
     /// Return the id of the only row, if there is just one and it is quick to find. Many relations
     /// of a protocol have one row.
     #[inline(always)]
-    pub fn lone(&self) -> Option<u32> {
+    pub fn only_row(&self) -> Option<u32> {
         match (self.live, self.len() - self.first) {
             (1, 1) => Some(self.first),
             (1, 2..=4) => self.ids().next(),
@@ -172,18 +172,18 @@ impl Relation {
 
     /// Are all rows in the indexes alive? They are unless this tick has removed an older row.
     #[inline(always)]
-    pub fn whole(&self) -> bool {
+    pub fn has_no_dead_rows(&self) -> bool {
         self.removed.is_empty()
     }
 
     /// Is the row alive, or was it there at the start of the tick?
     #[inline(always)]
-    pub fn known(&self, id: u32) -> bool {
+    pub fn is_alive_or_was(&self, id: u32) -> bool {
         self.state[id as usize] & DEAD == 0
     }
 
     /// Is the row there now, and was it there at the start of the tick?
-    pub fn kept(&self, id: u32) -> bool {
+    pub fn is_unchanged(&self, id: u32) -> bool {
         let state = self.state[id as usize];
         state & GONE == 0 && (id < self.start || state & BACK != 0)
     }
@@ -237,7 +237,7 @@ impl Relation {
     }
 
     /// Has this tick changed anything so far?
-    pub fn touched(&self) -> bool {
+    pub fn has_changes(&self) -> bool {
         self.len() > self.start || !self.removed.is_empty()
     }
 
@@ -291,7 +291,7 @@ impl Relation {
     pub fn look_up(&self, key: &[Word]) -> Option<u32> {
         self.table.find(hash_words(key), |id| {
             same_words(&self.data[id as usize * self.arity..][..key.len()], key)
-                && (self.whole() || self.alive(id))
+                && (self.has_no_dead_rows() || self.alive(id))
         })
     }
 
@@ -301,7 +301,7 @@ impl Relation {
     }
 
     /// Return the rows with this key: the live one, and the one from the start of the tick.
-    pub fn find_known(&self, key: &[Word]) -> [Option<u32>; 2] {
+    pub fn find_current_and_previous(&self, key: &[Word]) -> [Option<u32>; 2] {
         let mut ids = [None; 2];
         self.table.find(hash_words(key), |id| {
             if same_words(&self.row(id)[..self.key], key) {
@@ -322,7 +322,7 @@ impl Relation {
     }
 
     /// Make room for the words of more rows too, so that loading them moves nothing.
-    pub fn reserve_whole(&mut self, rows: usize) {
+    pub fn reserve_with_words(&mut self, rows: usize) {
         self.reserve(rows);
         self.data.reserve(rows * self.arity);
     }
@@ -414,7 +414,7 @@ impl Relation {
     fn there_at_sight(&self, rows: &[Word], hashes: &[u32], arity: usize) -> Lanes {
         let mut ids = [0; AHEAD];
         for (id, &hash) in ids.iter_mut().zip(hashes) {
-            *id = self.table.guess(hash.into()).id;
+            *id = self.table.probe_first_slots(hash.into()).id;
             prefetch_item(&self.data, *id as usize * arity);
         }
         let mut there = Lanes::default();
@@ -426,7 +426,7 @@ impl Relation {
             there.add_if((id != 0) & (difference == 0), nth);
         }
         // A row that was removed in this tick is still in the table.
-        match self.whole() {
+        match self.has_no_dead_rows() {
             true => there,
             false => Lanes::default(),
         }
@@ -455,7 +455,7 @@ impl Relation {
     }
 
     /// Prefetch the stored rows that have the same keys as `rows`.
-    pub fn read_ahead(&self, rows: &[Word]) {
+    pub fn prefetch_keys(&self, rows: &[Word]) {
         if !self.is_large() {
             return;
         }
@@ -474,7 +474,7 @@ impl Relation {
     pub fn read_hashes_ahead(&self, hashes: &[u64]) {
         hashes.iter().for_each(|&hash| self.table.prefetch(hash));
         for &hash in hashes {
-            prefetch_item(&self.data, self.table.guess(hash).id as usize * self.arity);
+            prefetch_item(&self.data, self.table.probe_first_slots(hash).id as usize * self.arity);
         }
     }
 
@@ -482,7 +482,8 @@ impl Relation {
     fn insert_by(&mut self, key: &[Word], row: &[Word], rank: u64) -> Result<u32, u32> {
         self.table.reserve(1);
         let id = self.len();
-        let (data, state, arity, whole) = (&self.data, &self.state, self.arity, self.whole());
+        let (data, state, arity, whole) =
+            (&self.data, &self.state, self.arity, self.has_no_dead_rows());
         let known = self.table.find_or_insert(hash_words(key), id, |other| {
             (whole || state[other as usize] & GONE == 0)
                 && same_words(&data[other as usize * arity..][..key.len()], key)
@@ -567,7 +568,7 @@ impl Relation {
 
     /// Find the rows that this tick has removed and inserted again, so that they do not count as
     /// changes.
-    pub fn settle(&mut self) {
+    pub fn cancel_reinserted(&mut self) {
         if self.removed.is_empty() || self.len() == self.start {
             return;
         }
@@ -586,7 +587,7 @@ impl Relation {
 
     /// End the tick: drop the rows that left.
     pub fn commit(&mut self) {
-        if !self.touched() {
+        if !self.has_changes() {
             return;
         }
         self.version = UNNAMED;
@@ -613,12 +614,12 @@ impl Relation {
         }
         self.start = self.len();
         self.came = 0;
-        debug_assert!(self.is_sound());
+        debug_assert!(self.is_consistent());
     }
 
     /// Do the counts, the hash table and the indexes agree with the rows? For a large relation,
     /// only the length of `data` is checked.
-    fn is_sound(&self) -> bool {
+    fn is_consistent(&self) -> bool {
         let is_found = |id: u32| {
             let row = self.row(id);
             let is_linked = |index: &Index| {
@@ -637,7 +638,7 @@ impl Relation {
 
     /// Undo the tick: restore everything as it was at its start.
     pub fn undo(&mut self) {
-        if !self.touched() {
+        if !self.has_changes() {
             return;
         }
         for id in (self.start..self.len()).rev() {
@@ -657,7 +658,7 @@ impl Relation {
         }
         self.backs.clear();
         self.came = 0;
-        debug_assert!(self.is_sound());
+        debug_assert!(self.is_consistent());
     }
 
     /// Remove all live rows.
@@ -706,7 +707,7 @@ impl Relation {
     }
 
     /// Turn this relation into an empty set of rows of another width. Its memory is reused.
-    pub fn recast(&mut self, arity: usize) {
+    pub fn reuse_with_width(&mut self, arity: usize) {
         self.clear();
         (self.arity, self.key) = (arity, arity);
     }
@@ -716,11 +717,11 @@ impl Relation {
     ///
     /// A dropped row keeps its words until then, so a sweep cannot free their values.
     pub fn close_gaps(&mut self, rows: usize) {
-        if !self.touched() && self.len() as usize - self.live > self.live / rows {
+        if !self.has_changes() && self.len() as usize - self.live > self.live / rows {
             self.version = UNNAMED;
             self.compact();
             self.start = self.len();
-            debug_assert!(self.is_sound());
+            debug_assert!(self.is_consistent());
         }
     }
 
@@ -773,7 +774,7 @@ impl Relation {
     }
 
     /// Return a number of rows that no bucket of the index in `slot` exceeds.
-    pub fn longest(&self, slot: usize) -> usize {
+    pub fn max_bucket_size(&self, slot: usize) -> usize {
         self.indexes[slot].as_ref().map_or(0, |index| index.longest as usize)
     }
 
@@ -786,7 +787,7 @@ impl Relation {
             Some(place) => self.idle.swap_remove(place),
             None => Box::new(Index::new(columns.into())),
         };
-        index.link_all(&self.data, self.arity, self.span().filter(|&id| self.known(id)));
+        index.link_all(&self.data, self.arity, self.span().filter(|&id| self.is_alive_or_was(id)));
         self.indexes[slot] = Some(index);
     }
 
@@ -808,7 +809,7 @@ impl Relation {
 
     /// Use the key or an index to return a short list of ids that includes all rows with the
     /// `given` values. Return `None` if neither helps.
-    pub fn narrowed(&self, given: impl Fn(usize) -> Option<Word>) -> Option<Cow<'_, [u32]>> {
+    pub fn candidate_ids(&self, given: impl Fn(usize) -> Option<Word>) -> Option<Cow<'_, [u32]>> {
         if let Some(key) = (0..self.key).map(&given).collect::<Option<Vec<Word>>>() {
             return Some(self.find(&key).into_iter().collect());
         }
@@ -827,7 +828,7 @@ impl Relation {
     }
 
     /// Return the ordered index on `column` of the index in `slot`, and the bucket for `key`.
-    pub fn sorted(&self, slot: usize, key: &[Word], column: u16) -> Option<(&Sorted, u32)> {
+    pub fn sorted(&self, slot: usize, key: &[Word], column: u16) -> Option<(&SortedIndex, u32)> {
         let index = self.indexes[slot].as_ref()?;
         index.order(column).zip(index.bucket(&self.data, self.arity, key))
     }
@@ -863,7 +864,7 @@ mod tests {
         }
         let _ = relation.insert(&[1, 100], 0);
         let _ = relation.insert(&[0, 0], 0);
-        relation.settle();
+        relation.cancel_reinserted();
         assert_eq!(relation.added().count(), 1);
         assert_eq!(relation.removed().count(), 16);
         relation.undo();

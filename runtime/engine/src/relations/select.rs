@@ -32,7 +32,7 @@ impl Test {
 
     /// Return whether a row passes, or `None` if `compare` cannot tell.
     #[inline(always)]
-    fn judge(
+    fn test_row(
         &self,
         row: &[Word],
         compare: impl Fn(Word, Word) -> Option<Ordering>,
@@ -87,7 +87,7 @@ impl Selection {
             let (row, mut certain) = (relation.row(id), true);
             left -= looking;
             for test in &tests {
-                match test.judge(row, cmp_at_sight) {
+                match test.test_row(row, cmp_at_sight) {
                     Some(false) => return left >= 0,
                     Some(true) => {}
                     None => certain = false,
@@ -103,7 +103,7 @@ impl Selection {
             }
             left >= 0
         };
-        let whole = match relation.narrowed(given) {
+        let whole = match relation.candidate_ids(given) {
             Some(ids) => ids.iter().copied().filter(|&id| relation.alive(id)).all(&mut look),
             None => relation.ids().all(&mut look),
         };
@@ -133,7 +133,7 @@ impl Selection {
         let nth = self.seen;
         self.seen += 1;
         let (row, compare) = (self.row(nth), |a, b| Some(interner.cmp(a, b)));
-        let passes = self.tests.iter().all(|test| test.judge(row, compare) == Some(true));
+        let passes = self.tests.iter().all(|test| test.test_row(row, compare) == Some(true));
         let Some(limit) = self.limit else {
             return passes.then(|| self.row(nth));
         };

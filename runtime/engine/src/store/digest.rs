@@ -100,7 +100,7 @@ pub fn put_value(text: &mut Vec<u8>, value: &Bound<'_, PyAny>) -> PyResult<()> {
 
 /// Return how many bytes at the start are not `special`. It looks at many bytes at a time.
 #[inline(always)]
-pub fn usual(bytes: &[u8], special: impl Fn(u8) -> bool) -> usize {
+pub fn ordinary_prefix_length(bytes: &[u8], special: impl Fn(u8) -> bool) -> usize {
     let is_usual = |chunk: &&[u8]| !chunk.iter().fold(false, |any, &byte| any | special(byte));
     let start = 16 * bytes.chunks_exact(16).take_while(is_usual).count();
     start + bytes[start..].iter().take_while(|&&byte| !special(byte)).count()
@@ -148,7 +148,7 @@ pub fn put_bytes(text: &mut Vec<u8>, bytes: &[u8]) {
 }
 
 pub fn put_str(text: &mut Vec<u8>, mut rest: &str) -> PyResult<()> {
-    if usual(rest.as_bytes(), |byte| is_special(byte, b'\'')) == rest.len() {
+    if ordinary_prefix_length(rest.as_bytes(), |byte| is_special(byte, b'\'')) == rest.len() {
         text.push(b'\'');
         text.extend_from_slice(rest.as_bytes());
         text.push(b'\'');
@@ -157,7 +157,8 @@ pub fn put_str(text: &mut Vec<u8>, mut rest: &str) -> PyResult<()> {
     let quote = quote_for(rest.as_bytes());
     text.push(quote);
     loop {
-        let (plain, after) = rest.split_at(usual(rest.as_bytes(), |byte| is_special(byte, quote)));
+        let (plain, after) =
+            rest.split_at(ordinary_prefix_length(rest.as_bytes(), |byte| is_special(byte, quote)));
         text.extend_from_slice(plain.as_bytes());
         let mut chars = after.chars();
         match chars.next().map(u32::from) {

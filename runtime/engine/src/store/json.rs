@@ -3,7 +3,7 @@
 //! Both functions call back into that Python file for unusual values.
 
 use crate::store::cells::Cell;
-use crate::store::digest::{hex, usual};
+use crate::store::digest::{hex, ordinary_prefix_length};
 use crate::values::convert::{scalar_to_python, set_to_python};
 use crate::values::interner::Interner;
 use crate::values::scalar::Scalar;
@@ -96,7 +96,7 @@ pub fn put_string(text: &mut Vec<u8>, mut rest: &[u8]) {
     text.reserve(rest.len() + 64);
     text.push(b'"');
     loop {
-        let (plain, after) = rest.split_at(usual(rest, is_special));
+        let (plain, after) = rest.split_at(ordinary_prefix_length(rest, is_special));
         text.extend_from_slice(plain);
         let Some((&byte, after)) = after.split_first() else {
             return text.push(b'"');
@@ -116,14 +116,14 @@ pub fn from_json<'py>(
     otherwise: &Any<'py>,
     text: &Any<'py>,
 ) -> PyResult<Any<'py>> {
-    match text.extract().ok().and_then(|text| shaped(text, shape)) {
+    match text.extract().ok().and_then(|text| parse_with_shape(text, shape)) {
         Some(value) => Ok(value),
         None => otherwise.call1((text,)),
     }
 }
 
 /// Return the value of a text, if it has this shape: a class, a tuple of shapes, or None for any.
-pub fn shaped<'py>(mut text: &str, shape: &Any<'py>) -> Option<Any<'py>> {
+pub fn parse_with_shape<'py>(mut text: &str, shape: &Any<'py>) -> Option<Any<'py>> {
     let value = read(&mut shape.py(), &mut text, DEEPEST)?;
     (text.is_empty() && (shape.is_none() || has_shape(&value, shape))).then_some(value)
 }
@@ -136,7 +136,7 @@ pub fn word_of(interner: &mut Interner, mut text: &str) -> Option<Word> {
 /// If a JSON text is a string without escapes, return that string.
 pub fn plain_string(text: &str) -> Option<&str> {
     let inside = text.strip_prefix('"')?.strip_suffix('"')?;
-    (usual(inside.as_bytes(), is_special) == inside.len()).then_some(inside)
+    (ordinary_prefix_length(inside.as_bytes(), is_special) == inside.len()).then_some(inside)
 }
 
 fn has_shape(value: &Any, shape: &Any) -> bool {
@@ -150,19 +150,19 @@ fn has_shape(value: &Any, shape: &Any) -> bool {
 }
 
 /// Skip this text if it comes next.
-fn skips(rest: &mut &str, text: &str) -> bool {
+fn skip_text(rest: &mut &str, text: &str) -> bool {
     rest.strip_prefix(text).map(|after| *rest = after).is_some()
 }
 
 /// Makes the values that `read` finds: Python objects, or words.
-trait Maker {
+trait ValueBuilder {
     type Value;
     fn plain(&mut self, cell: Cell) -> Self::Value;
     fn tagged(&mut self, scalar: Scalar) -> Option<Self::Value>;
     fn many(&mut self, items: Vec<Self::Value>, is_set: bool) -> Option<Self::Value>;
 }
 
-impl<'py> Maker for Python<'py> {
+impl<'py> ValueBuilder for Python<'py> {
     type Value = Any<'py>;
 
     fn plain(&mut self, cell: Cell) -> Any<'py> {
@@ -181,7 +181,7 @@ impl<'py> Maker for Python<'py> {
     }
 }
 
-impl Maker for Interner {
+impl ValueBuilder for Interner {
     type Value = Word;
 
     fn plain(&mut self, cell: Cell) -> Word {
@@ -204,27 +204,27 @@ impl Maker for Interner {
     }
 }
 
-fn read<M: Maker>(maker: &mut M, rest: &mut &str, depth: usize) -> Option<M::Value> {
-    if skips(rest, "\"") {
+fn read<M: ValueBuilder>(maker: &mut M, rest: &mut &str, depth: usize) -> Option<M::Value> {
+    if skip_text(rest, "\"") {
         return Some(maker.plain(Cell::Text(&read_string(rest)?)));
     }
-    let is_set = skips(rest, SET);
-    if skips(rest, "[") {
+    let is_set = skip_text(rest, SET);
+    if skip_text(rest, "[") {
         let mut items = Vec::new();
-        while !skips(rest, "]") {
-            (items.is_empty() || skips(rest, ",")).then_some(())?;
+        while !skip_text(rest, "]") {
+            (items.is_empty() || skip_text(rest, ",")).then_some(())?;
             items.push(read(maker, rest, depth.checked_sub(1)?)?);
         }
-        (!is_set || skips(rest, "}")).then_some(())?;
+        (!is_set || skip_text(rest, "}")).then_some(())?;
         return maker.many(items, is_set);
     }
     (!is_set).then_some(())?;
-    if skips(rest, BYTES) {
+    if skip_text(rest, BYTES) {
         let digits = until(rest, "\"}")?;
         let bytes: Option<Vec<u8>> = digits.as_bytes().chunks(2).map(byte_of).collect();
         return Some(maker.plain(Cell::Blob(&bytes?)));
     }
-    if skips(rest, TAG) {
+    if skip_text(rest, TAG) {
         let class = until(rest, "\":\"")?;
         return maker.tagged(Scalar::of_class(class, until(rest, "\"}")?)?);
     }
@@ -254,9 +254,9 @@ fn byte_of(digits: &[u8]) -> Option<u8> {
 fn read_string<'t>(rest: &mut &'t str) -> Option<Cow<'t, str>> {
     let mut string = String::new();
     loop {
-        let (plain, after) = rest.split_at(usual(rest.as_bytes(), is_special));
+        let (plain, after) = rest.split_at(ordinary_prefix_length(rest.as_bytes(), is_special));
         *rest = after;
-        if skips(rest, "\"") {
+        if skip_text(rest, "\"") {
             return Some(if string.is_empty() { plain.into() } else { (string + plain).into() });
         }
         string.push_str(plain);

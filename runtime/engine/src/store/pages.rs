@@ -5,8 +5,8 @@
 
 use crate::store::cells::Cell;
 use crate::store::digest::Sum;
-use crate::store::json::{plain_string, shaped, word_of};
-use crate::values::convert::quick;
+use crate::store::json::{parse_with_shape, plain_string, word_of};
+use crate::values::convert::convert_unchanged;
 use crate::values::interner::{hash_bytes, Interner};
 use crate::values::lattice::{conform, NoCallbacks, Type};
 use crate::values::scalar::Scalar;
@@ -40,7 +40,7 @@ struct Column(bool, bool, Option<Py<PyAny>>, Option<(Py<PyAny>,)>);
 impl Column {
     fn value<'py>(&self, py: Python<'py>, cell: Cell) -> PyResult<Bound<'py, PyAny>> {
         if let (Cell::Text(text), Some((shape,))) = (cell, &self.3) {
-            if let Some(value) = shaped(text, shape.bind(py)) {
+            if let Some(value) = parse_with_shape(text, shape.bind(py)) {
                 return Ok(value);
             }
         }
@@ -66,13 +66,13 @@ impl Column {
             (Some(text), ..) => Some(interner.str(text)),
             (_, Cell::Int(int), Type::Int) => Some(interner.int(int)),
             (_, Cell::Text(text), _) if self.3.is_some() => of_json(interner, text, type_)
-                .or_else(|| quick(interner, &self.value(py, cell).ok()?, type_)),
+                .or_else(|| convert_unchanged(interner, &self.value(py, cell).ok()?, type_)),
             (_, Cell::Null, Type::Optional(_)) if self.3.is_none() => {
-                quick(interner, &cell.value(py), type_)
+                convert_unchanged(interner, &cell.value(py), type_)
             }
             _ => match scalar(cell, type_) {
                 Some(value) => Some(interner.scalar_word(value)),
-                None => quick(interner, &self.value(py, cell).ok()?, type_),
+                None => convert_unchanged(interner, &self.value(py, cell).ok()?, type_),
             },
         }
     }
@@ -165,7 +165,9 @@ impl Pages {
         self.read(py, MANY, |cells, columns| {
             let described = || columns.iter().zip(types);
             let all = cells.iter().zip(described().cycle());
-            interner.expect(all.filter_map(|(&cell, (column, type_))| column.string(cell, type_)));
+            interner.prefetch_strings(
+                all.filter_map(|(&cell, (column, type_))| column.string(cell, type_)),
+            );
             for row in cells.chunks(columns.len()) {
                 let (start, each) = (words.len(), row.iter().zip(described()));
                 words.extend(each.map_while(|(&cell, (c, t))| c.word(py, interner, cell, t)));

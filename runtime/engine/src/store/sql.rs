@@ -149,13 +149,13 @@ impl<'b> Source<'b, '_> {
     }
 
     fn put_json(&mut self, text: &mut Vec<u8>, depth: usize) -> Option<()> {
-        if let Some(elements) = self.reader.marked(SET) {
+        if let Some(elements) = self.reader.read_extension_with_mark(SET) {
             return self.put_set(text, elements, depth.checked_sub(1)?);
         }
         let cell = match self.reader.peek()? {
             0x90..=0x9F | 0xDC | 0xDD => return self.put_array(text, depth),
             0xC7 if self.has_scalar() => return self.put_tagged(text),
-            0xC7 => match self.referred()? {
+            0xC7 => match self.read_reference()? {
                 (TUPLE, packed) => {
                     return Source { reader: Reader::new(packed), ..*self }.put_array(text, depth);
                 }
@@ -247,13 +247,13 @@ impl<'b> Source<'b, '_> {
 
     fn cell(&mut self) -> Option<Cell<'b>> {
         match self.reader.peek()? {
-            0xC7 => long_cell(self.referred()?),
+            0xC7 => long_cell(self.read_reference()?),
             _ => Cell::read(&mut self.reader),
         }
     }
 
     /// Read a reference. Return the form and the bytes of its value.
-    fn referred(&mut self) -> Option<(u8, &'b [u8])> {
+    fn read_reference(&mut self) -> Option<(u8, &'b [u8])> {
         self.reader.expect(&REFERENCE_HEADER).ok()?;
         let serial = u64::from_le_bytes(*self.reader.take(12).ok()?.first_chunk()?);
         self.long.get(&serial).map(|(form, bytes)| (*form, bytes.as_bytes()))

@@ -191,9 +191,9 @@ impl<'py> IntoPyObject<'py> for SharedItem<'_, '_, 'py> {
 /// A large map or set usually changes in only a few items. So the next call converts only the new
 /// items.
 #[derive(Default)]
-pub struct Converted(HashMap<Word, Py<PyAny>, Mixer>);
+pub struct ConversionCache(HashMap<Word, Py<PyAny>, Mixer>);
 
-impl Converted {
+impl ConversionCache {
     /// Convert the argument of a function.
     pub fn argument<'py>(
         &mut self,
@@ -227,7 +227,11 @@ impl Converted {
 /// Convert a value that a column of this type takes unchanged. Otherwise return `None`, and
 /// `bloomish.lattices.values` decides.
 #[inline]
-pub fn quick(interner: &mut Interner, value: &Bound<'_, PyAny>, type_: &Type) -> Option<Word> {
+pub fn convert_unchanged(
+    interner: &mut Interner,
+    value: &Bound<'_, PyAny>,
+    type_: &Type,
+) -> Option<Word> {
     // The first cases are only shortcuts for the general case below.
     match type_ {
         Type::Int if value.is_exact_instance_of::<PyInt>() => {
@@ -238,18 +242,21 @@ pub fn quick(interner: &mut Interner, value: &Bound<'_, PyAny>, type_: &Type) ->
             text.to_str().ok().map(|text| interner.str(text))
         }
         Type::Any if value.is_exact_instance_of::<PyString>() => {
-            quick_inside(interner, value, &Type::Str)
+            convert_unchanged_nested(interner, value, &Type::Str)
         }
         Type::Scalar(code) if !value.is_exact_instance_of::<PyInt>() => {
             let scalar = scalar_from_python(value).filter(|scalar| scalar.code == *code)?;
             Some(interner.scalar_word(scalar))
         }
-        Type::Optional(inner) if !value.is_none() => quick_inside(interner, value, inner),
-        Type::Choices(_) if !regular(value, 0) => {
-            let plain = value.getattr(intern!(value.py(), "_value_")).ok()?; // a member of an Enum
-            regular(&plain, 0).then(|| quick_inside(interner, &plain, type_))?
+        Type::Optional(inner) if !value.is_none() => {
+            convert_unchanged_nested(interner, value, inner)
         }
-        _ if regular(value, DEEPEST) => {
+        Type::Choices(_) if !has_only_builtin_types(value, 0) => {
+            let plain = value.getattr(intern!(value.py(), "_value_")).ok()?; // a member of an Enum
+            has_only_builtin_types(&plain, 0)
+                .then(|| convert_unchanged_nested(interner, &plain, type_))?
+        }
+        _ if has_only_builtin_types(value, DEEPEST) => {
             let word = from_python(interner, value).ok()?;
             conform(interner, &mut NoCallbacks, word, type_).ok()
         }
@@ -257,19 +264,24 @@ pub fn quick(interner: &mut Interner, value: &Bound<'_, PyAny>, type_: &Type) ->
     }
 }
 
-/// The same as `quick`, which could not be inlined if it called itself.
+/// The same as `convert_unchanged`, which could not be inlined if it called itself.
 #[inline(never)]
-fn quick_inside(interner: &mut Interner, value: &Bound<'_, PyAny>, type_: &Type) -> Option<Word> {
-    quick(interner, value, type_)
+fn convert_unchanged_nested(
+    interner: &mut Interner,
+    value: &Bound<'_, PyAny>,
+    type_: &Type,
+) -> Option<Word> {
+    convert_unchanged(interner, value, type_)
 }
 
 /// Does the value consist of the types of the language alone, without subclasses of them?
-fn regular(value: &Bound<'_, PyAny>, depth: usize) -> bool {
+fn has_only_builtin_types(value: &Bound<'_, PyAny>, depth: usize) -> bool {
     if let Ok(items) = value.cast_exact::<PyTuple>() {
-        return depth > 0 && items.iter_borrowed().all(|item| regular(&item, depth - 1));
+        return depth > 0
+            && items.iter_borrowed().all(|item| has_only_builtin_types(&item, depth - 1));
     }
     if let Ok(items) = value.cast_exact::<PyFrozenSet>() {
-        return depth > 0 && items.iter().all(|item| regular(&item, depth - 1));
+        return depth > 0 && items.iter().all(|item| has_only_builtin_types(&item, depth - 1));
     }
     value.is_none()
         || value.is_exact_instance_of::<PyString>()

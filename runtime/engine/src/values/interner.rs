@@ -185,7 +185,7 @@ impl Interner {
     }
 
     /// Return a number that is greater than every handle.
-    pub fn handles(&self) -> usize {
+    pub fn handle_limit(&self) -> usize {
         self.entries.len()
     }
 
@@ -213,7 +213,7 @@ impl Interner {
     /// Return the nesting of a value with these items. If some items are tuples, also return the
     /// handle of the deepest one, and the handle of that tuple's first wrapper.
     #[inline(always)]
-    fn around(&self, items: &[Word]) -> (Nesting, Option<(u32, u32)>) {
+    fn nesting_of(&self, items: &[Word]) -> (Nesting, Option<(u32, u32)>) {
         let (mut depth, mut has_handles) = (0, false);
         let (mut wrapped, mut deepest) = (None, 0);
         for handle in items.iter().filter_map(|&item| handle_of(item)) {
@@ -324,18 +324,18 @@ impl Interner {
                 |obj| matches!(obj, Obj::Str(text) if **text == *value),
                 || Obj::Str(value.into()),
             );
-            self.numbered(word, value.len())
+            self.assign_serial(word, value.len())
         })
     }
 
     /// Prefetch the buckets of strings that will be interned, so that the cache misses overlap.
-    pub fn expect<'t>(&self, texts: impl Iterator<Item = &'t str>) {
+    pub fn prefetch_strings<'t>(&self, texts: impl Iterator<Item = &'t str>) {
         let wanted = texts.map(str::as_bytes).filter(|t| t.len() < LONG && short_str(t).is_none());
-        self.touch(&wanted.map(|text| hash_bytes(3, text)).collect::<Vec<_>>());
+        self.prefetch_hashes(&wanted.map(|text| hash_bytes(3, text)).collect::<Vec<_>>());
     }
 
     /// Prefetch the buckets of some hashes. No branch depends on the loaded values.
-    fn touch(&self, hashes: &[u64]) {
+    fn prefetch_hashes(&self, hashes: &[u64]) {
         let mask = self.table.num_buckets() - 1;
         let buckets = || hashes.iter().map(|&hash| self.table.get_bucket(hash as usize & mask));
         // The table has the tags of its buckets in one list, and their contents in another.
@@ -345,7 +345,7 @@ impl Interner {
 
     /// Give a value a serial number if it is long and has none.
     #[inline(always)]
-    fn numbered(&mut self, word: Word, length: usize) -> Word {
+    fn assign_serial(&mut self, word: Word, length: usize) -> Word {
         if length >= LONG {
             self.serials.entry(word).or_insert_with(next_serial);
         }
@@ -376,14 +376,14 @@ impl Interner {
             |obj| matches!(obj, Obj::Bytes(bytes) if **bytes == *value),
             || Obj::Bytes(value.into()),
         );
-        self.numbered(word, value.len())
+        self.assign_serial(word, value.len())
     }
 
     /// Return the word of a scalar. The value must be in the range of its type.
     #[inline(always)]
     pub fn scalar_word(&mut self, value: Scalar) -> Word {
         value.word().unwrap_or_else(|| {
-            let value = value.shortest();
+            let value = value.to_canonical();
             let seed = 7 ^ u64::from(value.code) << 8 ^ (value.exponent as u64) << 16;
             self.intern(
                 hash_bytes(seed, &value.number.to_le_bytes()),
@@ -402,9 +402,9 @@ impl Interner {
         let mut words: Vec<u64> = all.clone().map(|items| self.hash_tuple(items)).collect();
         // Tuples that are made together are alike. So the first tuple tells whether they need a
         // search.
-        let wrapped = all.clone().next().and_then(|items| self.around(items).1);
+        let wrapped = all.clone().next().and_then(|items| self.nesting_of(items).1);
         if !matches!(wrapped, Some((_, UNWRAPPED))) {
-            self.touch(&words);
+            self.prefetch_hashes(&words);
         }
         for (word, items) in words.iter_mut().zip(all) {
             *word = self.intern_tuple(*word, items);
@@ -413,7 +413,7 @@ impl Interner {
     }
 
     fn intern_tuple(&mut self, hash: u64, items: &[Word]) -> Word {
-        let (nesting, wrapped) = self.around(items);
+        let (nesting, wrapped) = self.nesting_of(items);
         let same = |obj: &Obj| obj.is_tuple(items);
         let make = || match *items {
             [first, second] => Obj::Pair([first, second], nesting, UNWRAPPED),
@@ -428,7 +428,9 @@ impl Interner {
                 }
                 handle_word(handle)
             }
-            Some((_, first)) if self.stays(first) && same(&self.entries[first as usize].obj) => {
+            Some((_, first))
+                if self.survives_sweep(first) && same(&self.entries[first as usize].obj) =>
+            {
                 handle_word(first)
             }
             _ => self.intern(hash, same, make),
@@ -436,7 +438,7 @@ impl Interner {
     }
 
     /// Will this entry survive the current sweep? True if no sweep is under way.
-    fn stays(&self, handle: u32) -> bool {
+    fn survives_sweep(&self, handle: u32) -> bool {
         self.marks.get(handle as usize / 64).is_none_or(|marks| marks & (1 << (handle % 64)) != 0)
     }
 
@@ -457,12 +459,12 @@ impl Interner {
         debug_assert!(items.is_sorted_by(|&a, &b| self.cmp(a, b).is_lt()));
         let hash =
             items.iter().fold(mix(6), |hash, &item| hash.wrapping_add(self.hash_element(item)));
-        self.intern_set(hash, items, self.around(items).0.depth)
+        self.intern_set(hash, items, self.nesting_of(items).0.depth)
     }
 
     /// Intern the union of `set` and the new elements in `more`. `places` says where each new
     /// element belongs among the old ones.
-    pub fn grown_set(&mut self, set: Word, more: &[Word], places: &[usize]) -> Word {
+    pub fn intern_union(&mut self, set: Word, more: &[Word], places: &[usize]) -> Word {
         let items = self.set_items(set);
         let mut grown = Vec::with_capacity(items.len() + more.len());
         let mut taken = 0;
@@ -475,7 +477,7 @@ impl Interner {
         let hash = more
             .iter()
             .fold(self.content_hash(set), |hash, &item| hash.wrapping_add(self.hash_element(item)));
-        self.intern_set(hash, &grown, self.depth(set).max(self.around(more).0.depth))
+        self.intern_set(hash, &grown, self.depth(set).max(self.nesting_of(more).0.depth))
     }
 
     fn intern_set(&mut self, hash: u64, items: &[Word], depth: u8) -> Word {

@@ -345,7 +345,7 @@ pub fn union(interner: &mut Interner, a: Word, b: Word) -> Word {
     if more.is_empty() {
         return large;
     }
-    interner.grown_set(large, &more, &places)
+    interner.intern_union(large, &more, &places)
 }
 
 /// Merge two maps that are sorted by key, in one pass.

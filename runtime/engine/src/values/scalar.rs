@@ -78,12 +78,12 @@ impl Scalar {
     }
 
     /// Return the value as an `i64`, if it is a whole number that fits.
-    pub fn whole(self) -> Option<i64> {
+    pub fn to_integer(self) -> Option<i64> {
         self.in_units(0)?.try_into().ok()
     }
 
     /// Return the canonical form of the value, in which a decimal's `number` does not end in zero.
-    pub fn shortest(mut self) -> Scalar {
+    pub fn to_canonical(mut self) -> Scalar {
         if self.number == 0 {
             self.exponent = 0;
         }
@@ -100,7 +100,7 @@ impl Scalar {
         let range = match self.code {
             DECIMAL if self.word().is_some() => return Some(self),
             DECIMAL => {
-                let Scalar { number, exponent, .. } = self.shortest();
+                let Scalar { number, exponent, .. } = self.to_canonical();
                 let digits = number.unsigned_abs().ilog10() + 1;
                 let near = exponent >= -PLACES && exponent + digits as i32 <= PLACES;
                 return (digits <= DIGITS && near).then_some(self);
@@ -156,7 +156,7 @@ impl Scalar {
 
     /// Write a decimal for Python, with at least two places.
     pub fn text(self) -> String {
-        let Scalar { number, exponent, .. } = self.shortest();
+        let Scalar { number, exponent, .. } = self.to_canonical();
         let zeros = (exponent + 2).max(0) as usize;
         format!("{number}{:0<zeros$}E{}", "", exponent.min(-2))
     }
@@ -181,7 +181,7 @@ impl Scalar {
     }
 
     /// Can the aggregate `sum` add values of this type?
-    pub fn adds_up(self) -> bool {
+    pub fn is_summable(self) -> bool {
         matches!(self.code, DECIMAL | TIMEDELTA)
     }
 
@@ -230,7 +230,10 @@ mod tests {
             assert!(pair[0].float() < pair[1].float());
         }
         for one in all {
-            assert_eq!(Scalar::parse(&one.text()).map(Scalar::shortest), Some(one.shortest()));
+            assert_eq!(
+                Scalar::parse(&one.text()).map(Scalar::to_canonical),
+                Some(one.to_canonical())
+            );
         }
         for text in ["NaN", "Infinity", "1E+100", "1E-101"] {
             assert_eq!(Scalar::parse(text), None);

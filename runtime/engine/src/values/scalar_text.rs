@@ -32,7 +32,7 @@ impl Scalar {
     /// Append the text of a value that is `checked`.
     pub fn put_text(self, text: &mut Vec<u8>) -> Option<()> {
         match self.code {
-            DECIMAL => put_decimal(text, self.shortest()),
+            DECIMAL => put_decimal(text, self.to_canonical()),
             DATE => put_date(text, self.number as i64),
             DATETIME => put_datetime(text, self.number as i64),
             TIMEDELTA => put_duration(text, self.number).ok()?,

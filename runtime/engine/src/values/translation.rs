@@ -18,8 +18,11 @@ pub struct Translation<'a> {
 impl<'a> Translation<'a> {
     /// Prepare to translate about this many `words`.
     pub fn new(from: &'a Interner, words: usize) -> Self {
-        let is_worth_it = words >= from.handles() / ENTRIES_PER_COPY;
-        Translation { from, known: vec![UNKNOWN; if is_worth_it { from.handles() } else { 0 }] }
+        let is_worth_it = words >= from.handle_limit() / ENTRIES_PER_COPY;
+        Translation {
+            from,
+            known: vec![UNKNOWN; if is_worth_it { from.handle_limit() } else { 0 }],
+        }
     }
 
     /// Return the word that a value has in `into`. Each call must pass the same `into`.

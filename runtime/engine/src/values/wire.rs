@@ -110,7 +110,7 @@ pub fn put_word(out: &mut Vec<u8>, interner: &Interner, word: Word) {
         }
         Value::Bytes(bytes) => put_blob(out, bytes),
         Value::Tuple(items) | Value::Set(items) => put_row(out, interner, items),
-        Value::Scalar(_) => put_scalar(out, interner.scalar(word).shortest()),
+        Value::Scalar(_) => put_scalar(out, interner.scalar(word).to_canonical()),
     }
 }
 
@@ -249,12 +249,12 @@ impl<'f> Frames<'f> {
 }
 
 /// The error for bytes that this decoder does not take. Python then decodes them.
-pub struct Odd;
+pub struct Undecodable;
 
-type Taken<T> = Result<T, Odd>;
+type Decoded<T> = Result<T, Undecodable>;
 
-pub fn require(holds: bool) -> Taken<()> {
-    holds.then_some(()).ok_or(Odd)
+pub fn require(holds: bool) -> Decoded<()> {
+    holds.then_some(()).ok_or(Undecodable)
 }
 
 pub struct Reader<'b> {
@@ -269,15 +269,15 @@ impl<'b> Reader<'b> {
     }
 
     /// Skip these bytes, which must come next.
-    pub fn expect(&mut self, bytes: &[u8]) -> Taken<()> {
-        self.bytes = self.bytes.strip_prefix(bytes).ok_or(Odd)?;
+    pub fn expect(&mut self, bytes: &[u8]) -> Decoded<()> {
+        self.bytes = self.bytes.strip_prefix(bytes).ok_or(Undecodable)?;
         Ok(())
     }
 
     /// Read what `start_of_frame` has written.
-    pub fn sender(&mut self) -> Taken<&'b str> {
+    pub fn sender(&mut self) -> Decoded<&'b str> {
         if self.array()? != 3 || self.int()? != i64::from(VERSION) {
-            return Err(Odd);
+            return Err(Undecodable);
         }
         self.str()
     }
@@ -297,74 +297,74 @@ impl<'b> Reader<'b> {
     }
 
     #[inline(always)]
-    pub fn take(&mut self, count: usize) -> Taken<&'b [u8]> {
-        let (head, tail) = self.bytes.split_at_checked(count).ok_or(Odd)?;
+    pub fn take(&mut self, count: usize) -> Decoded<&'b [u8]> {
+        let (head, tail) = self.bytes.split_at_checked(count).ok_or(Undecodable)?;
         self.bytes = tail;
         Ok(head)
     }
 
     #[inline(always)]
-    fn byte(&mut self) -> Taken<u8> {
+    fn byte(&mut self) -> Decoded<u8> {
         self.take(1).map(|bytes| bytes[0])
     }
 
     #[inline(always)]
-    fn number(&mut self, width: usize) -> Taken<u64> {
+    fn number(&mut self, width: usize) -> Decoded<u64> {
         Ok(self.take(width)?.iter().fold(0, |number, &byte| number << 8 | u64::from(byte)))
     }
 
-    fn length(&mut self, width: usize) -> Taken<usize> {
+    fn length(&mut self, width: usize) -> Decoded<usize> {
         self.number(width).map(|number| number as usize)
     }
 
-    pub fn array(&mut self) -> Taken<usize> {
+    pub fn array(&mut self) -> Decoded<usize> {
         match self.byte()? {
             code @ 0x90..=0x9F => Ok(usize::from(code & 15)),
             0xDC => self.length(2),
             0xDD => self.length(4),
-            _ => Err(Odd),
+            _ => Err(Undecodable),
         }
     }
 
-    pub fn map(&mut self) -> Taken<usize> {
+    pub fn map(&mut self) -> Decoded<usize> {
         match self.byte()? {
             code @ 0x80..=0x8F => Ok(usize::from(code & 15)),
             0xDE => self.length(2),
             0xDF => self.length(4),
-            _ => Err(Odd),
+            _ => Err(Undecodable),
         }
     }
 
-    pub fn str(&mut self) -> Taken<&'b str> {
-        std::str::from_utf8(self.text()?).map_err(|_| Odd)
+    pub fn str(&mut self) -> Decoded<&'b str> {
+        std::str::from_utf8(self.text()?).map_err(|_| Undecodable)
     }
 
     /// Read a string, which may not be valid UTF-8.
     #[inline(always)]
-    fn text(&mut self) -> Taken<&'b [u8]> {
+    fn text(&mut self) -> Decoded<&'b [u8]> {
         let length = match self.byte()? {
             code @ 0xA0..=0xBF => usize::from(code & 31),
             0xD9 => self.length(1)?,
             0xDA => self.length(2)?,
             0xDB => self.length(4)?,
-            _ => return Err(Odd),
+            _ => return Err(Undecodable),
         };
         self.take(length)
     }
 
-    pub fn blob(&mut self) -> Taken<&'b [u8]> {
-        let code @ 0xC4..=0xC6 = self.byte()? else { return Err(Odd) };
+    pub fn blob(&mut self) -> Decoded<&'b [u8]> {
+        let code @ 0xC4..=0xC6 = self.byte()? else { return Err(Undecodable) };
         let length = self.length(1 << (code - 0xC4))?;
         self.take(length)
     }
 
-    pub fn float(&mut self) -> Taken<f64> {
+    pub fn float(&mut self) -> Decoded<f64> {
         self.expect(&[0xCB])?;
-        Some(f64::from_bits(self.number(8)?)).filter(|float| !float.is_nan()).ok_or(Odd)
+        Some(f64::from_bits(self.number(8)?)).filter(|float| !float.is_nan()).ok_or(Undecodable)
     }
 
     #[inline(always)]
-    pub fn int(&mut self) -> Taken<i64> {
+    pub fn int(&mut self) -> Decoded<i64> {
         match self.byte()? {
             code @ 0..=0x7F => Ok(i64::from(code)),
             code @ 0xE0..=0xFF => Ok(i64::from(code as i8)),
@@ -372,28 +372,28 @@ impl<'b> Reader<'b> {
         }
     }
 
-    fn wide_int(&mut self, code: u8) -> Taken<i64> {
+    fn wide_int(&mut self, code: u8) -> Decoded<i64> {
         match code {
             0xCC => self.number(1).map(|n| n as i64),
             0xCD => self.number(2).map(|n| n as i64),
             0xCE => self.number(4).map(|n| n as i64),
-            0xCF => i64::try_from(self.number(8)?).map_err(|_| Odd),
+            0xCF => i64::try_from(self.number(8)?).map_err(|_| Undecodable),
             0xD0 => self.number(1).map(|n| i64::from(n as i8)),
             0xD1 => self.number(2).map(|n| i64::from(n as i16)),
             0xD2 => self.number(4).map(|n| i64::from(n as i32)),
             0xD3 => self.number(8).map(|n| n as i64),
-            _ => Err(Odd),
+            _ => Err(Undecodable),
         }
     }
 
     /// Read a value with `read`. If the next bytes repeat the interned value in `last`, return that
     /// word without decoding them.
     #[inline(always)]
-    pub fn unless_repeated(
+    pub fn read_unless_repeated(
         &mut self,
         last: &mut Option<(&'b [u8], Word)>,
-        read: impl FnOnce(&mut Self) -> Taken<Word>,
-    ) -> Taken<Word> {
+        read: impl FnOnce(&mut Self) -> Decoded<Word>,
+    ) -> Decoded<Word> {
         let before = self.bytes;
         if let Some((bytes, word)) = *last {
             // Compare the last byte first, because different values usually differ there.
@@ -410,7 +410,7 @@ impl<'b> Reader<'b> {
     /// Read a value of a column. A lattice value that is not in normal form is left to the
     /// reference decoder.
     #[inline(always)]
-    pub fn value(&mut self, interner: &mut Interner, type_: &Type) -> Taken<Word> {
+    pub fn value(&mut self, interner: &mut Interner, type_: &Type) -> Decoded<Word> {
         match type_ {
             Type::Int => {
                 let int = self.int()?;
@@ -418,25 +418,25 @@ impl<'b> Reader<'b> {
             }
             Type::Str => {
                 let text = self.text()?;
-                interner.text(text).ok_or(Odd)
+                interner.text(text).ok_or(Undecodable)
             }
             Type::Float => self.float().map(|float| interner.float(float)),
             Type::Bool => match self.byte()? {
                 code @ 0xC2..=0xC3 => Ok(bool_word(code == 0xC3)),
-                _ => Err(Odd),
+                _ => Err(Undecodable),
             },
             Type::Bytes => self.blob().map(|bytes| interner.bytes(bytes)),
             Type::Tuple(types) => self.record(interner, types),
             Type::Any | Type::Lattice(_) => self.any(interner, 0),
             Type::Scalar(_) | Type::Choices(_) | Type::Optional(_) | Type::List(_) => {
                 let word = self.any(interner, 0)?;
-                conform(interner, &mut NoCallbacks, word, type_).map_err(|_| Odd)
+                conform(interner, &mut NoCallbacks, word, type_).map_err(|_| Undecodable)
             }
         }
     }
 
     #[inline(never)]
-    fn record(&mut self, interner: &mut Interner, types: &[Type]) -> Taken<Word> {
+    fn record(&mut self, interner: &mut Interner, types: &[Type]) -> Decoded<Word> {
         require(self.array()? == types.len())?;
         let start = self.items.len();
         for type_ in types {
@@ -449,7 +449,7 @@ impl<'b> Reader<'b> {
     }
 
     #[inline(always)]
-    fn any(&mut self, interner: &mut Interner, depth: usize) -> Taken<Word> {
+    fn any(&mut self, interner: &mut Interner, depth: usize) -> Decoded<Word> {
         let code = self.byte()?;
         match code {
             0xC0 => Ok(NONE),
@@ -463,14 +463,14 @@ impl<'b> Reader<'b> {
             0xCB => {
                 let float = f64::from_bits(self.number(8)?);
                 if float.is_nan() {
-                    return Err(Odd);
+                    return Err(Undecodable);
                 }
                 Ok(interner.float(float))
             }
-            0xA0..=0xBF => interner.text(self.take(usize::from(code & 31))?).ok_or(Odd),
+            0xA0..=0xBF => interner.text(self.take(usize::from(code & 31))?).ok_or(Undecodable),
             0xD9..=0xDB => {
                 let length = self.length(1 << (code - 0xD9))?;
-                interner.text(self.take(length)?).ok_or(Odd)
+                interner.text(self.take(length)?).ok_or(Undecodable)
             }
             0xC4..=0xC6 => {
                 let length = self.length(1 << (code - 0xC4))?;
@@ -483,12 +483,12 @@ impl<'b> Reader<'b> {
                 self.items(interner, length, depth)
             }
             0xC7 => self.scalar(interner),
-            _ => Err(Odd),
+            _ => Err(Undecodable),
         }
     }
 
     #[inline(never)]
-    fn scalar(&mut self, interner: &mut Interner) -> Taken<Word> {
+    fn scalar(&mut self, interner: &mut Interner) -> Decoded<Word> {
         Ok(interner.scalar_word(self.extension()?))
     }
 
@@ -498,7 +498,7 @@ impl<'b> Reader<'b> {
     }
 
     /// If an extension with this mark comes next, read it and return its content.
-    pub fn marked(&mut self, mark: u8) -> Option<&'b [u8]> {
+    pub fn read_extension_with_mark(&mut self, mark: u8) -> Option<&'b [u8]> {
         let mut ahead = Reader::new(self.bytes);
         let length = match ahead.byte().ok()? {
             code @ 0xC7..=0xC9 => ahead.length(1 << (code - 0xC7)).ok()?,
@@ -512,22 +512,22 @@ impl<'b> Reader<'b> {
     }
 
     /// Read a scalar, after its first byte.
-    pub fn extension(&mut self) -> Taken<Scalar> {
+    pub fn extension(&mut self) -> Decoded<Scalar> {
         let (length, code, exponent) = (self.byte()?, self.byte()?, i32::from(self.byte()? as i8));
         let high = i128::from(self.number(8)? as i64);
         let number = match length {
             9 => high,
             17 => high << 64 | i128::from(self.number(8)?),
-            _ => return Err(Odd),
+            _ => return Err(Undecodable),
         };
-        Scalar { code, exponent, number }.checked().ok_or(Odd)
+        Scalar { code, exponent, number }.checked().ok_or(Undecodable)
     }
 
     #[inline(never)]
-    fn items(&mut self, interner: &mut Interner, length: usize, depth: usize) -> Taken<Word> {
+    fn items(&mut self, interner: &mut Interner, length: usize, depth: usize) -> Decoded<Word> {
         // Each item takes at least one byte, so a length beyond the end of the frame is invalid.
         if depth >= DEEPEST || length > self.bytes.len() {
-            return Err(Odd);
+            return Err(Undecodable);
         }
         let start = self.items.len();
         while self.items.len() - start < length {
@@ -550,7 +550,7 @@ impl<'b> Reader<'b> {
 
     /// Read up to `most` consecutive short arrays, such as the commands of a batch, and push their
     /// tuples onto `items`.
-    fn short_arrays(&mut self, interner: &mut Interner, most: usize, depth: usize) -> Taken<()> {
+    fn short_arrays(&mut self, interner: &mut Interner, most: usize, depth: usize) -> Decoded<()> {
         let mut starts = vec![self.items.len()];
         while starts.len() <= most.min(4 * MANY) && self.has_short_array() {
             for _ in 0..self.array()? {

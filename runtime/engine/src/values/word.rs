@@ -77,7 +77,7 @@ pub fn short_str(bytes: &[u8]) -> Option<Word> {
             let part = |four: &[u8; 4]| u64::from(u32::from_be_bytes(*four));
             part(bytes.first_chunk()?) << 24 | part(bytes.last_chunk()?) << (8 * (7 - length))
         }
-        8 => squeezed(u64::from_be_bytes(*bytes.first_chunk()?))?,
+        8 => pack_ascii(u64::from_be_bytes(*bytes.first_chunk()?))?,
         9 => {
             let places = || bytes.iter().map(|&byte| u64::from(PLACES[usize::from(byte)]));
             if places().fold(0, |all, place| all | place) >= 64 {
@@ -90,20 +90,20 @@ pub fn short_str(bytes: &[u8]) -> Option<Word> {
     Some(packed << 8 | (bytes.len() as u64) << 3 | SHORT)
 }
 
-/// For each step of `squeezed`: the fields that move, and by how many bits.
+/// For each step of `pack_ascii`: the fields that move, and by how many bits.
 const GAPS: [(u64, u32); 3] =
     [(0x7F00_7F00_7F00_7F00, 1), (0x3FFF_0000_3FFF_0000, 2), (0x0FFF_FFFF_0000_0000, 4)];
 
 /// Pack eight ASCII bytes into 56 bits. Return `None` if some byte is not ASCII.
 #[inline(always)]
-fn squeezed(bytes: u64) -> Option<u64> {
+fn pack_ascii(bytes: u64) -> Option<u64> {
     let close = |word: u64, &(moved, by): &(u64, u32)| word & !moved | (word & moved) >> by;
     (bytes & 0x8080_8080_8080_8080 == 0).then(|| GAPS.iter().fold(bytes, close))
 }
 
-/// Undo `squeezed`.
+/// Undo `pack_ascii`.
 #[inline(always)]
-fn widened(packed: u64) -> u64 {
+fn unpack_ascii(packed: u64) -> u64 {
     let open = |word: u64, &(moved, by): &(u64, u32)| word & !(moved >> by) | word << by & moved;
     GAPS.iter().rfold(packed, open)
 }
@@ -168,7 +168,7 @@ impl Text<'_> {
         let letter = |at: usize| NAMES[(word >> (56 - 6 * at)) as usize & 63];
         let first = match self.len() {
             0..=7 => *word,
-            8 => widened(word >> 8),
+            8 => unpack_ascii(word >> 8),
             _ => (0..8).fold(0, |first, at| first << 8 | u64::from(letter(at))),
         };
         room[..8].copy_from_slice(&first.to_be_bytes());
@@ -179,7 +179,7 @@ impl Text<'_> {
 
 /// Are both words scalars of one type? They are then in the order of their values.
 #[inline(always)]
-pub fn alike(a: Word, b: Word) -> bool {
+pub fn are_same_scalar_type(a: Word, b: Word) -> bool {
     a & TAG == SCALAR && (a ^ b) & HEAD == 0
 }
 
@@ -194,7 +194,7 @@ pub fn cmp_at_sight(a: Word, b: Word) -> Option<Ordering> {
     if ((a ^ SHORT) | (b ^ SHORT)) & TAG == 0 {
         return (length(a) == length(b)).then(|| a.cmp(&b));
     }
-    alike(a, b).then(|| (a as i64).cmp(&(b as i64)))
+    are_same_scalar_type(a, b).then(|| (a as i64).cmp(&(b as i64)))
 }
 
 /// Compare short rows. Calling memcmp would take longer than the comparison.

@@ -3,43 +3,43 @@
 
 use crate::execution::gil::Gil;
 use crate::maintenance::engine::Engine;
+use crate::node::connections::Connections;
 use crate::node::core::{interned, Driver, Frames};
-use crate::node::delivery::{Addressed, Delivery};
-use crate::node::frames::{is_regular, take_frame};
-use crate::node::links::Links;
+use crate::node::delivery::{AddressedFrames, Delivery};
+use crate::node::frames::{can_take_frame, take_frame};
 use crate::node::traffic::Sent;
 use crate::values::wire::LARGEST;
 use pyo3::prelude::*;
 
-pub struct Outlet<'a> {
+pub struct Outbound<'a> {
     pub gil: &'a Gil<'a>,
-    pub links: Links<'a>,
+    pub links: Connections<'a>,
     pub delivery: &'a mut Delivery,
     /// Frames that Python must send, because it has not lent their connections.
-    pub unsent: Addressed,
+    pub unsent: AddressedFrames,
     pub wants_tick: bool,
     /// The counts of rows for the console; `None` unless a console is watching. The frames in
     /// `unsent` are counted by Python.
     pub sent: Option<Sent>,
 }
 
-impl Outlet<'_> {
+impl Outbound<'_> {
     fn count(&mut self, frame: &[u8]) {
         if let Some(sent) = &mut self.sent {
-            _ = sent.frame(frame);
+            _ = sent.count_frame(frame);
         }
     }
 
     /// Send the messages of durable channels that fit into the window now, after acknowledgements.
     pub fn send_due(&mut self, engine: &mut Engine) {
-        let due = interned(engine, self.delivery.due());
+        let due = interned(engine, self.delivery.messages_due());
         if !due.is_empty() {
             self.send(engine, due);
         }
     }
 }
 
-impl Driver for Outlet<'_> {
+impl Driver for Outbound<'_> {
     fn send(&mut self, engine: &mut Engine, frames: Frames) {
         for (to, body) in frames {
             let peer = engine.interner.string(to).unwrap_or_default();
@@ -49,16 +49,22 @@ impl Driver for Outlet<'_> {
                     self.wants_tick = true;
                     continue;
                 }
-                if self.delivery.receive(&peer, &body, |rows| is_regular(engine, rows)).is_some() {
+                if self
+                    .delivery
+                    .receive(&peer, &body, |rows| can_take_frame(engine, rows))
+                    .is_some()
+                {
                     self.count(&body);
                     self.wants_tick |= self.delivery.has_waiting();
                     self.send_due(engine);
                     continue;
                 }
                 self.links.need_python = true;
-            } else if let Some(socket) = self.links.to(&peer).filter(|_| body.len() <= LARGEST) {
+            } else if let Some(socket) =
+                self.links.socket_to(&peer).filter(|_| body.len() <= LARGEST)
+            {
                 self.count(&body);
-                self.links.gather_kept(socket, body);
+                self.links.queue_retained_frame(socket, body);
                 continue;
             }
             self.unsent.push((peer, body));
@@ -70,14 +76,15 @@ impl Driver for Outlet<'_> {
         if !self.gil.was_used() {
             return false;
         }
-        let has_called = self.links.ask(|lender| lender.call_method0("has_called")?.extract());
+        let has_called =
+            self.links.call_python(|lender| lender.call_method0("has_called")?.extract());
         // SAFETY: the ticks are over, and a run has Python objects only within `Gil::with`.
         unsafe { self.gil.release() };
         has_called.unwrap_or(true)
     }
 
     fn knows(&mut self, node: &str) -> bool {
-        self.links.to(node).is_some()
+        self.links.socket_to(node).is_some()
     }
 
     fn delivery(&mut self) -> &mut Delivery {

@@ -23,13 +23,13 @@ pub struct Entry {
 pub const UNRANKED: u32 = u32::MAX;
 
 #[derive(Default)]
-pub struct Ordered {
+pub struct SortedMultiset {
     /// No chunk is empty.
     chunks: Vec<Vec<Entry>>,
     distinct: usize,
 }
 
-impl Ordered {
+impl SortedMultiset {
     /// Return how many different pairs there are.
     pub fn distinct(&self) -> usize {
         self.distinct
@@ -141,7 +141,7 @@ mod tests {
 
     #[test]
     fn pairs_stay_in_order_while_they_come_and_go() {
-        let (mut interner, mut ordered) = (Interner::default(), Ordered::default());
+        let (mut interner, mut ordered) = (Interner::default(), SortedMultiset::default());
         let (mut plain, mut state) = (Vec::new(), 7);
         for _ in 0..3000 {
             state = mix(state);

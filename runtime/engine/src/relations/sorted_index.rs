@@ -95,7 +95,7 @@ enum Place {
 }
 
 #[derive(Clone, Default)]
-pub struct Sorted {
+pub struct SortedIndex {
     pub column: u16,
     /// Bucket, rank and id of each row.
     tree: BTreeSet<(u32, u64, u32)>,
@@ -108,9 +108,9 @@ pub struct Sorted {
     has_given_up: bool,
 }
 
-impl Sorted {
-    pub fn new(column: u16) -> Sorted {
-        Sorted { column, ..Sorted::default() }
+impl SortedIndex {
+    pub fn new(column: u16) -> SortedIndex {
+        SortedIndex { column, ..SortedIndex::default() }
     }
 
     pub fn link(&mut self, bucket: u32, id: u32) {
@@ -129,7 +129,7 @@ impl Sorted {
     }
 
     /// Insert the waiting rows into the tree.
-    pub fn catch_up(
+    pub fn insert_waiting(
         &mut self,
         data: &[Word],
         arity: usize,
@@ -199,10 +199,10 @@ mod tests {
 
     #[test]
     fn a_row_may_go_before_it_has_a_place() {
-        let (mut sorted, data) = (Sorted::new(0), [30, 10, 20, 5]);
+        let (mut sorted, data) = (SortedIndex::new(0), [30, 10, 20, 5]);
         (0..4).for_each(|id| sorted.link(u32::from(id == 3), id));
         sorted.unlink(2);
-        sorted.catch_up(&data, 1, |row| Ranking::At(row[0]));
+        sorted.insert_waiting(&data, 1, |row| Ranking::At(row[0]));
         assert_eq!(sorted.rows(0, 0..=u64::MAX).collect::<Vec<_>>(), [(10, 1), (30, 0)]);
         sorted.unlink(1);
         assert_eq!(sorted.rows(0, 0..=29).count(), 0);
@@ -210,12 +210,16 @@ mod tests {
 
     #[test]
     fn rows_wait_while_their_ranking_is_interrupted() {
-        let (mut sorted, data) = (Sorted::new(0), [30, 0, 20, 5]);
+        let (mut sorted, data) = (SortedIndex::new(0), [30, 0, 20, 5]);
         (0..4).for_each(|id| sorted.link(0, id));
         let ranked = |row: &[Word]| if row == [0] { Ranking::Never } else { Ranking::At(row[0]) };
-        sorted.catch_up(&data, 1, |row| if row == [20] { Ranking::Later } else { ranked(row) });
+        sorted.insert_waiting(
+            &data,
+            1,
+            |row| if row == [20] { Ranking::Later } else { ranked(row) },
+        );
         assert!(sorted.has_all_below(2) && !sorted.has_all_below(3));
-        sorted.catch_up(&data, 1, ranked);
+        sorted.insert_waiting(&data, 1, ranked);
         assert!(sorted.has_all_below(u32::MAX));
         assert_eq!(sorted.rows(0, 0..=FAILED).collect::<Vec<_>>(), [(5, 3), (20, 2), (30, 0)]);
     }

@@ -25,7 +25,7 @@ enum Kind {
 
 /// The least and the greatest time, and how far a time is at most behind and ahead of all earlier
 /// ones.
-type Spread = (i64, i64, i128, i128);
+type TimeSpread = (i64, i64, i128, i128);
 
 #[pyclass(frozen)]
 pub struct Lines {
@@ -69,7 +69,7 @@ impl Lines {
         records: &Bound<'py, PyList>,
         id: i64,
         newest: i64,
-    ) -> Option<(Bound<'py, PyBytes>, Spread)> {
+    ) -> Option<(Bound<'py, PyBytes>, TimeSpread)> {
         let py = records.py();
         let records: Vec<_> = records.iter().collect();
         let mut out = Vec::with_capacity(8 * records.len() * self.columns.len());

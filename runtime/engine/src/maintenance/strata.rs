@@ -15,7 +15,7 @@
 //! Step 1 visits only the rows that lost every older support, and their immediate successors. The
 //! usual algorithm, delete-and-rederive, visits everything that can be reached from a deletion. The
 //! engine keeps no support counts, so insertions pay nothing for deletions. Only a rule whose
-//! backward queries have turned out to be slow keeps its matches: see `matches.rs`.
+//! backward queries have turned out to be slow keeps its matches: see `stored_matches.rs`.
 //!
 //! The backward query begins outside the recursion if it has the choice, because recursive views
 //! tend to be the larger ones. A view without recursion needs no ages: any other derivation will do.
@@ -25,15 +25,15 @@
 //! rebuilt.
 
 use crate::execution::env::Env;
-use crate::execution::exec::{self, Delta, Fail, Failures, Job, Mode, Run, ALL};
-use crate::execution::limits::Role;
+use crate::execution::exec::{self, Delta, Failures, Job, Mode, TickFailure, TickResult, ALL};
+use crate::execution::limits::MemoryRole;
 use crate::maintenance::agenda::{Agenda, Work};
 use crate::plan::program::{
     origin_name, BoundPlan, DeltaPlan, Kind, Plan, RulePlan, StratumPlan, RULES, TABLE,
 };
 use crate::plan::steps::{Access, Step, Steps};
-use crate::relations::cache::prefetch_item;
 use crate::relations::lanes::LANES;
+use crate::relations::prefetch::prefetch_item;
 use crate::relations::relation::Relation;
 use crate::values::lattice::{Lattice, Type};
 use crate::values::word::{cmp_at_sight, same_words, Word};
@@ -70,7 +70,7 @@ pub enum Source<'s> {
 
 /// Which rows of its own stratum a run sees.
 #[derive(Clone, Copy, PartialEq)]
-enum Caps {
+enum RowIdLimits {
     /// The rows from before the first round.
     Before,
     /// A literal to the left of the given literal sees the rows from before the previous round. A
@@ -80,41 +80,43 @@ enum Caps {
 
 impl Fixpoint<'_, '_> {
     /// Run a rule whose relation is empty at the start of each tick, and not recursive.
-    pub fn event(&mut self, rule: usize) -> Run<()> {
-        self.load(rule);
+    pub fn run_event_rule(&mut self, rule: usize) -> TickResult<()> {
+        self.prefetch_rule(rule);
         let spec = &self.plan.rules[rule];
-        if self.has_all(spec, None) {
+        if self.all_literals_have_rows(spec, None) {
             match (&spec.aggregate, &spec.totals) {
                 (Some(_), Some(totals)) => self.count_or_look_up(rule, totals)?,
                 (Some(_), None) => self.recount(rule)?,
-                (None, _) => self.derive(rule, &spec.full, None, Source::All, Caps::Before)?,
+                (None, _) => {
+                    self.derive(rule, &spec.full, None, Source::All, RowIdLimits::Before)?
+                }
             }
-            self.note(spec.head);
+            self.schedule_readers(spec.head);
         }
         Ok(())
     }
 
-    /// Begin to load what a rule will read first: see `plan_lines.rs`.
+    /// Begin to load what a rule will read first: see `plan_prefetch.rs`.
     #[inline(always)]
-    fn load(&self, rule: usize) {
+    fn prefetch_rule(&self, rule: usize) {
         prefetch_item(&self.work.clocks, rule);
         prefetch_item(&self.agenda.roles, rule);
-        self.agenda.plan_lines.load(self.plan, self.relations, rule);
+        self.agenda.plan_lines.prefetch_rule(self.plan, self.relations, rule);
     }
 
     /// Put the readers of a relation on the agenda, if it changed.
-    pub fn note(&mut self, relation: usize) {
-        if self.relations[relation].touched() {
-            self.work.change(self.agenda, relation);
+    pub fn schedule_readers(&mut self, relation: usize) {
+        if self.relations[relation].has_changes() {
+            self.work.schedule_readers(self.agenda, relation);
         }
     }
 
     /// Bring a stratum up to date. `first` is the place of its first rule in the agenda.
-    pub fn stratum(&mut self, stratum: &StratumPlan, first: usize) -> Run<()> {
+    pub fn update_stratum(&mut self, stratum: &StratumPlan, first: usize) -> TickResult<()> {
         let plan = self.plan;
         let rules = &stratum.rules;
         let due = rules.iter().zip(first..).filter(|&(_, place)| self.is_due(stratum, place));
-        due.for_each(|(&rule, _)| self.load(rule));
+        due.for_each(|(&rule, _)| self.prefetch_rule(rule));
         if let [rule] = rules[..] {
             if plan.rules[rule].aggregate.is_some() && !stratum.recursive {
                 match plan.rules[rule].is_optional {
@@ -122,16 +124,17 @@ impl Fixpoint<'_, '_> {
                     false => self.aggregate_view(rule)?,
                 }
                 let head = &mut self.relations[plan.rules[rule].head];
-                head.settle();
+                head.cancel_reinserted();
                 // No other rule copies these rows if the relation is the collection's own.
                 let is_own = plan.cuts.iter().any(|cut| cut.relation == plan.rules[rule].head);
                 self.work.fired[rule] |= is_own && !head.is_empty();
                 return Ok(());
             }
         }
-        rules.iter().for_each(|&rule| self.follow(rule));
+        rules.iter().for_each(|&rule| self.update_stored_matches(rule));
         let lost = self.loses(stratum, first);
-        let fragile = stratum.recursive && stratum.rules.iter().any(|&r| self.is_fragile(r));
+        let fragile =
+            stratum.recursive && stratum.rules.iter().any(|&r| self.needs_full_rebuild(r));
         let rebuild = self.first || fragile && lost;
         if rebuild {
             for &relation in &stratum.relations {
@@ -140,7 +143,7 @@ impl Fixpoint<'_, '_> {
                 }
             }
         }
-        let is_renewed = lost && !rebuild && self.renew(stratum);
+        let is_renewed = lost && !rebuild && self.clear_if_all_new(stratum);
         if lost && !rebuild && !is_renewed {
             self.lose(stratum, first)?;
         }
@@ -155,14 +158,14 @@ impl Fixpoint<'_, '_> {
             }
         }
         let mut rounds = 0;
-        while stratum.recursive && self.round_of(stratum)? {
+        while stratum.recursive && self.run_semi_naive_round(stratum)? {
             rounds += 1;
             if rounds == self.env.externals.limits.rounds {
-                self.refuse_endless(stratum)?;
+                self.check_termination(stratum)?;
             }
         }
         for &relation in &stratum.relations {
-            self.relations[relation].settle();
+            self.relations[relation].cancel_reinserted();
         }
         Ok(())
     }
@@ -174,7 +177,7 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Must the whole stratum be rebuilt when this rule loses rows?
-    fn is_fragile(&self, rule: usize) -> bool {
+    fn needs_full_rebuild(&self, rule: usize) -> bool {
         let rule = &self.plan.rules[rule];
         let head = &self.plan.relations[rule.head];
         rule.aggregate.is_some() || head.kind == Kind::View && !head.merges.is_empty()
@@ -182,40 +185,50 @@ impl Fixpoint<'_, '_> {
 
     // ------------------------------------------------------------- insertion
 
-    /// Derive the rows that follow from lower strata. `is_renewed` says that `renew` has cleared
-    /// the head.
-    fn first_round(&mut self, rule: usize, rebuild: bool, is_renewed: bool) -> Run<()> {
+    /// Derive the rows that follow from lower strata. `is_renewed` says that `clear_if_all_new` has
+    /// cleared the head.
+    fn first_round(&mut self, rule: usize, rebuild: bool, is_renewed: bool) -> TickResult<()> {
         let plan = self.plan;
         let spec = &plan.rules[rule];
         if spec.aggregate.is_some() {
             return self.recount(rule);
         }
         if spec.each_tick || rebuild {
-            if self.has_all(spec, None) {
-                self.derive(rule, &spec.full, None, Source::All, Caps::Before)?;
+            if self.all_literals_have_rows(spec, None) {
+                self.derive(rule, &spec.full, None, Source::All, RowIdLimits::Before)?;
             }
             return Ok(());
         }
-        let all_new = self.all_new(spec).filter(|_| is_renewed || !self.has_twins(rule));
+        let all_new = self
+            .literal_with_only_new_rows(spec)
+            .filter(|_| is_renewed || !self.has_cancelling_changes(rule));
         let deltas = all_new.map_or(&spec.deltas[..], std::slice::from_ref);
         for delta in deltas.iter().filter(|delta| !delta.same) {
             if !self.work.has_changed(delta.relation) {
                 continue;
             }
-            let changed = if is_renewed { None } else { self.without_twins(rule, delta) };
+            let changed = if is_renewed { None } else { self.uncancelled_changes(rule, delta) };
             let relation = &self.relations[delta.relation];
             if delta.negated {
-                if relation.has_removed() && self.has_all(spec, None) {
+                if relation.has_removed() && self.all_literals_have_rows(spec, None) {
                     let ids: Vec<u32> = relation.removed().collect();
                     let driver = Some(delta.literal);
-                    self.derive(rule, &delta.steps, driver, Source::Ids(&ids), Caps::Before)?;
+                    self.derive(
+                        rule,
+                        &delta.steps,
+                        driver,
+                        Source::Ids(&ids),
+                        RowIdLimits::Before,
+                    )?;
                 }
-            } else if relation.has_added() && self.has_all(spec, Some(delta.relation)) {
+            } else if relation.has_added()
+                && self.all_literals_have_rows(spec, Some(delta.relation))
+            {
                 let source = match &changed {
                     Some(changed) => Source::Ids(&changed.came),
                     None => Source::Range(relation.start(), relation.len()),
                 };
-                self.derive(rule, &delta.steps, Some(delta.literal), source, Caps::Before)?;
+                self.derive(rule, &delta.steps, Some(delta.literal), source, RowIdLimits::Before)?;
             }
         }
         Ok(())
@@ -223,7 +236,7 @@ impl Fixpoint<'_, '_> {
 
     /// Return a literal whose rows are all new. Every match uses one of its rows, so no other delta
     /// needs to run.
-    pub fn all_new<'r>(&self, spec: &'r RulePlan) -> Option<&'r DeltaPlan> {
+    pub fn literal_with_only_new_rows<'r>(&self, spec: &'r RulePlan) -> Option<&'r DeltaPlan> {
         spec.deltas.iter().find(|delta| {
             !(delta.same || delta.negated)
                 && self.work.has_changed(delta.relation)
@@ -232,12 +245,12 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Does every positive literal, except `but`, have rows?
-    pub fn has_all(&self, spec: &RulePlan, but: Option<usize>) -> bool {
+    pub fn all_literals_have_rows(&self, spec: &RulePlan, but: Option<usize>) -> bool {
         spec.reads.iter().all(|&read| Some(read) == but || !self.relations[read].is_empty())
     }
 
     /// Run one semi-naive round. Return whether there was anything to do.
-    fn round_of(&mut self, stratum: &StratumPlan) -> Run<bool> {
+    fn run_semi_naive_round(&mut self, stratum: &StratumPlan) -> TickResult<bool> {
         let plan = self.plan;
         let mut any = false;
         for &relation in &stratum.relations {
@@ -262,7 +275,8 @@ impl Fixpoint<'_, '_> {
             for delta in spec.deltas.iter().filter(|delta| delta.same) {
                 let (from, to) = (self.work.lo[delta.relation], self.work.hi[delta.relation]);
                 if from < to {
-                    let (source, caps) = (Source::Range(from, to), Caps::Around(delta.literal));
+                    let (source, caps) =
+                        (Source::Range(from, to), RowIdLimits::Around(delta.literal));
                     self.derive(rule, &delta.steps, Some(delta.literal), source, caps)?;
                 }
             }
@@ -274,16 +288,18 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Fail if a recursive rule computes new values from its own earlier results.
-    fn refuse_endless(&self, stratum: &StratumPlan) -> Run<()> {
+    fn check_termination(&self, stratum: &StratumPlan) -> TickResult<()> {
         let computes = |&&rule: &&usize| self.plan.rules[rule].full.computes;
         match stratum.rules.iter().find(computes) {
-            Some(&rule) => Err(Fail::beyond(rule, &self.env.externals.limits.too_many_rounds)),
+            Some(&rule) => {
+                Err(TickFailure::limit_exceeded(rule, &self.env.externals.limits.too_many_rounds))
+            }
             None => Ok(()),
         }
     }
 
     /// Return the limits on row ids for each step, or `None` if some step would see no rows.
-    fn caps(&self, steps: &Steps, caps: Caps) -> Option<Vec<u32>> {
+    fn row_id_limits(&self, steps: &Steps, caps: RowIdLimits) -> Option<Vec<u32>> {
         if !steps.recursive {
             return Some(Vec::new());
         }
@@ -293,7 +309,7 @@ impl Fixpoint<'_, '_> {
             if let Step::Rows(atom) = step {
                 if atom.same && atom.access != Access::Delta {
                     bound = match caps {
-                        Caps::Around(literal) if atom.literal > literal => {
+                        RowIdLimits::Around(literal) if atom.literal > literal => {
                             self.work.hi[atom.relation]
                         }
                         _ => self.work.lo[atom.relation],
@@ -309,7 +325,7 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Run a job, and charge its rule with the rows that it reads and the time that it takes.
-    pub fn exec(&mut self, job: &Job<'_>, out: &mut Vec<Word>) -> Run<bool> {
+    pub fn exec(&mut self, job: &Job<'_>, out: &mut Vec<Word>) -> TickResult<bool> {
         self.env.memory.role = self.agenda.roles[job.rule];
         let begun = self.work.clocks[job.rule].begin();
         let done = exec::run(job, self.relations, &mut self.env, &mut self.work.columns, out);
@@ -325,12 +341,12 @@ impl Fixpoint<'_, '_> {
         steps: &Steps,
         driver: Option<u16>,
         source: Source<'_>,
-        caps: Caps,
-    ) -> Run<()> {
-        let Some(caps) = self.caps(steps, caps) else {
+        caps: RowIdLimits,
+    ) -> TickResult<()> {
+        let Some(caps) = self.row_id_limits(steps, caps) else {
             return Ok(());
         };
-        if matches!(source, Source::All) && self.copy(rule)? {
+        if matches!(source, Source::All) && self.try_copy_relation(rule)? {
             return Ok(());
         }
         let plan = self.plan;
@@ -376,9 +392,9 @@ impl Fixpoint<'_, '_> {
 
     /// If a rule only copies all rows of a relation into an empty one, do so with their hash table.
     /// Return whether that was possible.
-    fn copy(&mut self, rule: usize) -> Run<bool> {
+    fn try_copy_relation(&mut self, rule: usize) -> TickResult<bool> {
         let spec = &self.plan.rules[rule];
-        let is_plain = self.agenda.roles[rule] == Role::None && spec.calls.is_empty();
+        let is_plain = self.agenda.roles[rule] == MemoryRole::None && spec.calls.is_empty();
         let Some(source) = spec.full.copied.filter(|_| is_plain) else {
             return Ok(false);
         };
@@ -388,7 +404,7 @@ impl Fixpoint<'_, '_> {
             Ordering::Greater => (&high[0], &mut low[spec.head]),
             Ordering::Equal => return Ok(false),
         };
-        self.env.worked(from.live());
+        self.env.count_work(from.live());
         if !to.copy_all(from, self.round, RULES + rule as u32) {
             return Ok(false);
         }
@@ -399,13 +415,13 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Run a job, and add its rows to the buffer. Insert them once the buffer is large.
-    fn gather(&mut self, job: &Job<'_>, buffer: &mut Vec<Word>) -> Run<()> {
+    fn gather(&mut self, job: &Job<'_>, buffer: &mut Vec<Word>) -> TickResult<()> {
         if let Err(fail) = self.exec(job, buffer) {
             // The rows so far may already exceed the budget of a call. Report that instead, because
             // then only the call fails.
             let is_metered = self.plan.relations[self.plan.rules[job.rule].head].metered;
             if is_metered && fail.message == self.env.externals.limits.too_many_rows {
-                self.meter(job.rule, buffer)?;
+                self.insert_metered(job.rule, buffer)?;
             }
             return Err(fail);
         }
@@ -416,7 +432,7 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Insert the rows of a rule, and count them towards the budget of a service's calls.
-    fn meter(&mut self, rule: usize, rows: &[Word]) -> Run<()> {
+    fn insert_metered(&mut self, rule: usize, rows: &[Word]) -> TickResult<()> {
         let head = self.plan.rules[rule].head;
         let arity = self.plan.relations[head].arity;
         let mut failures = Failures::default();
@@ -426,36 +442,39 @@ impl Fixpoint<'_, '_> {
             failures.note(inserted, &self.env)?;
             let new = self.relations[head].live() - before;
             self.env.metered += new * arity.max(2);
-            self.afford(rule, self.env.metered)?;
+            self.check_budget(rule, self.env.metered)?;
             self.reserve(rule, &rows[..new * arity])?;
         }
         failures.end()
     }
 
     /// Fail if the replica lacks the memory for these rows of an ordered call.
-    fn reserve(&mut self, rule: usize, rows: &[Word]) -> Run<()> {
+    fn reserve(&mut self, rule: usize, rows: &[Word]) -> TickResult<()> {
         let role = self.agenda.roles[rule];
         let bytes = role.bytes(self.env.interner, rows);
-        if let Role::Write { rows: each, table } = role {
+        if let MemoryRole::Write { rows: each, table } = role {
             let arity = self.relations[self.plan.rules[rule].head].arity;
             let count = usize::from(each) * rows.len().div_ceil(arity.max(1));
             let followers = &self.agenda.followers[table as usize];
             self.env.memory.for_views += followers.bytes(self.relations, count.max(1));
         }
         if !self.env.has_memory(bytes) {
-            return Err(Fail::beyond(rule, &self.env.externals.limits.too_little_memory));
+            return Err(TickFailure::limit_exceeded(
+                rule,
+                &self.env.externals.limits.too_little_memory,
+            ));
         }
         self.env.memory.needed += bytes;
         Ok(())
     }
 
     /// Fail if this many values exceed the budget: see `bloomish.runtime.evaluate.budget`.
-    pub fn afford(&self, rule: usize, values: usize) -> Run<()> {
+    pub fn check_budget(&self, rule: usize, values: usize) -> TickResult<()> {
         let budget = &self.plan.budget;
         let held =
             |&table: &usize| self.relations[table].live() * self.relations[table].arity.max(2);
         if values > budget.values && values - budget.values > budget.tables.iter().map(held).sum() {
-            return Err(Fail::beyond(rule, &budget.message));
+            return Err(TickFailure::limit_exceeded(rule, &budget.message));
         }
         Ok(())
     }
@@ -469,7 +488,7 @@ impl Fixpoint<'_, '_> {
         source: Source<'_>,
         mode: Mode,
         preset: (usize, &[Word]),
-    ) -> Run<Vec<Word>> {
+    ) -> TickResult<Vec<Word>> {
         self.prepare(steps, mode == Mode::Now);
         let plan = self.plan;
         let delta = match source {
@@ -482,17 +501,17 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Run a job whose indexes are built, and return the derived rows.
-    pub fn matches_of(&mut self, job: &Job<'_>) -> Run<Vec<Word>> {
+    pub fn matches_of(&mut self, job: &Job<'_>) -> TickResult<Vec<Word>> {
         let (plan, rule, mut buffer) = (self.plan, job.rule, self.work.buffer());
         let done = self.exec(job, &mut buffer);
         let spec = &plan.rules[rule];
         if spec.aggregate.is_some() && plan.relations[spec.head].metered {
-            self.afford(rule, buffer.len() / spec.args.len() * 3)?;
+            self.check_budget(rule, buffer.len() / spec.args.len() * 3)?;
         }
         done.map(|_| buffer)
     }
 
-    fn flush(&mut self, rule: usize, buffer: &mut Vec<Word>) -> Run<()> {
+    fn flush(&mut self, rule: usize, buffer: &mut Vec<Word>) -> TickResult<()> {
         if buffer.is_empty() {
             return Ok(());
         }
@@ -504,7 +523,7 @@ impl Fixpoint<'_, '_> {
         }
         let before = self.relations[head].len();
         if spec.metered {
-            self.meter(rule, buffer)?;
+            self.insert_metered(rule, buffer)?;
         } else {
             self.reserve(rule, buffer)?;
             self.put_all(head, buffer, RULES + rule as u32, self.work.hi[head])?;
@@ -515,17 +534,25 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Count new rows of a rule towards the limit of a tick.
-    fn count_derived(&mut self, rule: usize, rows: usize) -> Run<()> {
+    fn count_derived(&mut self, rule: usize, rows: usize) -> TickResult<()> {
         self.env.derived += rows * self.relations[self.plan.rules[rule].head].arity.max(2);
-        match self.env.allows(self.env.derived, self.relations) {
+        match self.env.is_within_value_limit(self.env.derived, self.relations) {
             true => Ok(()),
-            false => Err(Fail::beyond(rule, &self.env.externals.limits.too_many_rows)),
+            false => {
+                Err(TickFailure::limit_exceeded(rule, &self.env.externals.limits.too_many_rows))
+            }
         }
     }
 
     /// Insert or merge rows. Rows from id `fresh` on may change in place, because no other rule
     /// has read them yet.
-    pub fn put_all(&mut self, head: usize, rows: &[Word], origin: u32, fresh: u32) -> Run<()> {
+    pub fn put_all(
+        &mut self,
+        head: usize,
+        rows: &[Word],
+        origin: u32,
+        fresh: u32,
+    ) -> TickResult<()> {
         if rows.is_empty() {
             return Ok(());
         }
@@ -535,7 +562,7 @@ impl Fixpoint<'_, '_> {
         for rows in rows.chunks(AT_ONCE * arity) {
             let others = self.relations[head].insert_all(rows, self.round, origin);
             for row in others.chunks_exact(arity) {
-                if !self.is_beaten(head, row) {
+                if !self.is_merge_redundant(head, row) {
                     failures.note(self.put_from(head, row, origin, fresh).map(drop), &self.env)?;
                 }
             }
@@ -546,7 +573,7 @@ impl Fixpoint<'_, '_> {
     /// A quick test: would merging this row into the stored row with the same key change nothing?
     /// In a search for shortest paths, most merges change nothing.
     #[inline(always)]
-    fn is_beaten(&self, head: usize, row: &[Word]) -> bool {
+    fn is_merge_redundant(&self, head: usize, row: &[Word]) -> bool {
         let (spec, relation) = (&self.plan.relations[head], &self.relations[head]);
         let (place, beaten) = match (&spec.plain[..], &spec.merges[..]) {
             ([], [(place, Lattice::Min(Type::Int))]) => (*place, Ordering::Greater),
@@ -558,11 +585,11 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Insert or merge a row. Return whether that changed anything.
-    pub fn put(&mut self, head: usize, row: &[Word], origin: u32) -> Run<bool> {
+    pub fn put(&mut self, head: usize, row: &[Word], origin: u32) -> TickResult<bool> {
         self.put_from(head, row, origin, ALL)
     }
 
-    fn put_from(&mut self, head: usize, row: &[Word], origin: u32, fresh: u32) -> Run<bool> {
+    fn put_from(&mut self, head: usize, row: &[Word], origin: u32, fresh: u32) -> TickResult<bool> {
         let round = self.round;
         match self.relations[head].insert(row, round) {
             Ok(id) => {
@@ -591,7 +618,7 @@ impl Fixpoint<'_, '_> {
         there: u32,
         row: &[Word],
         origin: u32,
-    ) -> Run<Option<Vec<Word>>> {
+    ) -> TickResult<Option<Vec<Word>>> {
         let spec = &self.plan.relations[head];
         let known = self.relations[head].row(there);
         if same_words(known, row) {
@@ -600,9 +627,9 @@ impl Fixpoint<'_, '_> {
         if spec.plain.iter().any(|&place| known[place] != row[place]) {
             let origin_there = self.relations[head].origin(there);
             let old = spec.kind == Kind::Table && there < self.relations[head].start();
-            let first = if old { TABLE } else { self.source(origin_there, known) };
-            let second = self.source(origin, row);
-            return Err(self.conflict(head, first, second, known.to_vec(), row.to_vec()));
+            let first = if old { TABLE } else { self.first_origin(origin_there, known) };
+            let second = self.first_origin(origin, row);
+            return Err(self.key_conflict(head, first, second, known.to_vec(), row.to_vec()));
         }
         if let [(place, lattice)] = &spec.merges[..] {
             // Most rows that are derived again do not raise the stored lattice value.
@@ -630,18 +657,24 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Return the origin that first derived a row, looking through rules that only copy rows.
-    fn source(&self, origin: u32, row: &[Word]) -> u32 {
+    fn first_origin(&self, origin: u32, row: &[Word]) -> u32 {
         let rule = origin.checked_sub(RULES).map(|rule| &self.plan.rules[rule as usize]);
         let Some(relation) = rule.and_then(|rule| rule.copies) else {
             return origin;
         };
         let relation = &self.relations[relation];
-        relation.find_exact(row).map_or(origin, |id| self.source(relation.origin(id), row))
+        relation.find_exact(row).map_or(origin, |id| self.first_origin(relation.origin(id), row))
     }
 
-    fn merge_failed(&self, head: usize, origin: u32, row: &[Word], reason: &str) -> Box<Fail> {
+    fn merge_failed(
+        &self,
+        head: usize,
+        origin: u32,
+        row: &[Word],
+        reason: &str,
+    ) -> Box<TickFailure> {
         let name = &self.plan.relations[head].name;
-        Fail::new(
+        TickFailure::new(
             vec![origin],
             vec![(head, row.to_vec())],
             format!("merging into {name}: {reason}"),
@@ -653,14 +686,14 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Report two rows that have the same key and different plain values.
-    pub fn conflict(
+    pub fn key_conflict(
         &self,
         head: usize,
         first: u32,
         second: u32,
         there: Vec<Word>,
         new: Vec<Word>,
-    ) -> Box<Fail> {
+    ) -> Box<TickFailure> {
         let spec = &self.plan.relations[head];
         let swap = first != TABLE && first > second;
         let (first, second, there, new) =
@@ -676,13 +709,13 @@ impl Fixpoint<'_, '_> {
         );
         let origins =
             if first == second || first == TABLE { vec![second] } else { vec![first, second] };
-        Fail::new(origins, vec![(head, there), (head, new)], message)
+        TickFailure::new(origins, vec![(head, there), (head, new)], message)
     }
 
     // -------------------------------------------------------------- deletion
 
     /// Could the change of this literal's relation make the rule lose rows?
-    fn loss(&self, delta: &DeltaPlan) -> bool {
+    fn may_lose_rows(&self, delta: &DeltaPlan) -> bool {
         let relation = &self.relations[delta.relation];
         if !delta.same && !self.work.has_changed(delta.relation) {
             return false;
@@ -702,13 +735,13 @@ impl Fixpoint<'_, '_> {
                 let rule = &plan.rules[rule];
                 self.is_due(stratum, place)
                     && plan.relations[rule.head].kind == Kind::View
-                    && rule.deltas.iter().any(|delta| self.loss(delta))
+                    && rule.deltas.iter().any(|delta| self.may_lose_rows(delta))
             })
     }
 
     /// Clear a view if every derivation uses a new row. Checking its old rows one by one would be
     /// wasted, because the rows that remain valid are derived again.
-    fn renew(&mut self, stratum: &StratumPlan) -> bool {
+    fn clear_if_all_new(&mut self, stratum: &StratumPlan) -> bool {
         let [head] = stratum.relations[..] else {
             return false;
         };
@@ -718,14 +751,14 @@ impl Fixpoint<'_, '_> {
         };
         let all = plan.relations[head].kind == Kind::View
             && stratum.rules.iter().all(renewed)
-            && !stratum.rules.iter().any(|&rule| self.has_twins(rule));
+            && !stratum.rules.iter().any(|&rule| self.has_cancelling_changes(rule));
         if all {
             self.relations[head].remove_all();
         }
         all
     }
 
-    fn lose(&mut self, stratum: &StratumPlan, first: usize) -> Run<()> {
+    fn lose(&mut self, stratum: &StratumPlan, first: usize) -> TickResult<()> {
         let plan = self.plan;
         let mut suspects: Vec<(usize, u32)> = Vec::new();
         for (&rule, place) in stratum.rules.iter().zip(first..) {
@@ -738,14 +771,14 @@ impl Fixpoint<'_, '_> {
                 continue;
             }
             for delta in &spec.deltas {
-                if !self.relations[spec.head].is_empty() && self.loss(delta) {
-                    let ids: Vec<u32> = match self.without_twins(rule, delta) {
+                if !self.relations[spec.head].is_empty() && self.may_lose_rows(delta) {
+                    let ids: Vec<u32> = match self.uncancelled_changes(rule, delta) {
                         Some(changed) => changed.left,
                         None if delta.negated => self.relations[delta.relation].added().collect(),
                         None => self.relations[delta.relation].removed().collect(),
                     };
                     for ids in ids.chunks(CHUNK as usize) {
-                        self.suspect(rule, delta, ids, &mut suspects)?;
+                        self.collect_suspects(rule, delta, ids, &mut suspects)?;
                         if !stratum.recursive {
                             self.remove_unsupported(stratum, &mut suspects)?;
                         }
@@ -763,13 +796,13 @@ impl Fixpoint<'_, '_> {
                     }
                     for delta in &spec.deltas {
                         if delta.relation == stratum.relations[place] {
-                            self.suspect(rule, delta, ids, &mut suspects)?;
+                            self.collect_suspects(rule, delta, ids, &mut suspects)?;
                         }
                     }
                 }
             }
         }
-        self.bring_back(stratum)
+        self.rederive(stratum)
     }
 
     /// Check each row in `suspects`, and delete it from its relation if it has lost its support.
@@ -778,7 +811,7 @@ impl Fixpoint<'_, '_> {
         &mut self,
         stratum: &StratumPlan,
         suspects: &mut Vec<(usize, u32)>,
-    ) -> Run<Vec<Vec<u32>>> {
+    ) -> TickResult<Vec<Vec<u32>>> {
         let mut gone = vec![Vec::new(); usize::from(stratum.recursive) * stratum.relations.len()];
         for (head, id) in suspects.drain(..) {
             if !self.relations[head].alive(id) {
@@ -786,7 +819,7 @@ impl Fixpoint<'_, '_> {
             }
             if !self.plan.relations[head].merges.is_empty() {
                 self.relations[head].remove(id);
-            } else if !self.supported(stratum, head, id)? {
+            } else if !self.has_derivation(stratum, head, id)? {
                 self.relations[head].remove(id);
                 let place = stratum.relations.iter().position(|&r| r == head);
                 if let Some(ids) = place.and_then(|place| gone.get_mut(place)) {
@@ -798,13 +831,13 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Add the rows that may have depended on the changed rows to `suspects`.
-    fn suspect(
+    fn collect_suspects(
         &mut self,
         rule: usize,
         delta: &DeltaPlan,
         ids: &[u32],
         suspects: &mut Vec<(usize, u32)>,
-    ) -> Run<()> {
+    ) -> TickResult<()> {
         let head = self.plan.rules[rule].head;
         let spec = &self.plan.relations[head];
         let driver = Some(delta.literal);
@@ -830,7 +863,7 @@ impl Fixpoint<'_, '_> {
 
     /// Does the row still have a derivation? In a recursive stratum, only derivations from older
     /// rows count.
-    fn supported(&mut self, stratum: &StratumPlan, head: usize, id: u32) -> Run<bool> {
+    fn has_derivation(&mut self, stratum: &StratumPlan, head: usize, id: u32) -> TickResult<bool> {
         let rank = match stratum.recursive {
             true => self.relations[head].rank(id),
             false => u64::MAX,
@@ -842,17 +875,23 @@ impl Fixpoint<'_, '_> {
         self.derivable(&stratum.rules, head, &row, rank)
     }
 
-    fn derivable(&mut self, rules: &[usize], head: usize, row: &[Word], rank: u64) -> Run<bool> {
+    fn derivable(
+        &mut self,
+        rules: &[usize],
+        head: usize,
+        row: &[Word],
+        rank: u64,
+    ) -> TickResult<bool> {
         let plan = self.plan;
         for &rule in rules {
             let spec = &plan.rules[rule];
             let Some(bound) = spec.bound.as_ref().filter(|_| spec.head == head) else {
                 continue;
             };
-            if !self.has_all(spec, None) {
+            if !self.all_literals_have_rows(spec, None) {
                 continue;
             }
-            if let Some(matches) = self.all_kept(rule) {
+            if let Some(matches) = self.complete_stored_matches(rule) {
                 match matches.groups.contains_key(row) {
                     true => return Ok(true),
                     false => continue,
@@ -872,7 +911,7 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Insert the removed rows again if they can still be derived.
-    fn bring_back(&mut self, stratum: &StratumPlan) -> Run<()> {
+    fn rederive(&mut self, stratum: &StratumPlan) -> TickResult<()> {
         let plan = self.plan;
         self.round += 1;
         for &head in &stratum.relations {
@@ -882,9 +921,10 @@ impl Fixpoint<'_, '_> {
             }
             let lattice = !spec.merges.is_empty();
             if spec.kind == Kind::View && !lattice && !stratum.recursive {
-                continue; // `supported` has already tried every derivation of these rows
+                continue; // `has_derivation` has already tried every derivation of these rows
             }
-            let may_derive = |spec: &RulePlan| spec.bound.is_some() && self.has_all(spec, None);
+            let may_derive =
+                |spec: &RulePlan| spec.bound.is_some() && self.all_literals_have_rows(spec, None);
             if !stratum.rules.iter().any(|&rule| may_derive(&plan.rules[rule])) {
                 continue;
             }
@@ -911,11 +951,11 @@ impl Fixpoint<'_, '_> {
         rule: usize,
         bound: &BoundPlan,
         group: &[Word],
-    ) -> Run<Vec<Word>> {
+    ) -> TickResult<Vec<Word>> {
         let width = self.plan.rules[rule].args.len();
-        if let Some(matches) = self.all_kept(rule) {
+        if let Some(matches) = self.complete_stored_matches(rule) {
             let listed =
-                matches.groups.get_mut(group).map_or(Some(&[][..]), |one| one.listed(width));
+                matches.groups.get_mut(group).map_or(Some(&[][..]), |one| one.to_rows(width));
             if let Some(found) = listed.map(<[Word]>::to_vec) {
                 self.work.visited[rule] += found.len() / width;
                 return Ok(found);
@@ -928,7 +968,7 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Derive all rows for the key of this row, and merge them.
-    fn compute_key(&mut self, rules: &[usize], head: usize, row: &[Word]) -> Run<()> {
+    fn compute_key(&mut self, rules: &[usize], head: usize, row: &[Word]) -> TickResult<()> {
         let plan = self.plan;
         for &rule in rules {
             let spec = &plan.rules[rule];

@@ -26,9 +26,9 @@ impl Expr {
     fn bind_several(&self, reg: u16, type_: &Type, batch: &mut Batch, env: &mut Env) -> bool {
         let mut room: Column = [NONE; LANES];
         let values = &mut room[..batch.lanes.size()];
-        let is_done = self.for_all(batch, env, values).is_some()
+        let is_done = self.eval_for_batch(batch, env, values).is_some()
             && !values.contains(&NONE)
-            && all_fit(env.interner, values, type_);
+            && all_pass_type_test(env.interner, values, type_);
         if is_done {
             batch.write(reg, values);
         }
@@ -36,17 +36,17 @@ impl Expr {
     }
 
     /// Write one value for each match, in the order of the lanes.
-    fn for_all(&self, batch: &Batch, env: &mut Env, values: &mut [Word]) -> Option<()> {
+    fn eval_for_batch(&self, batch: &Batch, env: &mut Env, values: &mut [Word]) -> Option<()> {
         match self {
             Expr::Const(word) => values.fill(*word),
             Expr::Here => values.fill(env.here),
             Expr::Now => values.fill(env.now()),
             Expr::Reg(reg) => batch.read(*reg, values),
-            Expr::Field(field) => field.for_all(batch, env.interner, values)?,
+            Expr::Field(field) => field.eval_for_batch(batch, env.interner, values)?,
             Expr::Arith(op, left, right) => {
                 let mut others: Column = [NONE; LANES];
-                left.for_all(batch, env, values)?;
-                right.for_all(batch, env, &mut others[..values.len()])?;
+                left.eval_for_batch(batch, env, values)?;
+                right.eval_for_batch(batch, env, &mut others[..values.len()])?;
                 for (word, &other) in values.iter_mut().zip(&others) {
                     *word = small_arithmetic(*op, *word, other)?;
                 }
@@ -54,7 +54,7 @@ impl Expr {
             Expr::Tuple(items) if !items.is_empty() => {
                 let mut rows = vec![NONE; values.len() * items.len()];
                 for (place, item) in items.iter().enumerate() {
-                    item.for_all(batch, env, values)?;
+                    item.eval_for_batch(batch, env, values)?;
                     let cells = rows.chunks_exact_mut(items.len()).map(|row| &mut row[place]);
                     cells.zip(&*values).for_each(|(cell, &word)| *cell = word);
                 }
@@ -62,12 +62,12 @@ impl Expr {
                 values.iter().all(|&word| env.is_shallow(word)).then_some(())?;
             }
             Expr::Conform(type_, _, inner) => {
-                inner.for_all(batch, env, values)?;
+                inner.eval_for_batch(batch, env, values)?;
                 if !matches!(**inner, Expr::Tuple(_)) {
-                    return all_fit(env.interner, values, type_).then_some(());
+                    return all_pass_type_test(env.interner, values, type_).then_some(());
                 }
                 for word in values {
-                    *word = env.fitted(*word, type_)?;
+                    *word = env.try_conform(*word, type_)?;
                 }
             }
             _ => return None,
@@ -84,7 +84,7 @@ impl Expr {
         let mut kept = Lanes::default();
         for lane in batch.lanes {
             let regs = batch.lane(lane);
-            let (a, b) = (left.at_sight(regs, env)?, right.at_sight(regs, env)?);
+            let (a, b) = (left.read_directly(regs, env)?, right.read_directly(regs, env)?);
             kept.add_if(compare(env.interner, *op, a, b), lane);
         }
         Some(kept)
@@ -92,18 +92,23 @@ impl Expr {
 }
 
 impl Field {
-    fn for_all(&self, batch: &Batch, interner: &Interner, values: &mut [Word]) -> Option<()> {
+    fn eval_for_batch(
+        &self,
+        batch: &Batch,
+        interner: &Interner,
+        values: &mut [Word],
+    ) -> Option<()> {
         let Expr::Reg(reg) = self.of else { return None };
         batch.read(reg, values);
         for word in &mut *values {
             *word = *interner.tuple_items(*word).get(self.place)?;
         }
-        all_fit(interner, values, &self.type_).then_some(())
+        all_pass_type_test(interner, values, &self.type_).then_some(())
     }
 }
 
 /// Do all values pass the quick type test `fits_at_sight`? The usual types get loops of their own.
-fn all_fit(interner: &Interner, values: &[Word], type_: &Type) -> bool {
+fn all_pass_type_test(interner: &Interner, values: &[Word], type_: &Type) -> bool {
     let mut words = values.iter();
     match type_ {
         Type::Any => true,

@@ -1,7 +1,9 @@
 //! Packs the plain questions to a program, and reads their answers: see `runtime/client/plain.py`.
 
-use crate::python::plain::{flat_values, put_items, unless_unusual, Any, Object, Terms, Tried};
-use crate::values::wire::{put_array, put_str, require, Odd, Reader};
+use crate::python::fast_path::{
+    fall_back_to_python, flat_values, put_items, Any, FastPathResult, FastPathSettings, Object,
+};
+use crate::values::wire::{put_array, put_str, require, Reader, Undecodable};
 use crate::values::word::Mixer;
 use pyo3::intern;
 use pyo3::prelude::*;
@@ -42,8 +44,8 @@ impl Program {
         out: &mut Vec<u8>,
         name: &str,
         values: &Bound<PyTuple>,
-        terms: &Terms,
-    ) -> Tried<()> {
+        terms: &FastPathSettings,
+    ) -> FastPathResult<()> {
         let input = self.collections.get(name);
         require(matches!(input, Some(&Collection::Input(count)) if count == values.len()))?;
         put_array(out, 1 + values.len());
@@ -52,19 +54,29 @@ impl Program {
     }
 
     /// Return the `Answer` that a packed row of an output stands for.
-    pub fn answer<'py>(&self, py: Python<'py>, output: &str, row: &[u8]) -> Tried<Any<'py>> {
-        match unless_unusual(py, self.flat_answer(py, output, row))? {
+    pub fn answer<'py>(
+        &self,
+        py: Python<'py>,
+        output: &str,
+        row: &[u8],
+    ) -> FastPathResult<Any<'py>> {
+        match fall_back_to_python(py, self.flat_answer(py, output, row))? {
             Some(answer) => Ok(answer),
             None => Ok(self.unpack_answer.bind(py).call1((output, row))?),
         }
     }
 
-    fn flat_answer<'py>(&self, py: Python<'py>, output: &str, row: &[u8]) -> Tried<Any<'py>> {
+    fn flat_answer<'py>(
+        &self,
+        py: Python<'py>,
+        output: &str,
+        row: &[u8],
+    ) -> FastPathResult<Any<'py>> {
         let Some(Collection::Output(name, columns)) = self.collections.get(output) else {
-            return Err(Odd.into());
+            return Err(Undecodable.into());
         };
         let mut reader = Reader::new(row);
-        let count = reader.array()?.checked_sub(1).ok_or(Odd)?;
+        let count = reader.array()?.checked_sub(1).ok_or(Undecodable)?;
         reader.str()?;
         let answer = self.new_answer.bind(py).call1((flat_values(py, &mut reader, count)?,))?;
         answer.setattr(intern!(py, "collection"), name)?;

@@ -20,9 +20,9 @@ struct Command {
 }
 
 /// Return the number of turns, the turns, and what is left of the queue.
-pub fn batched(interner: &mut Interner, queue: Word, slot: Word) -> Result<Word, String> {
+pub fn assign_rounds(interner: &mut Interner, queue: Word, slot: Word) -> Result<Word, String> {
     let (mut commands, given) = read(interner, queue)?;
-    let keys: Vec<Word> = given.iter().map(|&key| plain(interner, key)).collect();
+    let keys: Vec<Word> = given.iter().map(|&key| canonical_word(interner, key)).collect();
     let Value::Int(slot) = interner.value(slot) else {
         return Err("batched: the slot is not an int".to_string());
     };
@@ -117,29 +117,29 @@ fn size_of_all(interner: &Interner, items: &[Word]) -> usize {
 }
 
 /// Return the same word for all values that are equal in Python, such as `1`, `1.0` and `True`.
-fn plain(interner: &mut Interner, word: Word) -> Word {
+fn canonical_word(interner: &mut Interner, word: Word) -> Word {
     match interner.value(word) {
         Value::Float(float) if float.fract() == 0.0 && float.abs() < 9e18 => {
             interner.int(float as i64)
         }
         Value::Bool(_) => interner.int(i64::from(word == TRUE)),
         Value::Scalar(_) if interner.scalar(word).code == DECIMAL => {
-            interner.scalar(word).whole().map_or(word, |int| interner.int(int))
+            interner.scalar(word).to_integer().map_or(word, |int| interner.int(int))
         }
-        Value::Tuple(items) if !items.iter().all(|&item| is_plain(interner, item)) => {
+        Value::Tuple(items) if !items.iter().all(|&item| is_canonical(interner, item)) => {
             let items: Vec<Word> =
-                items.to_vec().iter().map(|&item| plain(interner, item)).collect();
+                items.to_vec().iter().map(|&item| canonical_word(interner, item)).collect();
             interner.tuple(&items)
         }
         _ => word,
     }
 }
 
-/// Is it certain that `plain` would return this word unchanged?
-fn is_plain(interner: &Interner, word: Word) -> bool {
+/// Is it certain that `canonical_word` would return this word unchanged?
+fn is_canonical(interner: &Interner, word: Word) -> bool {
     match interner.value(word) {
         Value::Float(_) | Value::Bool(_) | Value::Scalar(_) => false,
-        Value::Tuple(items) => items.iter().all(|&item| is_plain(interner, item)),
+        Value::Tuple(items) => items.iter().all(|&item| is_canonical(interner, item)),
         _ => true,
     }
 }

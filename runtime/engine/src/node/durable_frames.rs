@@ -1,25 +1,25 @@
 //! Reads and writes the frames of durable channels: see `Kind` in `runtime/network/framing.py`.
 
-use crate::store::changes::skip;
+use crate::store::net_changes::skip;
 use crate::values::wire::{put_array, put_blob, put_int, put_map, put_str};
-use crate::values::wire::{start_of_frame, Odd, Reader};
+use crate::values::wire::{start_of_frame, Reader, Undecodable};
 
 pub const KEPT: &[u8] = b"\x95\x0a";
 const COMMITTED: &[u8] = b"\x94\x0b";
 
 /// The messages that a receiver has taken. For example, `(5, [7])` means all numbers up to 5, and
 /// 7.
-pub type Taken = (i64, Vec<i64>);
+pub type ReceivedNumbers = (i64, Vec<i64>);
 /// The name of a channel on the wire, and its packed rows.
 pub type Channel<'b> = (&'b str, &'b [u8]);
 
 pub enum Message<'b> {
     Kept { stream: &'b str, first: i64, number: i64, rows: &'b [u8] },
-    Committed { stream: &'b str, taken: Taken },
+    Committed { stream: &'b str, taken: ReceivedNumbers },
 }
 
 impl<'b> Message<'b> {
-    pub fn read(frame: &'b [u8]) -> Result<Message<'b>, Odd> {
+    pub fn read(frame: &'b [u8]) -> Result<Message<'b>, Undecodable> {
         let mut reader = Reader::new(frame);
         let (kind, stream, first) = (reader.take(2)?, reader.str()?, reader.int()?);
         let message = match kind {
@@ -29,9 +29,9 @@ impl<'b> Message<'b> {
                     (0..reader.array()?).map(|_| reader.int()).collect::<Result<_, _>>()?;
                 Message::Committed { stream, taken: (first, beyond) }
             }
-            _ => return Err(Odd),
+            _ => return Err(Undecodable),
         };
-        reader.at_end().then_some(message).ok_or(Odd)
+        reader.at_end().then_some(message).ok_or(Undecodable)
     }
 
     pub fn packed(&self) -> Vec<u8> {
@@ -47,15 +47,15 @@ impl<'b> Message<'b> {
             Message::Committed { stream, taken } => {
                 out.extend(COMMITTED);
                 put_str(&mut out, stream.as_bytes());
-                put_taken(&mut out, taken);
+                put_received_numbers(&mut out, taken);
             }
         }
         out
     }
 }
 
-/// Write a `Taken`: its first number, and then the array of the other numbers.
-pub fn put_taken(out: &mut Vec<u8>, (below, beyond): &Taken) {
+/// Write a `ReceivedNumbers`: its first number, and then the array of the other numbers.
+pub fn put_received_numbers(out: &mut Vec<u8>, (below, beyond): &ReceivedNumbers) {
     put_int(out, *below);
     put_array(out, beyond.len());
     beyond.iter().for_each(|&number| put_int(out, number));

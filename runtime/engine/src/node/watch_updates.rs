@@ -1,9 +1,9 @@
 //! Sends the rows of outputs to the clients that watch them: see `runtime/node/clients/requests.py`.
 
-use crate::maintenance::engine::{Engine, Series};
-use crate::maintenance::state::{Outcome, Shown};
+use crate::maintenance::engine::{Engine, TickSeries};
+use crate::maintenance::state::{Outcome, OutputRows};
+use crate::node::connections::Connections;
 use crate::node::frames::USUAL;
-use crate::node::links::Links;
 use crate::values::wire::{put_array, put_int, put_row};
 use pyo3::prelude::*;
 use std::os::fd::RawFd;
@@ -39,7 +39,12 @@ impl Updates {
     }
 
     /// Return the updates of a series, or `None` if Python must send them.
-    pub fn of(&mut self, engine: &Engine, links: &mut Links, done: &Series) -> Option<Vec<Update>> {
+    pub fn of(
+        &mut self,
+        engine: &Engine,
+        links: &mut Connections,
+        done: &TickSeries,
+    ) -> Option<Vec<Update>> {
         let mut found = Vec::new();
         for tick in &done.shown {
             for (place, (output, watchers)) in self.0.iter_mut().enumerate() {
@@ -52,21 +57,21 @@ impl Updates {
         Some(found)
     }
 
-    pub fn send(&self, links: &mut Links, updates: &[Update]) {
+    pub fn send(&self, links: &mut Connections, updates: &[Update]) {
         for Update(place, rest) in updates {
             for &(socket, watch) in self.0[*place].1.iter().flatten().flatten() {
                 let mut body = UPDATE.to_vec();
                 put_int(&mut body, watch);
                 body.extend_from_slice(rest);
-                links.gather(socket, &body);
+                links.queue_frame(socket, &body);
             }
         }
     }
 }
 
-fn watchers_of(links: &mut Links, output: &str) -> Watchers {
+fn watchers_of(links: &mut Connections, output: &str) -> Watchers {
     let found: Watchers =
-        links.ask(|lender| lender.call_method1("watchers", (output,))?.extract())?;
+        links.call_python(|lender| lender.call_method1("watchers", (output,))?.extract())?;
     found.filter(|all| all.iter().all(|&(socket, _)| links.get(socket).is_some()))
 }
 
@@ -75,7 +80,7 @@ fn watchers_of(links: &mut Links, output: &str) -> Watchers {
 /// Return `Some(None)` if the tick has not changed the output, and `None` if the update is so long
 /// that Python must send it.
 fn packed(engine: &Engine, tick: &Outcome, output: usize) -> Option<Option<Vec<u8>>> {
-    fn rows<'s>(all: &[&'s Shown], output: usize) -> Vec<&'s Vec<u64>> {
+    fn rows<'s>(all: &[&'s OutputRows], output: usize) -> Vec<&'s Vec<u64>> {
         let own = all.iter().copied().flatten().filter(|one| one.0 == output);
         own.flat_map(|one| &one.1).collect()
     }

@@ -6,7 +6,7 @@
 
 use crate::plan::program::{Plan, RulePlan};
 use crate::plan::steps::{Step, Steps};
-use crate::relations::cache::{prefetch, LINE};
+use crate::relations::prefetch::{prefetch, LINE};
 use crate::relations::relation::Relation;
 use std::collections::BTreeSet;
 
@@ -28,7 +28,7 @@ impl PlanLines {
         if plan.rules.len() >= MANY_RULES {
             starts.push(0);
             for rule in &plan.rules {
-                lines.extend(Lines::of(plan, rule).in_order.iter().take(MOST_LINES));
+                lines.extend(CacheLines::of(plan, rule).in_order.iter().take(MOST_LINES));
                 starts.push(lines.len() as u32);
             }
         }
@@ -37,7 +37,7 @@ impl PlanLines {
 
     /// Begin to load the plan of a rule that is about to run, and the relation of its head.
     #[inline(always)]
-    pub fn load(&self, plan: &Plan, relations: &[Relation], rule: usize) {
+    pub fn prefetch_rule(&self, plan: &Plan, relations: &[Relation], rule: usize) {
         if let Some(&[from, to]) = self.starts.get(rule..rule + 2) {
             self.lines[from as usize..to as usize].iter().for_each(|&line| prefetch(line));
             let head = std::ptr::from_ref(&relations[plan.rules[rule].head]) as usize;
@@ -48,15 +48,15 @@ impl PlanLines {
 
 /// Cache lines, each once.
 #[derive(Default)]
-struct Lines {
+struct CacheLines {
     known: BTreeSet<usize>,
     in_order: Vec<usize>,
 }
 
-impl Lines {
+impl CacheLines {
     /// Return the lines of a rule, about in the order in which it reads them.
-    fn of(plan: &Plan, rule: &RulePlan) -> Lines {
-        let mut lines = Lines::default();
+    fn of(plan: &Plan, rule: &RulePlan) -> CacheLines {
+        let mut lines = CacheLines::default();
         lines.add(std::slice::from_ref(rule));
         lines.add(&rule.reads);
         match rule.each_tick {

@@ -1,7 +1,7 @@
 //! Native versions of `edited_rows` and of the functions in `programs/log/packing.py`. The Python
 //! versions define the results.
 
-use crate::execution::turns::{size_of, LARGEST};
+use crate::execution::log_rounds::{size_of, LARGEST};
 use crate::values::interner::Interner;
 use crate::values::lattice::Type;
 use crate::values::wire::Reader;
@@ -11,14 +11,14 @@ const MARK: &[u8] = b"\0set";
 const PAGE: usize = 4 * LARGEST;
 
 pub fn as_log_receives(interner: &mut Interner, word: Word) -> Word {
-    match changed_items(interner, word, |_, _| false, as_log_receives) {
+    match map_items(interner, word, |_, _| false, as_log_receives) {
         Some(items) => interner.tuple(&items),
         None => word,
     }
 }
 
 pub fn with_set_marks(interner: &mut Interner, word: Word) -> Word {
-    let Some(items) = changed_items(interner, word, is_marked, with_set_marks) else {
+    let Some(items) = map_items(interner, word, is_marked, with_set_marks) else {
         return word;
     };
     let is_set = matches!(interner.value(word), Value::Set(_));
@@ -34,7 +34,7 @@ pub fn without_set_marks(interner: &mut Interner, word: Word) -> Word {
         return word;
     };
     let (has_mark, is_set) = (is_marked(interner, items), items.get(1) == Some(&TRUE));
-    match changed_items(interner, word, is_marked, without_set_marks) {
+    match map_items(interner, word, is_marked, without_set_marks) {
         Some(items) if !has_mark => interner.tuple(&items),
         Some(mut items) if is_set => interner.set(items.split_off(2)),
         Some(items) => interner.tuple(items.get(2..).unwrap_or_default()),
@@ -53,7 +53,7 @@ pub fn end_of_vote_page(interner: &mut Interner, votes: Word) -> Word {
 }
 
 /// Decode bytes as MessagePack. Return `None` if they hold anything that only Python can decode.
-pub fn unpacked(interner: &mut Interner, packed: Word) -> Option<Word> {
+pub fn decode_msgpack(interner: &mut Interner, packed: Word) -> Option<Word> {
     let Value::Bytes(bytes) = interner.value(packed) else {
         return None;
     };
@@ -62,7 +62,7 @@ pub fn unpacked(interner: &mut Interner, packed: Word) -> Option<Word> {
     reader.value(interner, &Type::Any).ok().filter(|_| reader.at_end())
 }
 
-type Special = fn(&Interner, &[Word]) -> bool;
+type SpecialValue = fn(&Interner, &[Word]) -> bool;
 
 fn is_marked(interner: &Interner, items: &[Word]) -> bool {
     items.first().is_some_and(|&first| matches!(interner.value(first), Value::Bytes(MARK)))
@@ -72,10 +72,10 @@ fn is_marked(interner: &Interner, items: &[Word]) -> bool {
 ///
 /// `None` means that the caller can keep the value: it has no items, or no item has changed.  A set
 /// and a `special` tuple always return their items, because the caller builds these anew.
-fn changed_items(
+fn map_items(
     interner: &mut Interner,
     word: Word,
-    special: Special,
+    special: SpecialValue,
     change: impl Fn(&mut Interner, Word) -> Word,
 ) -> Option<Vec<Word>> {
     if interner.is_flat_tuple(word) {

@@ -9,7 +9,7 @@
 use crate::execution::env::Env;
 use crate::maintenance::ranks::Ranks;
 use crate::plan::program::{AggregateColumn, AggregateName, AggregatePlan};
-use crate::relations::ordered::{Ordered, UNRANKED};
+use crate::relations::sorted_multiset::{SortedMultiset, UNRANKED};
 use crate::values::interner::Interner;
 use crate::values::operators::Arith;
 use crate::values::scalar::Scalar;
@@ -18,7 +18,7 @@ use crate::values::word::{Value, Word, NONE};
 /// No sum of floats below this can overflow.
 const LARGEST_FLOAT: f64 = 1e290;
 
-pub enum Summary {
+pub enum GroupSummary {
     /// The group has one row. There is a state for each of its aggregates.
     Row(Vec<State>),
     Ranks(Box<Ranks>),
@@ -26,11 +26,11 @@ pub enum Summary {
 
 pub enum State {
     Count,
-    Sum(Sum),
-    Values(Ordered),
+    Sum(ExactSum),
+    Values(SortedMultiset),
 }
 
-impl Summary {
+impl GroupSummary {
     /// Return the summary of a group's matches. A ranking must have at least one. For `is_whole`,
     /// see `Ranks::new`.
     pub fn of(
@@ -38,19 +38,19 @@ impl Summary {
         aggregate: &AggregatePlan,
         matches: &[&[Word]],
         is_whole: bool,
-    ) -> Option<Summary> {
+    ) -> Option<GroupSummary> {
         let state = |column: &AggregateColumn| match column.name {
             AggregateName::Count => State::Count,
-            AggregateName::Sum | AggregateName::Avg => State::Sum(Sum::default()),
-            _ => State::Values(Ordered::default()),
+            AggregateName::Sum | AggregateName::Avg => State::Sum(ExactSum::default()),
+            _ => State::Values(SortedMultiset::default()),
         };
         let mut summary = match &aggregate.columns[..] {
-            columns if !aggregate.ranks => Summary::Row(columns.iter().map(state).collect()),
-            [index] => Summary::Ranks(Box::new(Ranks::new(matches[0][index.by], is_whole))),
+            columns if !aggregate.ranks => GroupSummary::Row(columns.iter().map(state).collect()),
+            [index] => GroupSummary::Ranks(Box::new(Ranks::new(matches[0][index.by], is_whole))),
             _ => return None,
         };
-        matches.iter().try_for_each(|found| summary.take(env, aggregate, found, 1))?;
-        if let Summary::Ranks(ranks) = &mut summary {
+        matches.iter().try_for_each(|found| summary.apply_delta(env, aggregate, found, 1))?;
+        if let GroupSummary::Ranks(ranks) = &mut summary {
             // The relation has these rows already.
             let group = &matches[0][..aggregate.group];
             ranks.update(env.interner, aggregate, group, &mut Vec::new(), |_, _| ())?;
@@ -60,7 +60,7 @@ impl Summary {
     }
 
     /// Add a match if `sign` is 1, and remove it if `sign` is -1.
-    pub fn take(
+    pub fn apply_delta(
         &mut self,
         env: &mut Env,
         aggregate: &AggregatePlan,
@@ -68,15 +68,17 @@ impl Summary {
         sign: i64,
     ) -> Option<()> {
         let states = match self {
-            Summary::Row(states) => states,
-            Summary::Ranks(ranks) => return ranks.take(env.interner, aggregate, found, sign),
+            GroupSummary::Row(states) => states,
+            GroupSummary::Ranks(ranks) => {
+                return ranks.apply_delta(env.interner, aggregate, found, sign)
+            }
         };
         for (state, column) in states.iter_mut().zip(&aggregate.columns) {
             let value = found[column.value];
             let values = match state {
                 State::Count => continue,
                 State::Sum(sum) => {
-                    sum.take(env.interner, value, sign)?;
+                    sum.apply_delta(env.interner, value, sign)?;
                     continue;
                 }
                 State::Values(values) => values,
@@ -108,26 +110,32 @@ impl Summary {
         (changes, count): (&[(&[Word], i64)], i64),
         row: &mut Vec<Word>,
     ) -> Option<()> {
-        changes.iter().try_for_each(|&(found, sign)| self.take(env, aggregate, found, sign))?;
-        let Summary::Row(states) = self else {
+        changes
+            .iter()
+            .try_for_each(|&(found, sign)| self.apply_delta(env, aggregate, found, sign))?;
+        let GroupSummary::Row(states) = self else {
             return None;
         };
         for (state, column) in states.iter().zip(&aggregate.columns) {
             row.push(state.result(env, column.name, count)?);
         }
-        changes.iter().rev().try_for_each(|&(found, sign)| self.take(env, aggregate, found, -sign))
+        changes
+            .iter()
+            .rev()
+            .try_for_each(|&(found, sign)| self.apply_delta(env, aggregate, found, -sign))
     }
 
     /// Keep the values of the summary from being freed.
     pub fn mark(&self, interner: &mut Interner) {
-        let mut mark = |values: &Ordered| values.entries().for_each(|one| interner.mark(&one.pair));
+        let mut mark =
+            |values: &SortedMultiset| values.entries().for_each(|one| interner.mark(&one.pair));
         match self {
-            Summary::Row(states) => states.iter().for_each(|state| {
+            GroupSummary::Row(states) => states.iter().for_each(|state| {
                 if let State::Values(values) = state {
                     mark(values);
                 }
             }),
-            Summary::Ranks(ranks) => ranks.mark(interner),
+            GroupSummary::Ranks(ranks) => ranks.mark(interner),
         }
     }
 }
@@ -152,7 +160,7 @@ impl State {
 
 /// An exact sum, so that removing a value leaves no trace of it.
 #[derive(Default)]
-pub struct Sum {
+pub struct ExactSum {
     /// How many values of each kind there are.
     ints: i64,
     floats: i64,
@@ -164,8 +172,8 @@ pub struct Sum {
     of_scalars: Option<Scalar>,
 }
 
-impl Sum {
-    fn take(&mut self, interner: &Interner, word: Word, sign: i64) -> Option<()> {
+impl ExactSum {
+    fn apply_delta(&mut self, interner: &Interner, word: Word, sign: i64) -> Option<()> {
         match interner.value(word) {
             Value::None => {}
             Value::Int(int) => {
@@ -178,7 +186,7 @@ impl Sum {
                 self.add_float(float * sign as f64);
             }
             Value::Scalar(_) => {
-                let value = Some(interner.scalar(word)).filter(|value| value.adds_up())?;
+                let value = Some(interner.scalar(word)).filter(|value| value.is_summable())?;
                 let op = if sign > 0 { Arith::Add } else { Arith::Sub };
                 self.scalars += sign;
                 self.of_scalars = match self.of_scalars {
@@ -212,7 +220,7 @@ impl Sum {
             Some(_) if self.scalars < count => None,
             Some(total) if mean => {
                 let operands = [env.interner.scalar_word(total), env.interner.int(count)];
-                env.with_scalars("computed", "/", &operands).ok()
+                env.call_scalar_function("computed", "/", &operands).ok()
             }
             Some(total) => Some(env.interner.scalar_word(total)),
             None if self.floats > 0 => {

@@ -21,7 +21,7 @@ enum Tls {
 
 /// One connection, and what has happened on it.
 #[derive(Default)]
-pub struct Link {
+pub struct Connection {
     tls: Option<Tls>,
     /// On a connection from a peer: the peer's name, and the prefix of its frames of rows.
     pub peer: Option<(String, Vec<u8>)>,
@@ -52,11 +52,11 @@ pub struct Link {
 }
 
 /// The connections of one run of the native loop. An exception in the lender stops the node.
-pub struct Links<'a> {
+pub struct Connections<'a> {
     gil: &'a Gil<'a>,
     lender: &'a Py<PyAny>,
     /// The connections by socket; `None` if Python does not lend the connection.
-    pub sockets: HashMap<RawFd, Option<Link>, Mixer>,
+    pub sockets: HashMap<RawFd, Option<Connection>, Mixer>,
     pub peers: Vec<(String, Option<RawFd>)>,
     gathering: Vec<RawFd>,
     /// Whether some connection needs Python now.
@@ -64,33 +64,38 @@ pub struct Links<'a> {
     pub error: Option<String>,
 }
 
-impl<'a> Links<'a> {
-    pub fn new(gil: &'a Gil<'a>, lender: &'a Py<PyAny>) -> Links<'a> {
+impl<'a> Connections<'a> {
+    pub fn new(gil: &'a Gil<'a>, lender: &'a Py<PyAny>) -> Connections<'a> {
         let (sockets, peers, gathering) = Default::default();
-        Links { gil, lender, sockets, peers, gathering, need_python: false, error: None }
+        Connections { gil, lender, sockets, peers, gathering, need_python: false, error: None }
     }
 
     /// Call the lender. The result must hold no Python object.
-    pub fn ask<T>(&mut self, call: impl FnOnce(&Bound<'_, PyAny>) -> PyResult<T>) -> Option<T> {
+    pub fn call_python<T>(
+        &mut self,
+        call: impl FnOnce(&Bound<'_, PyAny>) -> PyResult<T>,
+    ) -> Option<T> {
         let result = self.gil.with(|py| call(self.lender.bind(py)).map_err(|one| one.to_string()));
         self.need_python |= result.is_err();
         result.map_err(|error| self.error = Some(error)).ok()
     }
 
     /// Return the connection of a socket, if Python lends it.
-    pub fn get(&mut self, socket: RawFd) -> Option<&mut Link> {
+    pub fn get(&mut self, socket: RawFd) -> Option<&mut Connection> {
         if !self.sockets.contains_key(&socket) {
-            let lent = self.ask(|lender| lender.call_method1("lend", (socket,))?.extract());
+            let lent = self.call_python(|lender| lender.call_method1("lend", (socket,))?.extract());
             let link = lent.flatten().map(
-                |(tls, peer, session, reads_batches, defers_acks, quota, has_checksums)| Link {
-                    tls,
-                    peer,
-                    session,
-                    reads_batches,
-                    defers_acks,
-                    quota,
-                    has_checksums,
-                    ..Link::default()
+                |(tls, peer, session, reads_batches, defers_acks, quota, has_checksums)| {
+                    Connection {
+                        tls,
+                        peer,
+                        session,
+                        reads_batches,
+                        defers_acks,
+                        quota,
+                        has_checksums,
+                        ..Connection::default()
+                    }
                 },
             );
             self.sockets.insert(socket, link);
@@ -99,18 +104,19 @@ impl<'a> Links<'a> {
     }
 
     /// Return the socket to a peer, if Python lends it.
-    pub fn to(&mut self, peer: &str) -> Option<RawFd> {
+    pub fn socket_to(&mut self, peer: &str) -> Option<RawFd> {
         if let Some((_, socket)) = self.peers.iter().find(|(name, _)| name == peer) {
             return *socket;
         }
-        let socket = self.ask(|lender| lender.call_method1("socket_to", (peer,))?.extract());
+        let socket =
+            self.call_python(|lender| lender.call_method1("socket_to", (peer,))?.extract());
         let socket = socket.flatten().filter(|&socket| self.get(socket).is_some());
         self.peers.push((peer.to_string(), socket));
         socket
     }
 
     /// Read what has arrived from a peer or a client. If that fails, Python will find out why.
-    pub fn read(&mut self, socket: RawFd, room: &mut [u8]) -> Option<&mut Link> {
+    pub fn read(&mut self, socket: RawFd, room: &mut [u8]) -> Option<&mut Connection> {
         let link = self.get(socket)?;
         if link.peer.is_none() && link.session.is_none() && !link.defers_acks {
             return None;
@@ -121,11 +127,11 @@ impl<'a> Links<'a> {
         link.is_used = true;
         if let Some(Tls::Engine(tls)) = &link.tls {
             if !matches!(tls.decrypt_into(bytes, &mut link.unread), Ok(false)) {
-                self.ask(|lender| lender.call_method1("end", (socket,)).map(drop));
+                self.call_python(|lender| lender.call_method1("end", (socket,)).map(drop));
                 self.need_python = true;
             }
         } else if let Some(Tls::Lender(true)) = link.tls {
-            let (plain, has_ended): (Vec<u8>, bool) = self.ask(|lender| {
+            let (plain, has_ended): (Vec<u8>, bool) = self.call_python(|lender| {
                 lender
                     .call_method1("decrypt", (socket, PyBytes::new(lender.py(), bytes)))?
                     .extract()
@@ -139,7 +145,7 @@ impl<'a> Links<'a> {
     }
 
     /// Add a frame to those that `flush` writes to a lent connection.
-    pub fn gather(&mut self, socket: RawFd, body: &[u8]) -> &mut Link {
+    pub fn queue_frame(&mut self, socket: RawFd, body: &[u8]) -> &mut Connection {
         let link = self.sockets.get_mut(&socket).and_then(Option::as_mut).expect("it is lent");
         if link.gathered.is_empty() {
             self.gathering.push(socket);
@@ -155,8 +161,8 @@ impl<'a> Links<'a> {
     }
 
     /// Like `gather`, for a frame that Python must keep until the other side confirms it.
-    pub fn gather_kept(&mut self, socket: RawFd, body: Vec<u8>) {
-        self.gather(socket, &body).sent.push(body);
+    pub fn queue_retained_frame(&mut self, socket: RawFd, body: Vec<u8>) {
+        self.queue_frame(socket, &body).sent.push(body);
     }
 
     pub fn flush(&mut self) {
@@ -171,7 +177,7 @@ impl<'a> Links<'a> {
         if let Some(Tls::Engine(tls)) = &link.tls {
             bytes = tls.encrypt(&bytes);
         } else if let Some(Tls::Lender(true)) = link.tls {
-            bytes = self.ask(|lender| {
+            bytes = self.call_python(|lender| {
                 let plain = PyBytes::new(lender.py(), &bytes);
                 lender.call_method1("encrypt", (socket, plain))?.extract()
             })?;

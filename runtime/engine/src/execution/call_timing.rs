@@ -34,7 +34,7 @@ impl Stopwatch {
     /// After each `LONG_WORK` units of work, return the seconds since this run first read the
     /// clock. Otherwise return `None`.
     #[inline(always)]
-    pub fn long_run(&mut self) -> Option<f64> {
+    pub fn long_run_seconds(&mut self) -> Option<f64> {
         (self.run_work >= LONG_WORK).then(|| {
             self.run_work = 0;
             self.last.get_or_insert_with(Instant::now).elapsed().as_secs_f64()

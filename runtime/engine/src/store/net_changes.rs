@@ -5,7 +5,7 @@
 
 use crate::values::interner::hash_bytes;
 use crate::values::references::{REFERENCE, REFERENCE_HEADER, SET};
-use crate::values::wire::{put_array, put_str, Odd};
+use crate::values::wire::{put_array, put_str, Undecodable};
 use hashbrown::hash_table::{Entry, HashTable};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
@@ -18,7 +18,7 @@ use std::vec::IntoIter;
 const LONG: usize = 1 << 16;
 
 /// Where a row is: the number of its commit, and its bytes there.
-type Place = (u32, Range<u32>);
+type RowLocation = (u32, Range<u32>);
 
 #[derive(Default)]
 struct Table {
@@ -36,7 +36,7 @@ struct Table {
 struct Keyed {
     key: Range<usize>,
     /// The row that was there at first, and the row that is there now.
-    rows: [Option<Place>; 2],
+    rows: [Option<RowLocation>; 2],
 }
 
 impl Keyed {
@@ -62,7 +62,7 @@ impl Table {
 
     /// Record an added or a removed row. The caller has appended its key to `keys`, from `start`
     /// on.
-    fn take(&mut self, start: usize, row: Place, is_added: bool) {
+    fn take(&mut self, start: usize, row: RowLocation, is_added: bool) {
         let Table { keys, known, rows, free, .. } = self;
         let hash = hash_bytes(0, &keys[start..]) as u32;
         let wide = |&(hash, _): &(u32, u32)| u64::from(hash) << 32 | u64::from(hash);
@@ -130,7 +130,7 @@ impl Net {
             let left = self.next.1.get_or_insert_with(|| table.in_order().into_iter());
             while keys < few && size < LONG {
                 let Some(place) = left.next() else { break };
-                let bytes = |(commit, span): Place| {
+                let bytes = |(commit, span): RowLocation| {
                     &self.commits[commit as usize][span.start as usize..span.end as usize]
                 };
                 let [before, after] = table.rows[place].rows.clone().map(|row| row.map(bytes));
@@ -253,9 +253,9 @@ fn array(rest: &mut &[u8]) -> Option<usize> {
 }
 
 /// Go past one value, and return its bytes.
-pub fn next_value<'b>(rest: &mut &'b [u8]) -> Result<&'b [u8], Odd> {
+pub fn next_value<'b>(rest: &mut &'b [u8]) -> Result<&'b [u8], Undecodable> {
     let before = *rest;
-    skip(rest).ok_or(Odd)?;
+    skip(rest).ok_or(Undecodable)?;
     Ok(&before[..before.len() - rest.len()])
 }
 

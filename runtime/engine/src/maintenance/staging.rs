@@ -1,9 +1,9 @@
 //! How a tick ends: what it stages for the next one, what it sends, and what it hands out.
 
 use crate::execution::env::Env;
-use crate::execution::exec::{Fail, Failures, Run};
-use crate::maintenance::maintain::Fixpoint;
-use crate::maintenance::state::{Change, Outcome, Rows, Shown};
+use crate::execution::exec::{Failures, TickFailure, TickResult};
+use crate::maintenance::state::{Change, Outcome, OutputRows, Rows};
+use crate::maintenance::strata::Fixpoint;
 use crate::plan::program::{Kind, RelationPlan, TablePlan, RULES, TABLE};
 use crate::relations::relation::Relation;
 use crate::values::word::{same_words, Word};
@@ -26,7 +26,7 @@ impl StagedRow {
 }
 
 /// Merge `old` into a row with the same key. Return false if that fails.
-fn merges(env: &mut Env, spec: &RelationPlan, old: &[Word], row: &mut [Word]) -> bool {
+fn try_merge(env: &mut Env, spec: &RelationPlan, old: &[Word], row: &mut [Word]) -> bool {
     spec.plain.iter().all(|&place| old[place] == row[place])
         && spec.merges.iter().all(|(place, lattice)| {
             env.merge(old[*place], row[*place], lattice).map(|word| row[*place] = word).is_ok()
@@ -43,7 +43,7 @@ impl Fixpoint<'_, '_> {
         change: &mut Change,
         keys: &mut Vec<Word>,
         outcome: &mut Outcome,
-    ) -> Run<()> {
+    ) -> TickResult<()> {
         // Each of `<+`, `<-` and `<+-` has at most two relations: an event and a view.
         let (mut room, mut count) = ([0; 6], 0);
         for source in table.sources() {
@@ -53,7 +53,7 @@ impl Fixpoint<'_, '_> {
             }
         }
         let filled = &room[..count];
-        if filled.is_empty() || self.stage_apart(table, filled, change) {
+        if filled.is_empty() || self.stage_distinct_new_rows(table, filled, change) {
             return Ok(());
         }
         let has = |kind| filled.iter().any(|&source| self.plan.relations[source].kind == kind);
@@ -97,19 +97,24 @@ impl Fixpoint<'_, '_> {
 
     /// Stage the usual case: all staged rows are new, and have different keys.
     /// Return false in any other case.
-    fn stage_apart(&mut self, table: &TablePlan, filled: &[usize], change: &mut Change) -> bool {
+    fn stage_distinct_new_rows(
+        &mut self,
+        table: &TablePlan,
+        filled: &[usize],
+        change: &mut Change,
+    ) -> bool {
         if !filled.iter().all(|&source| self.relations[source].is_new()) {
             return false;
         }
         let (rows, seen) = (&self.relations[table.relation], &mut self.work.keys);
         let spec = &self.plan.relations[table.relation];
-        seen.recast(rows.key);
+        seen.reuse_with_width(rows.key);
         for source in filled {
             let staged = &self.relations[*source];
             let (deletes, replaces) =
                 (table.minus.contains(source), table.replace.contains(source));
             let may_meet = filled.len() > 1 || staged.key > rows.key && staged.live() > 1;
-            rows.read_ahead(&staged.words()[staged.start() as usize * rows.arity..]);
+            rows.prefetch_keys(&staged.words()[staged.start() as usize * rows.arity..]);
             for row in staged.added().map(|id| staged.row(id)) {
                 if may_meet && seen.insert(&row[..rows.key], 0).is_err() {
                     return false;
@@ -120,7 +125,8 @@ impl Fixpoint<'_, '_> {
                     (Some(old), false) if !same_words(old, row) => {
                         let start = change.new.len();
                         change.new.extend_from_slice(row);
-                        if !replaces && !merges(&mut self.env, spec, old, &mut change.new[start..])
+                        if !replaces
+                            && !try_merge(&mut self.env, spec, old, &mut change.new[start..])
                         {
                             return false;
                         }
@@ -147,7 +153,7 @@ impl Fixpoint<'_, '_> {
         let width = self.plan.relations[table.relation].key;
         let mut keys = self.work.buffer();
         let touched = &mut self.work.keys;
-        touched.recast(width);
+        touched.reuse_with_width(width);
         for key in contested.chunks_exact(width.max(1)) {
             let _ = touched.insert(&key[..width], 0);
         }
@@ -180,7 +186,7 @@ impl Fixpoint<'_, '_> {
         key: &[Word],
         there: Option<u32>,
         row: &mut StagedRow,
-    ) -> Run<bool> {
+    ) -> TickResult<bool> {
         row.is_there = false;
         let mut masked = false;
         for &replace in &table.replace {
@@ -216,7 +222,13 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Merge a row of `source` into `staged`, the row that `head` will hold at the next tick.
-    fn add(&mut self, head: usize, staged: &mut StagedRow, source: usize, id: u32) -> Run<()> {
+    fn add(
+        &mut self,
+        head: usize,
+        staged: &mut StagedRow,
+        source: usize,
+        id: u32,
+    ) -> TickResult<()> {
         let relation = &self.relations[source];
         let is_old = source == head && id < relation.start();
         let origin = if is_old { TABLE } else { relation.origin(id) };
@@ -242,15 +254,15 @@ impl Fixpoint<'_, '_> {
         first: u32,
         new: &[Word],
         origin: u32,
-    ) -> Run<()> {
+    ) -> TickResult<()> {
         let spec = &self.plan.relations[head];
         if spec.plain.iter().any(|&place| row[place] != new[place]) {
-            return Err(self.conflict(head, first, origin, row.to_vec(), new.to_vec()));
+            return Err(self.key_conflict(head, first, origin, row.to_vec(), new.to_vec()));
         }
         for (place, lattice) in &spec.merges {
             row[*place] = self.env.merge(row[*place], new[*place], lattice).map_err(|reason| {
                 let message = format!("merging into {}: {reason}", spec.name);
-                Fail::new(vec![origin], vec![(head, new.to_vec())], message)
+                TickFailure::new(vec![origin], vec![(head, new.to_vec())], message)
             })?;
         }
         Ok(())
@@ -262,7 +274,7 @@ impl Fixpoint<'_, '_> {
         place: usize,
         outcome: &mut Outcome,
         (events, view): &mut (Vec<Word>, Change),
-    ) -> Run<()> {
+    ) -> TickResult<()> {
         let spec = &self.plan.staged[place];
         let had = |relations: &[Relation], row: &[Word]| {
             let mut both = [spec.events, spec.view].into_iter().flatten();
@@ -292,7 +304,7 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Check that the rows staged for one key agree.
-    fn check_staged(&mut self, place: usize, events: &[Word], view: &Change) -> Run<()> {
+    fn check_staged(&mut self, place: usize, events: &[Word], view: &Change) -> TickResult<()> {
         let spec = &self.plan.staged[place];
         let head = &self.plan.relations[spec.relation];
         if head.plain.is_empty() || events.is_empty() && view.new.is_empty() {
@@ -317,7 +329,7 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Collect the rows of a channel that leave at this tick.
-    pub fn leaving(&mut self, place: usize, rows: &mut Vec<Word>) -> Run<()> {
+    pub fn collect_outgoing(&mut self, place: usize, rows: &mut Vec<Word>) -> TickResult<()> {
         let spec = &self.plan.sends[place];
         if let Some(events) = spec.events {
             for row in self.relations[events].rows() {
@@ -343,13 +355,13 @@ impl Fixpoint<'_, '_> {
         }
         let head = &self.plan.relations[spec.channel];
         if both && !head.merges.is_empty() {
-            *rows = self.merge_leaving(spec.channel, rows)?;
+            *rows = self.merge_outgoing(spec.channel, rows)?;
         }
         Ok(())
     }
 
     /// Merge the lattice values that one tick sends under the same key.
-    fn merge_leaving(&mut self, channel: usize, rows: &[Word]) -> Run<Vec<Word>> {
+    fn merge_outgoing(&mut self, channel: usize, rows: &[Word]) -> TickResult<Vec<Word>> {
         let head = &self.plan.relations[channel];
         let mut merged = Relation::new(head.arity, head.key, false, false, 0);
         for row in rows.chunks_exact(head.arity) {
@@ -367,7 +379,7 @@ impl Fixpoint<'_, '_> {
     /// changed.
     pub fn output(&mut self, place: usize, hidden: bool, outcome: &mut Outcome) {
         let output = &self.plan.outputs[place];
-        let show = |from: &Relation, ids: &mut dyn Iterator<Item = u32>, shown: &mut Shown| {
+        let show = |from: &Relation, ids: &mut dyn Iterator<Item = u32>, shown: &mut OutputRows| {
             let mut ids = ids.peekable();
             if ids.peek().is_some() {
                 let listed = ids.take_while(|_| !hidden);

@@ -1,10 +1,10 @@
 //! Finds exactly which matches a rule has gained and lost, and updates the matches that are kept.
 //!
-//! `matches.rs` says which rules keep their matches, and why.
+//! `stored_matches.rs` says which rules keep their matches, and why.
 
-use crate::execution::exec::{Delta, Job, Mode, Run};
-use crate::maintenance::maintain::{Fixpoint, CHUNK};
-use crate::maintenance::matches::Matches;
+use crate::execution::exec::{Delta, Job, Mode, TickResult};
+use crate::maintenance::stored_matches::StoredMatches;
+use crate::maintenance::strata::{Fixpoint, CHUNK};
 use crate::plan::program::{DeltaPlan, RulePlan};
 use crate::plan::steps::Step;
 use crate::relations::relation::Relation;
@@ -20,11 +20,11 @@ impl Fixpoint<'_, '_> {
     ///
     /// This joins old rows with new ones. Such a match may fail, although no match of the old state
     /// or of the new state fails. After a failure, the rule keeps no matches.
-    pub fn each_change(
+    pub fn for_each_changed_match(
         &mut self,
         rule: usize,
         mut take: impl FnMut(&mut Self, &[Word], i64),
-    ) -> Run<()> {
+    ) -> TickResult<()> {
         let plan = self.plan;
         let spec = &plan.rules[rule];
         for delta in &spec.deltas {
@@ -32,9 +32,9 @@ impl Fixpoint<'_, '_> {
                 continue;
             }
             self.prepare(&delta.steps, false);
-            let changes = match self.without_twins(rule, delta) {
+            let changes = match self.uncancelled_changes(rule, delta) {
                 Some(changed) => [(changed.came, 1), (changed.left, -1)],
-                None => drivers(&self.relations[delta.relation], delta),
+                None => driving_rows(&self.relations[delta.relation], delta),
             };
             for (ids, sign) in changes {
                 // Chunks, so that the matches of a large change are never held all at once.
@@ -67,7 +67,7 @@ impl Fixpoint<'_, '_> {
         }
         matches.tick = self.env.tick;
         let aggregate = spec.aggregate.as_deref();
-        let take = |one| matches.take(&mut self.env, aggregate, (one, bound.width), sign);
+        let take = |one| matches.apply_delta(&mut self.env, aggregate, (one, bound.width), sign);
         if found.chunks_exact(spec.args.len()).try_for_each(take).is_none() {
             self.forget(rule);
         }
@@ -78,14 +78,14 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Return the kept matches of a rule, which may be none so far.
-    pub fn kept(&mut self, rule: usize) -> &mut Matches {
+    pub fn stored_matches(&mut self, rule: usize) -> &mut StoredMatches {
         let matches = self.work.matches[rule].get_or_insert_default();
         matches.tick = self.env.tick;
         matches
     }
 
     /// Return the kept matches of a rule, if they are all of its matches.
-    pub fn all_kept(&mut self, rule: usize) -> Option<&mut Matches> {
+    pub fn complete_stored_matches(&mut self, rule: usize) -> Option<&mut StoredMatches> {
         let matches = self.work.matches[rule].as_deref_mut().filter(|one| one.is_whole)?;
         matches.upkeep = 0;
         Some(matches)
@@ -93,12 +93,12 @@ impl Fixpoint<'_, '_> {
 
     /// Update the kept matches of a rule without aggregates. Drop them if nothing has read them for
     /// so long that finding them again would be cheaper.
-    pub fn follow(&mut self, rule: usize) {
+    pub fn update_stored_matches(&mut self, rule: usize) {
         if !self.work.matches[rule].as_ref().is_some_and(|matches| matches.is_whole) {
             return;
         }
         let (before, rows) = (self.work.visited[rule], self.rows_read(&self.plan.rules[rule]));
-        if self.each_change(rule, |_, _, _| ()).is_err() {
+        if self.for_each_changed_match(rule, |_, _, _| ()).is_err() {
             return; // if the failure is real, the rule itself reports it
         }
         if let Some(matches) = &mut self.work.matches[rule] {
@@ -125,7 +125,7 @@ impl Fixpoint<'_, '_> {
             return;
         }
         let rows = self.rows_read(spec);
-        let matches = self.kept(rule);
+        let matches = self.stored_matches(rule);
         matches.waste += waste as i64;
         let size = rows.max(matches.size);
         if matches.is_whole || 2 * matches.waste < size as i64 {
@@ -136,14 +136,15 @@ impl Fixpoint<'_, '_> {
         let job = Job { counts: true, most: size * width, ..Job::new(rule, spec, &spec.full) };
         let all = self.matches_of(&job);
         let size = all.as_ref().map_or(size, |all| all.len() / width);
-        *self.kept(rule) = Matches { is_whole: all.is_ok(), size, ..Matches::default() };
-        self.kept(rule).tick = self.env.tick;
+        *self.stored_matches(rule) =
+            StoredMatches { is_whole: all.is_ok(), size, ..StoredMatches::default() };
+        self.stored_matches(rule).tick = self.env.tick;
         self.keep(rule, &all.unwrap_or_default(), 1);
     }
 }
 
 /// Return the changed rows with which a literal gains matches, and those with which it loses some.
-fn drivers(relation: &Relation, delta: &DeltaPlan) -> [(Vec<u32>, i64); 2] {
+fn driving_rows(relation: &Relation, delta: &DeltaPlan) -> [(Vec<u32>, i64); 2] {
     let (mut came, mut left): (Vec<u32>, Vec<u32>) =
         (relation.added().collect(), relation.removed().collect());
     let absent = delta.steps.iter().find_map(|step| match step {

@@ -1,7 +1,7 @@
 //! Code shared by plain calls and plain questions: see `runtime/client/plain.py`.
 
 use crate::store::cells::Cell;
-use crate::values::wire::{put_array, put_int, put_str, require, Odd, Reader};
+use crate::values::wire::{put_array, put_int, put_str, require, Reader, Undecodable};
 use pyo3::exceptions::PyException;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyInt, PyString, PyTuple};
@@ -17,34 +17,34 @@ pub type Details = [Object; 4];
 
 /// The engine cannot do this work, so Python must. If there was an error, Python will raise it
 /// again then.
-pub struct Unusual(pub Option<PyErr>);
+pub struct NeedsPython(pub Option<PyErr>);
 
-pub type Tried<T> = Result<T, Unusual>;
+pub type FastPathResult<T> = Result<T, NeedsPython>;
 
-impl From<Odd> for Unusual {
-    fn from(_: Odd) -> Unusual {
-        Unusual(None)
+impl From<Undecodable> for NeedsPython {
+    fn from(_: Undecodable) -> NeedsPython {
+        NeedsPython(None)
     }
 }
 
-impl From<PyErr> for Unusual {
-    fn from(error: PyErr) -> Unusual {
-        Unusual(Some(error))
+impl From<PyErr> for NeedsPython {
+    fn from(error: PyErr) -> NeedsPython {
+        NeedsPython(Some(error))
     }
 }
 
-/// Turn `Unusual` into `None`. Raise only errors that would not occur again, such as
+/// Turn `NeedsPython` into `None`. Raise only errors that would not occur again, such as
 /// KeyboardInterrupt.
-pub fn unless_unusual<T>(py: Python, tried: Tried<T>) -> PyResult<Option<T>> {
+pub fn fall_back_to_python<T>(py: Python, tried: FastPathResult<T>) -> PyResult<Option<T>> {
     match tried {
-        Err(Unusual(Some(error))) if !error.is_instance_of::<PyException>(py) => Err(error),
+        Err(NeedsPython(Some(error))) if !error.is_instance_of::<PyException>(py) => Err(error),
         _ => Ok(tried.ok()),
     }
 }
 
 /// See `Terms` in Python.
 #[derive(FromPyObject)]
-pub struct Terms {
+pub struct FastPathSettings {
     pub longest: usize,
     pub most_writes: usize,
     pub most_reads: usize,
@@ -55,15 +55,19 @@ pub struct Terms {
 
 /// Refuse a long value at once. Python will take over the request, so any work on it here would be
 /// done twice.
-pub fn require_short(value: &Any, terms: &Terms) -> Result<(), Odd> {
+pub fn require_short(value: &Any, terms: &FastPathSettings) -> Result<(), Undecodable> {
     let is_text = value.is_instance_of::<PyString>() || value.is_instance_of::<PyBytes>();
     require(!is_text || value.len().is_ok_and(|length| length <= terms.longest))
 }
 
 /// Append the items of a tuple. Python packs them unless all are texts, ints or tuples of these.
-pub fn put_items(out: &mut Vec<u8>, items: &Bound<PyTuple>, terms: &Terms) -> Tried<()> {
+pub fn put_items(
+    out: &mut Vec<u8>,
+    items: &Bound<PyTuple>,
+    terms: &FastPathSettings,
+) -> FastPathResult<()> {
     let start = out.len();
-    if !put_usual(out, items, terms, DEEPEST)? {
+    if !put_simple_items(out, items, terms, DEEPEST)? {
         out.truncate(start);
         let packed = terms.pack.bind(items.py()).call1((items,))?;
         let mut reader = Reader::new(packed.extract().map_err(PyErr::from)?);
@@ -75,12 +79,12 @@ pub fn put_items(out: &mut Vec<u8>, items: &Bound<PyTuple>, terms: &Terms) -> Tr
 
 /// Append the items of a tuple. Return false if some item is not a string, an int or a tuple of
 /// these.
-fn put_usual(
+fn put_simple_items(
     out: &mut Vec<u8>,
     items: &Bound<PyTuple>,
-    terms: &Terms,
+    terms: &FastPathSettings,
     depth: usize,
-) -> Tried<bool> {
+) -> FastPathResult<bool> {
     require(items.len() <= terms.longest)?;
     for item in items.iter_borrowed() {
         require_short(&item, terms)?;
@@ -90,7 +94,7 @@ fn put_usual(
             put_int(out, item.extract()?);
         } else if let (Ok(inner), true) = (item.cast_exact::<PyTuple>(), depth > 0) {
             put_array(out, inner.len());
-            if !put_usual(out, &inner, terms, depth - 1)? {
+            if !put_simple_items(out, &inner, terms, depth - 1)? {
                 return Ok(false);
             }
         } else {
@@ -101,7 +105,11 @@ fn put_usual(
 }
 
 /// Read `count` values. Fail if a value is nested, or needs Python to decode it.
-pub fn flat_values<'py>(py: Python<'py>, reader: &mut Reader, count: usize) -> Tried<Any<'py>> {
+pub fn flat_values<'py>(
+    py: Python<'py>,
+    reader: &mut Reader,
+    count: usize,
+) -> FastPathResult<Any<'py>> {
     require(count <= reader.rest().len())?;
     let mut is_flat = true;
     let values = (0..count).map(|_| {

@@ -4,7 +4,7 @@
 //! the id. So a failed lookup rarely touches a row, and a deletion can move its successors back
 //! without reading their rows.
 
-use crate::relations::cache::{filled, prefetch_item};
+use crate::relations::prefetch::{filled, prefetch_item};
 
 const EMPTY: u64 = u64::MAX;
 const SMALLEST: usize = 8;
@@ -20,7 +20,7 @@ pub struct Table {
 }
 
 /// What the first two slots for a hash tell.
-pub struct Guess {
+pub struct ProbeResult {
     /// An id with this hash, or 0 if neither slot has one.
     pub id: u32,
     /// Set if it is certain that no id has this hash.
@@ -123,7 +123,7 @@ impl Table {
     /// Return the first id that `same` accepts, or insert `id`. The caller has reserved room.
     ///
     /// An id that is found moves to the first slot for its hash. A row that is derived twice will
-    /// often be derived again, and `guess` then finds it.
+    /// often be derived again, and `probe_first_slots` then finds it.
     #[inline(always)]
     pub fn find_or_insert(
         &mut self,
@@ -206,12 +206,12 @@ impl Table {
 
     /// Look at the first two slots for a hash, without a branch. The table is not empty.
     #[inline(always)]
-    pub fn guess(&self, hash: u64) -> Guess {
+    pub fn probe_first_slots(&self, hash: u64) -> ProbeResult {
         let slot = |hash: u64| self.slots[hash as u32 as usize & self.mask()];
         let (first, second) = (slot(hash), slot(hash.wrapping_add(1)));
         let id = (first ^ hash << 32).min(second ^ hash << 32);
         let is_found = id < u32::MAX.into();
-        Guess {
+        ProbeResult {
             id: id as u32 * u32::from(is_found),
             is_absent: !is_found & (first.max(second) == EMPTY),
         }

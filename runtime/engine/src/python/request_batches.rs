@@ -2,9 +2,11 @@
 
 use crate::node::replies::{answers_message, replies};
 use crate::node::requests::REQUEST;
-use crate::python::plain::{unless_unusual, Any, Details, Object, Terms, Tried, Unusual, FALSE};
-use crate::python::plain_calls::{Call, Service};
-use crate::python::plain_questions::Program;
+use crate::python::fast_path::{
+    fall_back_to_python, Any, Details, FastPathResult, FastPathSettings, NeedsPython, Object, FALSE,
+};
+use crate::python::fast_path_calls::{Call, Service};
+use crate::python::fast_path_questions::Program;
 use crate::values::wire::{put_array, put_int, put_str, require};
 use crate::values::word::Mixer;
 use hashbrown::HashMap;
@@ -16,9 +18,9 @@ use pyo3::types::{PyBytes, PyList, PyTuple};
 type Waiter<'py> = (Any<'py>, Any<'py>, Any<'py>);
 /// The result of reading a message: the waiters of the completed requests, and a new message with
 /// the answers that Python must handle.
-type Taken<'py> = (Vec<Waiter<'py>>, Bound<'py, PyBytes>);
+type CompletedRequests<'py> = (Vec<Waiter<'py>>, Bound<'py, PyBytes>);
 
-enum Asked {
+enum PendingRequest {
     Service(Service),
     Program(Program),
 }
@@ -30,8 +32,8 @@ enum Request {
 
 #[pyclass(subclass)]
 pub struct Batches {
-    terms: Terms,
-    asked: Asked,
+    terms: FastPathSettings,
+    asked: PendingRequest,
     /// The requests that have no numbers yet, each with its future, and their packed questions.
     batch: Vec<(Object, Request)>,
     questions: Vec<u8>,
@@ -45,10 +47,10 @@ pub struct Batches {
 #[pymethods]
 impl Batches {
     #[new]
-    fn new(terms: Terms, given: &Any) -> PyResult<Batches> {
+    fn new(terms: FastPathSettings, given: &Any) -> PyResult<Batches> {
         let asked = match given.extract() {
-            Ok(service) => Asked::Service(Service::new(service)),
-            Err(_) => Asked::Program(given.extract()?),
+            Ok(service) => PendingRequest::Service(Service::new(service)),
+            Err(_) => PendingRequest::Program(given.extract()?),
         };
         let (batch, questions, sent, is_due) = Default::default();
         Ok(Batches { terms, asked, batch, questions, sent, is_due })
@@ -56,15 +58,15 @@ impl Batches {
 
     fn learn(&mut self, name: String, description: &Any) -> PyResult<()> {
         match &mut self.asked {
-            Asked::Service(service) => service.learn(name, description),
-            Asked::Program(program) => program.learn(name, description),
+            PendingRequest::Service(service) => service.learn(name, description),
+            PendingRequest::Program(program) => program.learn(name, description),
         }
     }
 
     fn forget(&mut self) {
         match &mut self.asked {
-            Asked::Service(service) => service.forget(),
-            Asked::Program(program) => program.forget(),
+            PendingRequest::Service(service) => service.forget(),
+            PendingRequest::Program(program) => program.forget(),
         }
     }
 
@@ -81,7 +83,7 @@ impl Batches {
         if added.is_err() {
             self.questions.truncate(start);
         }
-        unless_unusual(name.py(), added)
+        fall_back_to_python(name.py(), added)
     }
 
     #[getter]
@@ -110,7 +112,10 @@ impl Batches {
     }
 
     /// Complete the future of each request whose answer in this message is a success.
-    fn take_successes<'py>(&mut self, message: Bound<'py, PyBytes>) -> PyResult<Taken<'py>> {
+    fn take_successes<'py>(
+        &mut self,
+        message: Bound<'py, PyBytes>,
+    ) -> PyResult<CompletedRequests<'py>> {
         let (py, mut waiters) = (message.py(), Vec::new());
         let Ok((output, replies)) = replies(message.as_bytes()) else {
             return Ok((waiters, message));
@@ -119,13 +124,13 @@ impl Batches {
         for &(number, row) in &replies {
             let request = self.sent.get(&number).map(|((_, request), _)| request);
             let success = match (request, &self.asked) {
-                (Some(Request::Call(call)), Asked::Service(service)) => {
+                (Some(Request::Call(call)), PendingRequest::Service(service)) => {
                     service.success(py, call, row, &mut last_token)
                 }
-                (Some(_), Asked::Program(program)) => program.answer(py, output, row),
-                _ => Err(Unusual(None)),
+                (Some(_), PendingRequest::Program(program)) => program.answer(py, output, row),
+                _ => Err(NeedsPython(None)),
             };
-            match unless_unusual(py, success)? {
+            match fall_back_to_python(py, success)? {
                 Some(value) => {
                     let ((answer, _), _) = self.sent.remove(&number).expect("it was found");
                     set_result(answer.bind(py), value, &mut waiters)?;
@@ -165,17 +170,17 @@ impl Batches {
         name: &Any<'py>,
         values: Bound<'py, PyTuple>,
         (repeatable, read_only): (&Any<'py>, &Any<'py>),
-    ) -> Tried<Object> {
+    ) -> FastPathResult<Object> {
         let (py, text) = (name.py(), name.extract::<&str>()?);
         let (start, terms, out) = (self.questions.len(), &self.terms, &mut self.questions);
         put_array(out, 3);
         put_str(out, text.as_bytes());
         let (reads, request) = match &mut self.asked {
-            Asked::Service(service) => {
+            PendingRequest::Service(service) => {
                 let call = service.put_row(out, text, values, terms, self.batch.len())?;
                 (call.is_query(), Request::Call(call))
             }
-            Asked::Program(program) => {
+            PendingRequest::Program(program) => {
                 program.put_row(out, text, &values, terms)?;
                 let details =
                     [name, &values, repeatable, read_only].map(|one| one.clone().unbind());

@@ -2,12 +2,12 @@
 //! `runtime/client/service/plain_calls.py`.
 
 use crate::python::arguments::Forms;
-use crate::python::plain::{
-    flat_values, put_items, require_short, unless_unusual, Any, Details, Object, Terms, Tried,
-    FALSE,
+use crate::python::fast_path::{
+    fall_back_to_python, flat_values, put_items, require_short, Any, Details, FastPathResult,
+    FastPathSettings, Object, FALSE,
 };
-use crate::store::changes::next_value;
-use crate::values::wire::{put_array, put_str, require, Odd, Reader};
+use crate::store::net_changes::next_value;
+use crate::values::wire::{put_array, put_str, require, Reader, Undecodable};
 use crate::values::word::Mixer;
 use hashbrown::HashMap;
 use pyo3::intern;
@@ -51,7 +51,7 @@ impl Call {
 
 /// See `Service` in Python.
 #[derive(FromPyObject)]
-pub struct Given {
+pub struct ServiceSettings {
     caller: Object,
     merged: Object,
     new_ids: Object,
@@ -60,7 +60,7 @@ pub struct Given {
 }
 
 pub struct Service {
-    given: Given,
+    given: ServiceSettings,
     operations: HashMap<String, Arc<Operation>, Mixer>,
     /// The token of the last call, and its packed parts.
     token: Option<(Object, Vec<u8>)>,
@@ -71,7 +71,7 @@ pub struct Service {
 }
 
 impl Service {
-    pub fn new(given: Given) -> Service {
+    pub fn new(given: ServiceSettings) -> Service {
         Service {
             given,
             operations: HashMap::default(),
@@ -96,13 +96,13 @@ impl Service {
         out: &mut Vec<u8>,
         name: &str,
         values: Bound<PyTuple>,
-        terms: &Terms,
+        terms: &FastPathSettings,
         place: usize,
-    ) -> Tried<Call> {
+    ) -> FastPathResult<Call> {
         let py = values.py();
-        let operation = Arc::clone(self.operations.get(name).ok_or(Odd)?);
+        let operation = Arc::clone(self.operations.get(name).ok_or(Undecodable)?);
         values.iter_borrowed().try_for_each(|value| require_short(&value, terms))?;
-        let arguments = operation.forms.get().formed(values).ok_or(Odd)?;
+        let arguments = operation.forms.get().formed(values).ok_or(Undecodable)?;
         let token = self.given.caller.bind(py).getattr(intern!(py, "token"))?;
         let (_, parts) = match &mut self.token {
             Some(known) if known.0.is(&token) => known,
@@ -128,7 +128,7 @@ impl Service {
                 self.ids = ids.into_iter();
             }
             self.taken += 1;
-            let id = self.ids.next().ok_or(Odd)?.into_bound(py);
+            let id = self.ids.next().ok_or(Undecodable)?.into_bound(py);
             put_array(out, 3);
             put_str(out, id.to_str()?.as_bytes());
             out.extend([FALSE, FALSE]); // the flags `given` and `retry`
@@ -150,14 +150,14 @@ impl Service {
         Call { operation, token, id, arguments }: &Call,
         reply: &'b [u8],
         last: &mut LastToken<'b, 'py>,
-    ) -> Tried<Any<'py>> {
+    ) -> FastPathResult<Any<'py>> {
         let mut reader = Reader::new(reply);
         require(reader.array()? == 3)?;
         reader.str()?;
         reader.expect(SUCCESS)?;
         let mut parts = reader.rest();
         let ranked = next_value(&mut parts)?;
-        let rows = match unless_unusual(py, flat_rows(py, ranked, operation))? {
+        let rows = match fall_back_to_python(py, flat_rows(py, ranked, operation))? {
             Some(rows) => rows.into_any(),
             None => {
                 self.given.unpack_rows.bind(py).call1((&operation.signature, ranked, arguments))?
@@ -176,10 +176,14 @@ impl Service {
 
 /// Unpack a list of `[rank, row]` pairs, and return the rows. Fail if a value is nested, or needs
 /// Python to decode it.
-fn flat_rows<'py>(py: Python<'py>, ranked: &[u8], of: &Operation) -> Tried<Bound<'py, PyList>> {
+fn flat_rows<'py>(
+    py: Python<'py>,
+    ranked: &[u8],
+    of: &Operation,
+) -> FastPathResult<Bound<'py, PyList>> {
     let (mut reader, rows) = (Reader::new(ranked), PyList::empty(py));
     for _ in 0..reader.array()? {
-        let (new_row, width) = of.record.as_ref().ok_or(Odd)?;
+        let (new_row, width) = of.record.as_ref().ok_or(Undecodable)?;
         require(reader.array()? == 2)?;
         reader.int()?;
         require(reader.array()? == *width)?;

@@ -3,7 +3,7 @@
 //! A *group* is the set of matches that agree in the columns which identify a head row. Most rules
 //! keep nothing, because their backward query finds a group quickly. Two kinds of rules do not:
 //!
-//! - A large group of an aggregate is slow to compute anew. It gets a `Summary`.
+//! - A large group of an aggregate is slow to compute anew. It gets a `GroupSummary`.
 //! - No index finds the matches of a computed column, such as `at // 60`. Once the backward queries
 //!   of a rule have wasted as much work as one whole evaluation takes, all its groups are kept.
 //!
@@ -11,14 +11,14 @@
 //! and a failed tick drops what it has touched.
 
 use crate::execution::env::Env;
-use crate::maintenance::summary::Summary;
+use crate::maintenance::group_summary::GroupSummary;
 use crate::plan::program::AggregatePlan;
 use crate::values::interner::Interner;
 use crate::values::word::{Mixer, Word};
 use hashbrown::HashMap;
 
 #[derive(Default)]
-pub struct Matches {
+pub struct StoredMatches {
     pub groups: HashMap<Box<[Word]>, Group, Mixer>,
     /// Set if `groups` has every group of the rule.
     pub is_whole: bool,
@@ -37,17 +37,17 @@ pub struct Matches {
 pub struct Group {
     /// How many matches the group has.
     pub count: i64,
-    pub summary: Option<Summary>,
+    pub summary: Option<GroupSummary>,
     /// Without a summary, the matches are those in `came` that are not in `left`. Both stay empty if
     /// a match has no columns but those of its group.
     came: Vec<Word>,
     left: Vec<Word>,
 }
 
-impl Matches {
+impl StoredMatches {
     /// Add a match if `sign` is 1, and remove it if `sign` is -1. Its first `key` columns name its
     /// group. Return `None` if the state is of no use any more.
-    pub fn take(
+    pub fn apply_delta(
         &mut self,
         env: &mut Env,
         aggregate: Option<&AggregatePlan>,
@@ -66,13 +66,13 @@ impl Matches {
             return Some(());
         }
         match (&mut group.summary, aggregate) {
-            (Some(summary), Some(aggregate)) => summary.take(env, aggregate, found, sign)?,
+            (Some(summary), Some(aggregate)) => summary.apply_delta(env, aggregate, found, sign)?,
             _ if found.len() == key => {}
             _ if sign > 0 => group.came.extend_from_slice(found),
             _ => group.left.extend_from_slice(found),
         }
         if 2 * group.left.len() > group.came.len() {
-            group.listed(found.len())?;
+            group.to_rows(found.len())?;
         }
         Some(())
     }
@@ -87,12 +87,12 @@ impl Matches {
 }
 
 impl Group {
-    pub fn summarised(count: usize, summary: Summary) -> Group {
+    pub fn summarised(count: usize, summary: GroupSummary) -> Group {
         Group { count: count as i64, summary: Some(summary), ..Group::default() }
     }
 
     /// Return the matches, each of `width` words. Return `None` if they are not known.
-    pub fn listed(&mut self, width: usize) -> Option<&[Word]> {
+    pub fn to_rows(&mut self, width: usize) -> Option<&[Word]> {
         if !self.left.is_empty() {
             let [came, left] = [&self.came, &self.left].map(|words| {
                 let mut matches: Vec<&[Word]> = words.chunks_exact(width).collect();
