@@ -4,6 +4,44 @@ from bloomish.analysis import check
 
 report = check(Program)
 report.verdict("elected").word  # "monotone"
+
+From a target to a report:
+
+- `target_loading.py`: loads what `check` is given, without importing the analysis.
+- `checking.py`: `check`, the whole analysis.
+- `dependency_graph.py`: which rule reads and fills which collection.
+- `analysis_graph.py`: the same graph, with the queries that `check` needs.
+- `ghost_collections.py`: leaves out the collections that exist only for tests.
+- `modes.py`: what is known about the history of a collection.
+- `mode_inference.py`: finds the mode of every collection, as a fixpoint.
+- `mode_read_tracking.py`: records which modes a rule has read, so that the inference can skip it.
+- `findings.py`: the points of order that the inference finds.
+- `result.py`, `cost_note.py`: the report as plain data.
+- `untyped_sets.py`: finds sets in columns of type `Any`.
+- `shipped_programs.py`: tells the programs of bloomish from those of its users.
+- `progress.py`: reports the progress of a long check.
+- `pytest_plugin.py`: verdicts as assertions in a project's tests.
+
+From a target to a program that runs:
+
+- `coordinate.py`: `coordinate`, which inserts the coordination that a program needs.
+- `load.py`: loads a target with its coordination, or with the plan of a store.
+- `compiled_services.py`: compiles the services of a target.
+- `shipped_plan.py`: the plan of the shared state, which comes with the package.
+- `cache_folder.py`, `result_cache.py`: cache plans and compiled services on disk.
+- `function_fingerprints.py`: decides whether a result that ran the user's functions may be cached.
+
+The folders:
+
+- `inference_rules/`, `properties/`: the inference rules, and the properties that they look up.
+- `logic/`, `proofs/`: rules as formulas for z3, and the proofs behind green verdicts.
+- `verdicts/`, `convergence/`: the verdicts, their causes, and whether replicas agree.
+- `fixes/`: edits that remove a point of order.
+- `report/`: a report as text, JSON, SARIF or a picture.
+- `coordination/`, `streams/`: insert logs, commits and seals, and waits for windows and rounds.
+- `services/`: the class of each operation of a service, and the compiler of services.
+- `induction/`: `bloomish prove`, for the invariants of a cluster.
+- `sql/`, `questions/`: verdicts on SQL views, and `bloomish ask`.
 """
 
 from __future__ import annotations

@@ -6,14 +6,14 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.convergence.local_inputs import local_inputs
 from bloomish.analysis.coordination.log.behind import rules_behind
-from bloomish.analysis.graph import System
-from bloomish.analysis.inference import Inference, infer
-from bloomish.analysis.loading import Checkable as Checkable
-from bloomish.analysis.loading import Loaded as Loaded
-from bloomish.analysis.loading import loaded as loaded
+from bloomish.analysis.mode_inference import Inference, infer_modes
 from bloomish.analysis.result import Report
+from bloomish.analysis.target_loading import Checkable as Checkable
+from bloomish.analysis.target_loading import LoadedTarget as LoadedTarget
+from bloomish.analysis.target_loading import load_for_analysis as load_for_analysis
 from bloomish.analysis.verdicts.evidence import Evidence
 from bloomish.analysis.verdicts.verdict import Judge
 from bloomish.checks.growth import tolerated_warnings
@@ -42,16 +42,16 @@ def analyse(
     target: Checkable, replicas: int | Mapping[str, int] = 1, explain: bool = False
 ) -> tuple[Inference, Report]:
     """Return the inference, which pictures and questions need, and the report."""
-    source = loaded(target)
+    source = load_for_analysis(target)
     for program, externals in source.programs:
         strata(program)
         if externals is not None and program.lattices:
             for broken in broken_laws(program, externals):
                 raise broken.error()
-    judge = judge_of(source, replicas, explain)
+    judge = make_judge(source, replicas, explain)
     report = judge.report()
     apart = local_inputs(judge.system, judge.replicas)
-    impure = dict.fromkeys(_impure(source, judge.system))
+    impure = dict.fromkeys(_impurity_warnings(source, judge.system))
     falling = dict.fromkeys(
         text for program, _ in source.programs for text in tolerated_warnings(program)
     )
@@ -60,7 +60,7 @@ def analyse(
     return judge.inference, replace(report, warnings=warnings, source=source.data)
 
 
-def _impure(source: Loaded, system: System) -> Iterator[str]:
+def _impurity_warnings(source: LoadedTarget, system: AnalysisGraph) -> Iterator[str]:
     """Yield a warning for each function behind a log whose result may differ between replicas."""
     for role, (program, externals) in zip(system.roles, source.programs, strict=False):
         guards = system.program(role).guards
@@ -70,18 +70,22 @@ def _impure(source: Loaded, system: System) -> Iterator[str]:
             yield from impure_warnings(program, externals, rules)
 
 
-def judge_of(source: Loaded, replicas: int | Mapping[str, int] = 1, explain: bool = False) -> Judge:
+def make_judge(
+    source: LoadedTarget, replicas: int | Mapping[str, int] = 1, explain: bool = False
+) -> Judge:
     """Return the judge of a program or deployment."""
-    system = System(source.data)
-    return Judge(infer(system, explain), Evidence(system, _replica_counts(source.data, replicas)))
+    system = AnalysisGraph(source.data)
+    return Judge(
+        infer_modes(system, explain), Evidence(system, _replica_counts(source.data, replicas))
+    )
 
 
-def deployed_of(target: Checkable, nodes: int = 1) -> CompiledCluster:
+def as_deployment(target: Checkable, nodes: int = 1) -> CompiledCluster:
     """Return a target as a deployment.
 
     A single program becomes one role of `nodes` nodes, and all its rosters list these nodes.
     """
-    found = loaded(target)
+    found = load_for_analysis(target)
     if isinstance(found.data, ir.Program) and found.data.notation == "dedalus":
         raise BloomishError(
             f"{found.data.name}: coordination cannot be inserted into a .ded program, because its "

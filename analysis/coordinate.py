@@ -18,7 +18,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from bloomish.analysis.checking import Checkable, deployed_of
+from bloomish.analysis.checking import Checkable, as_deployment
+from bloomish.analysis.compiled_services import target_for_cluster, with_compiled_services
 from bloomish.analysis.coordination.attempt import Analysed, Attempt, Request, analysed
 from bloomish.analysis.coordination.commit.doubts import about_votes, diverging_copies
 from bloomish.analysis.coordination.commit.torn import torn_transactions, uncommitted
@@ -40,7 +41,6 @@ from bloomish.analysis.coordination.plan import LogKind, Plan, Refusal, Unproved
 from bloomish.analysis.coordination.splice import with_marks
 from bloomish.analysis.coordination.streams import with_warnings
 from bloomish.analysis.logic.solver import solver_version
-from bloomish.analysis.replicated import replicated, target_of
 from bloomish.analysis.result import Report, Verdict
 from bloomish.analysis.verdicts.evidence import FLAGGED
 from bloomish.ir.displayed import Displayed
@@ -112,10 +112,10 @@ def coordinate(
 
     A service is compiled instead.  Raise BloomishError for an unknown mechanism or a .ded program.
     """
-    return coordinated_as(deployed_of(target, nodes), request_for(mechanism, log, shards))
+    return coordinate_deployment(as_deployment(target, nodes), make_request(mechanism, log, shards))
 
 
-def request_for(mechanism: str, log: LogKind, shards: int) -> Request:
+def make_request(mechanism: str, log: LogKind, shards: int) -> Request:
     """Return the request for some options.  Raise BloomishError for an unknown mechanism."""
     if mechanism and mechanism not in FORCED:
         known = ", ".join(sorted(FORCED))
@@ -123,10 +123,10 @@ def request_for(mechanism: str, log: LogKind, shards: int) -> Request:
     return Request(FORCED.get(mechanism), log, shards)
 
 
-def coordinated_as(deployed: CompiledCluster, request: Request) -> Coordinated:
+def coordinate_deployment(deployed: CompiledCluster, request: Request) -> Coordinated:
     """Insert coordination into a deployment.  The request may hold what a store has."""
     if any(is_source(role.program) for role in deployed.deployment.roles):
-        return _compiled(deployed)
+        return _coordinate_services(deployed)
     start = analysed(deployed)
     if start.report.status and not solver_version():
         raise BloomishError(
@@ -186,11 +186,13 @@ def _finished(start: Analysed, best: Attempt) -> Coordinated:
     return Coordinated(plan, with_marks(start.deployed, deployed), start.report, after)
 
 
-def _compiled(services: CompiledCluster) -> Coordinated:
+def _coordinate_services(services: CompiledCluster) -> Coordinated:
     """Return a cluster of services as it runs.  The compiler gives each its log."""
     name = services.deployment.name
     roles = services.deployment.roles
-    deployed = replicated(target_of(TargetSpec(name, coordinate=True), services)).cluster
+    deployed = with_compiled_services(
+        target_for_cluster(TargetSpec(name, coordinate=True), services)
+    ).cluster
     assert deployed is not None
     report = Report(name, tuple(role.name for role in roles), (), (), {})
     return Coordinated(Plan(name), deployed, report, report)

@@ -28,7 +28,7 @@ class PointKind(Enum):
 CHOOSING = (PointKind.CHOICE, PointKind.PARTIAL_TOTAL)
 """Kinds whose result depends on which rows share a tick."""
 
-Reason = OneOf["negation", "aggregate", "test", "reveal", "deletion"]
+RetractionReason = OneOf["negation", "aggregate", "test", "reveal", "deletion"]
 """Why a rule takes rows back.
 
 It negates, it aggregates, it tests a growing value by something other than a threshold, it uses the
@@ -37,7 +37,7 @@ current value, or it deletes.
 
 
 @dataclass(frozen=True, slots=True)
-class Origin:
+class RetractionOrigin:
     """The first rule on a dataflow path that can take rows back while its inputs only grow.
 
     `what` is the reason. `gate` has the columns of a group: if each group were complete before the
@@ -45,7 +45,7 @@ class Origin:
     """
 
     unit: int
-    what: Reason
+    what: RetractionReason
     subject: str
     gate: tuple[str, ...] = ()
     node: str = ""
@@ -53,7 +53,7 @@ class Origin:
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class OrderFinding:
     """A rule that makes the outcome depend on the schedule.
 
     `rule` is the label of the inference rule, such as `T8`. `through` is the collection in the body
@@ -68,13 +68,13 @@ class Finding:
     why: str
     gate: tuple[str, ...] = ()
     through: str = ""
-    origin: Origin | None = None
+    origin: RetractionOrigin | None = None
     rejects: bool = False
     is_gap: bool = False
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class DerivationStep:
     """One step of a derivation: the inference rule, its reason, and the mode that followed."""
 
     rule: str

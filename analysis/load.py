@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from bloomish.analysis.remembered import file_for, remembered, remembered_data
-from bloomish.analysis.replicated import replicated, target_of
+from bloomish.analysis.compiled_services import target_for_cluster, with_compiled_services
+from bloomish.analysis.result_cache import cached_json, cached_plan, plan_cache_file
 from bloomish.analysis.shipped_plan import SPEC, shipped_plan
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.ir.json import to_json
@@ -36,31 +36,32 @@ def load_target(spec: TargetSpec, log: LogKind = "paxos") -> Target:
     simulation loads the same program.
     """
     if spec == SPEC and log == "paxos" and (shipped := shipped_plan()):
-        return replace(target_of(spec, shipped[0]), warnings=shipped[1])
+        return replace(target_for_cluster(spec, shipped[0]), warnings=shipped[1])
     plain = load(spec.text)
     if any(compiled.program.service for compiled in plain.programs):
-        return replicated(replace(plain, spec=spec))
+        return with_compiled_services(replace(plain, spec=spec))
     if not spec.coordinate:
         return plain
-    cluster, warnings = remembered(
-        file_for(plain, spec, log), lambda: planned(runnable(plain, spec, log), spec)
+    cluster, warnings = cached_plan(
+        plan_cache_file(plain, spec, log),
+        lambda: deployment_and_warnings(coordinate_or_raise(plain, spec, log), spec),
     )
-    return replace(target_of(spec, cluster), warnings=warnings)
+    return replace(target_for_cluster(spec, cluster), warnings=warnings)
 
 
-def with_earlier_windows(spec: TargetSpec) -> Target | None:
+def load_with_legacy_windows(spec: TargetSpec) -> Target | None:
     """Load a target with the windows that release 0.7 gave it.  Return None if it gave none."""
-    return _for_a_store(spec, "earlier windows", earlier_windows=True)
+    return _load_for_store(spec, "earlier windows", earlier_windows=True)
 
 
 def without_waiting_lookups(spec: TargetSpec) -> Target | None:
     """Load a target with the waits that release 0.8 gave it.  Return None if it refused it."""
-    return _for_a_store(spec, "lookups do not wait", lookups_wait=False)
+    return _load_for_store(spec, "lookups do not wait", lookups_wait=False)
 
 
-def with_kept(spec: TargetSpec, kept: Kept) -> Target | None:
+def load_with_stored_plan(spec: TargetSpec, kept: Kept) -> Target | None:
     """Load a target with the coordination that a store has.  Return None if no plan has it."""
-    return _for_a_store(spec, str(kept), kept=kept)
+    return _load_for_store(spec, str(kept), kept=kept)
 
 
 def guessed_rivals(spec: TargetSpec) -> dict[str, str]:
@@ -77,26 +78,26 @@ def guessed_rivals(spec: TargetSpec) -> dict[str, str]:
 
     def find() -> dict[str, str]:
         # The analysis takes half a second to import, and most processes of nodes do not need it.
+        from bloomish.analysis.analysis_graph import AnalysisGraph
         from bloomish.analysis.coordination.guesses import rivals_by_role
         from bloomish.analysis.coordination.ladder import Ladder
-        from bloomish.analysis.graph import System
 
-        return rivals_by_role(Ladder(System(deployment)))
+        return rivals_by_role(Ladder(AnalysisGraph(deployment)))
 
-    return dict(remembered_data(f"rivals\n{to_json(deployment)}", find))
+    return dict(cached_json(f"rivals\n{to_json(deployment)}", find))
 
 
-def _for_a_store(spec: TargetSpec, key: str, **stored: Any) -> Target | None:
+def _load_for_store(spec: TargetSpec, key: str, **stored: Any) -> Target | None:
     """Load a target as a store needs it.  `stored` has fields of `Request`; `key` names them."""
     plain = load(spec.text)
     try:
-        cluster, _ = remembered(
-            file_for(plain, spec, "paxos", key),
-            lambda: planned(runnable(plain, spec, **stored), spec),
+        cluster, _ = cached_plan(
+            plan_cache_file(plain, spec, "paxos", key),
+            lambda: deployment_and_warnings(coordinate_or_raise(plain, spec, **stored), spec),
         )
     except CannotBeCoordinated:
         return None
-    return target_of(spec, cluster)
+    return target_for_cluster(spec, cluster)
 
 
 def load_coordinated(
@@ -107,11 +108,13 @@ def load_coordinated(
     `nodes` is the number of nodes of a program that belongs to no cluster.
     """
     program = load(program) if isinstance(program, str) else program
-    cluster, warnings = planned(runnable(program, spec, log, nodes), spec)
-    return replace(target_of(spec, cluster), warnings=warnings)
+    cluster, warnings = deployment_and_warnings(
+        coordinate_or_raise(program, spec, log, nodes), spec
+    )
+    return replace(target_for_cluster(spec, cluster), warnings=warnings)
 
 
-def runnable(
+def coordinate_or_raise(
     program: Checkable,
     spec: TargetSpec,
     log: LogKind = "paxos",
@@ -120,21 +123,23 @@ def runnable(
 ) -> Coordinated:
     """Return a program with its coordination.  Raise CannotBeCoordinated if a race remains."""
     # The analysis takes half a second to import, and most processes of nodes do not need it.
-    from bloomish.analysis.checking import deployed_of
-    from bloomish.analysis.coordinate import coordinated_as, request_for
+    from bloomish.analysis.checking import as_deployment
+    from bloomish.analysis.coordinate import coordinate_deployment, make_request
 
-    request = replace(request_for(spec.mechanism, log, spec.shards), **stored)
-    found = coordinated_as(deployed_of(program, nodes), request)
+    request = replace(make_request(spec.mechanism, log, spec.shards), **stored)
+    found = coordinate_deployment(as_deployment(program, nodes), request)
     if not found.runs:
-        raise refusal(spec, reasons(found.plan.refusals))
+        raise cannot_coordinate_error(spec, refusals_text(found.plan.refusals))
     return found
 
 
-def refusal(spec: TargetSpec, why: str) -> CannotBeCoordinated:
+def cannot_coordinate_error(spec: TargetSpec, why: str) -> CannotBeCoordinated:
     return CannotBeCoordinated(f"{spec.text} cannot be coordinated: {why}")
 
 
-def planned(found: Coordinated, spec: TargetSpec) -> tuple[CompiledCluster, tuple[str, ...]]:
+def deployment_and_warnings(
+    found: Coordinated, spec: TargetSpec
+) -> tuple[CompiledCluster, tuple[str, ...]]:
     """Return a coordinated deployment, and the warnings that `coordinate` would print."""
     plan = found.plan
     warnings = [
@@ -149,7 +154,7 @@ def planned(found: Coordinated, spec: TargetSpec) -> tuple[CompiledCluster, tupl
     return found.deployed, tuple(warnings)
 
 
-def missing_coordination(target: Target) -> str:
+def missing_coordination_warning(target: Target) -> str:
     """Return a warning if a target runs without the coordination that it needs, else "".
 
     The start of a cluster waits for this check.  So only collections with a point of order are
@@ -161,7 +166,7 @@ def missing_coordination(target: Target) -> str:
         help_ = f"  help: `bloomish coordinate --plan {target.spec.text}` says why"
         return "\n".join((*target.warnings, help_)) if target.warnings else ""
     data = target.cluster.deployment if target.cluster else target.programs[0].program
-    names = remembered_data(f"races\n{to_json(data)}", lambda: _races(target))
+    names = cached_json(f"races\n{to_json(data)}", lambda: _racy_collections(target))
     if not names:
         return ""
     # `check` judges SQL as SQL, which knows no nodes and no races.
@@ -173,13 +178,13 @@ def missing_coordination(target: Target) -> str:
     )
 
 
-def _races(target: Target) -> list[str]:
-    from bloomish.analysis.checking import judge_of, loaded
+def _racy_collections(target: Target) -> list[str]:
+    from bloomish.analysis.checking import load_for_analysis, make_judge
 
-    return judge_of(loaded(target)).races()
+    return make_judge(load_for_analysis(target)).races()
 
 
-def reasons(refusals: Sequence[Refusal]) -> str:
+def refusals_text(refusals: Sequence[Refusal]) -> str:
     """Return the refusals of a plan in one line."""
     texts = (
         f"{refused_rule.span.file}:{refused_rule.span.line}: {refused_rule.rule}: "

@@ -1,7 +1,7 @@
 """Modes: what the analysis knows about the history of a collection.
 
 A mode describes the rows that a collection has over all fair schedules of the same messages.
-`MEANING` explains each mode; `worst` combines them.
+`MEANING` explains each mode; `worst_mode` combines them.
 
 The modes are not a chain. A collection with missing rows (`PART`) and a collection that takes rows
 back (`FLUX`) are both better than `NONDET`, but neither is better than the other: together they
@@ -32,11 +32,11 @@ class Mode(Enum):
 
     @property
     def word(self) -> str:
-        """The name in data, such as `Grow`.  `label_of` gives the name that people read."""
+        """The name in data, such as `Grow`.  `mode_label` gives the name that people read."""
         return self.value.capitalize()
 
 
-def label_of(word: str) -> str:
+def mode_label(word: str) -> str:
     """Return how a mode is printed.  JSON and `ask` keep the older word, for compatibility."""
     return "Retract" if word == Mode.FLUX.word else word
 
@@ -79,7 +79,7 @@ def leq(a: Mode, b: Mode) -> bool:
     return a in _AT_LEAST_AS_GOOD[b]
 
 
-def worst(modes: Iterable[Mode]) -> Mode:
+def worst_mode(modes: Iterable[Mode]) -> Mode:
     """Return the mode of a union of collections: the best mode that each of `modes` implies."""
     union = CONST
     for mode in modes:

@@ -10,7 +10,7 @@ _SHOW: ContextVar[Callable[[str], None]] = ContextVar("show", default=lambda tex
 
 
 @contextmanager
-def shown_by(show: Callable[[str], None]) -> Iterator[None]:
+def reporting_progress_to(show: Callable[[str], None]) -> Iterator[None]:
     """Within the `with` block, pass each progress message to `show`."""
     before = _SHOW.set(show)
     try:
@@ -24,7 +24,7 @@ def show_progress(text: str) -> None:
     _SHOW.get()(text)
 
 
-def counted(doing: str, names: Sequence[str]) -> Iterator[str]:
+def iterate_with_progress(doing: str, names: Sequence[str]) -> Iterator[str]:
     """Yield each name, and report as progress that work on it begins."""
     for number, name in enumerate(names, 1):
         show_progress(f"{doing} {name} ({number:,} of {len(names):,})")

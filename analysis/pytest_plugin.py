@@ -62,14 +62,14 @@ def assert_coordination_free(target: Any, collection: str | None = None) -> None
 
 def _report(target: Any, replicas: int) -> Report:
     """Return the report, in which a service has the classes of its operations as verdicts."""
-    from bloomish.analysis.checking import check, loaded
+    from bloomish.analysis.checking import check, load_for_analysis
     from bloomish.analysis.services.plan import plan_of
     from bloomish.ir.externals import Externals
     from bloomish.ir.service import is_source
     from bloomish.notation.elaborate import Compiled
 
     report = check(target, replicas)
-    source = loaded(target)
+    source = load_for_analysis(target)
     verdicts = list(report.verdicts)
     for role, (program, externals) in zip(report.replicas, source.programs, strict=False):
         if is_source(program):

@@ -9,7 +9,7 @@ from typing import get_args
 
 from bloomish import ir
 from bloomish.analysis.cost_note import CostNote
-from bloomish.analysis.findings import Step
+from bloomish.analysis.findings import DerivationStep
 from bloomish.analysis.services.explanation import Explained
 from bloomish.deprecated import former_name
 from bloomish.ir.displayed import Displayed, display
@@ -162,7 +162,7 @@ class Schedule:
 
 
 @dataclass(frozen=True, slots=True)
-class Reading:
+class RunDescription:
     """What the text of a report says about some runs."""
 
     why: str = ""
@@ -187,7 +187,7 @@ class Counterexample:
     """The rows that come from outside, as text."""
     shares_an_id: bool = False
     """Whether the runs differ only because two requests have one id."""
-    reading: Reading = field(default=Reading(), compare=False)
+    reading: RunDescription = field(default=RunDescription(), compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -293,7 +293,7 @@ class Derivation:
     mode: str
     text: str
     span: ir.Span
-    steps: tuple[Step, ...]
+    steps: tuple[DerivationStep, ...]
 
 
 @dataclass(frozen=True, slots=True, repr=False)

@@ -10,8 +10,8 @@ import gzip
 import json
 from pathlib import Path
 
-from bloomish.analysis.library import PROGRAMS
-from bloomish.analysis.remembered import Planned, planned_in, planned_text
+from bloomish.analysis.result_cache import PlannedDeployment, deserialize_plan, serialize_plan
+from bloomish.analysis.shipped_programs import PROGRAMS
 from bloomish.targets.spec import TargetSpec
 
 SPEC = TargetSpec("bloomish.programs.state", coordinate=True)
@@ -22,13 +22,13 @@ _ANYWHERE = '"file": "bloomish/'
 replaced by `_HERE`, the path of this installation, on loading."""
 
 
-def shipped_plan() -> Planned | None:
+def shipped_plan() -> PlannedDeployment | None:
     """Return the plan for `SPEC`, or None if the package lacks the file."""
     if not FILE.exists():
         return None
-    return planned_in(gzip.decompress(FILE.read_bytes()).decode().replace(_ANYWHERE, _HERE))
+    return deserialize_plan(gzip.decompress(FILE.read_bytes()).decode().replace(_ANYWHERE, _HERE))
 
 
-def shipped_text(planned: Planned) -> bytes:
+def serialize_shipped_plan(planned: PlannedDeployment) -> bytes:
     """Return the uncompressed contents of `FILE` for a plan."""
-    return planned_text(planned).replace(_HERE, _ANYWHERE).encode()
+    return serialize_plan(planned).replace(_HERE, _ANYWHERE).encode()

@@ -13,7 +13,7 @@ from bloomish.ir.walk import atoms_of, walk
 from bloomish.lattices.structure import expand, has_any, leaves
 
 
-def hides_a_set(
+def may_store_set_in_any(
     checker: RuleChecker,
     columns: Sequence[ir.Type],
     rules: Iterable[ir.Rule],
@@ -32,10 +32,10 @@ def hides_a_set(
                 )
     except (ProgramError, Clash):
         return True
-    return any(_sets(type_) > _sets(columns[i]) for i, type_ in given)
+    return any(_count_set_types(type_) > _count_set_types(columns[i]) for i, type_ in given)
 
 
-def flattening_sends(program: ir.Program) -> set[str]:
+def set_flattening_sends(program: ir.Program) -> set[str]:
     """Return the names of the `<~` rules that may send a set in `Any`, which the program made."""
     checker = RuleChecker(program)
     types = {
@@ -43,11 +43,11 @@ def flattening_sends(program: ir.Program) -> set[str]:
         for collection in program.collections
     }
     rules = [rule for rule in program.rules if any(map(has_any, types[rule.head]))]
-    hiding = {rule for rule in rules if hides_a_set(checker, types[rule.head], [rule], ())}
+    hiding = {rule for rule in rules if may_store_set_in_any(checker, types[rule.head], [rule], ())}
     holding = {
         facts.collection
         for facts in program.facts
-        if hides_a_set(checker, types[facts.collection], (), facts.rows)
+        if may_store_set_in_any(checker, types[facts.collection], (), facts.rows)
     }
     while True:
         holding |= {rule.head for rule in hiding if rule.op not in ("<~", "<-")}
@@ -59,9 +59,9 @@ def flattening_sends(program: ir.Program) -> set[str]:
         hiding |= passing
 
 
-def _sets(type_: ir.Type) -> int:
+def _count_set_types(type_: ir.Type) -> int:
     """Count the sets in a type."""
     if isinstance(type_, ir.Lattice):
         core = expand(type_)
-        return (core.name in ("SetUnion", "Antichain")) + sum(map(_sets, core.args))
-    return sum(_sets(leaf) for leaf in leaves(type_) if isinstance(leaf, ir.Lattice))
+        return (core.name in ("SetUnion", "Antichain")) + sum(map(_count_set_types, core.args))
+    return sum(_count_set_types(leaf) for leaf in leaves(type_) if isinstance(leaf, ir.Lattice))

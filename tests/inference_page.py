@@ -13,7 +13,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from bloomish.analysis.modes import MEANING, label_of
+from bloomish.analysis.modes import MEANING, mode_label
 from bloomish.analysis.rules import REFINEMENTS, TRANSFER
 
 PAGE = Path(__file__).parent.parent / "docs" / "reference" / "inference.md"
@@ -113,7 +113,7 @@ The examples add rules to this program. The comment behind a rule is the mode th
 def page() -> str:
     """Return the whole page."""
     modes = "\n".join(
-        f"| `{label_of(mode.word)}` | {meaning} | `{PROPOSED[mode.word]}` |"
+        f"| `{mode_label(mode.word)}` | {meaning} | `{PROPOSED[mode.word]}` |"
         for mode, meaning in MEANING.items()
     )
     return (

@@ -10,12 +10,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from bloomish import ir
-from bloomish.analysis.graph import System, Unit
+from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
 from bloomish.analysis.properties.contracts import within
 from bloomish.checks.behind_logs import ORDERED, SEEN
 
 
-def local_inputs(system: System, replicas: Mapping[str, int]) -> Iterator[str]:
+def local_inputs(system: AnalysisGraph, replicas: Mapping[str, int]) -> Iterator[str]:
     """Yield a warning for each replicated role whose inputs change only the node that got them."""
     for role in system.roles:
         if replicas.get(role, 1) < 2:
@@ -26,7 +26,7 @@ def local_inputs(system: System, replicas: Mapping[str, int]) -> Iterator[str]:
             node.collection.name: own
             for node in system.nodes.values()
             if node.role == role and node.kind == "input" and not _in_protocol(system, node.id)
-            if not system.is_of_a_wait(node.id)
+            if not system.is_inserted_for_wait(node.id)
             if (
                 own := [
                     table for table in _changed_here_alone(system, node.id) if table not in varying
@@ -45,7 +45,7 @@ def local_inputs(system: System, replicas: Mapping[str, int]) -> Iterator[str]:
             )
 
 
-def _changed_here_alone(system: System, input: str) -> list[str]:
+def _changed_here_alone(system: AnalysisGraph, input: str) -> list[str]:
     """Return the tables that an input changes, or [] if it changes any table through a message."""
     queue = [(id, False) for id in (input, *_delivered(system, input))]
     for id, sent in queue:
@@ -68,7 +68,7 @@ def _changed_here_alone(system: System, input: str) -> list[str]:
     return [table.collection.name for table in own if not _empties_itself(system, table.id)]
 
 
-def _empties_itself(system: System, table: str) -> bool:
+def _empties_itself(system: AnalysisGraph, table: str) -> bool:
     """Return whether a table only holds a request for one tick: `asked(x) <- asked(x)`."""
     return any(
         unit.op == "<-" and unit.body == (ir.Atom(unit.rule.head, unit.uses[0].atom.args),)
@@ -77,7 +77,7 @@ def _empties_itself(system: System, table: str) -> bool:
     )
 
 
-def _delivered(system: System, input: str) -> Iterator[str]:
+def _delivered(system: AnalysisGraph, input: str) -> Iterator[str]:
     """Yield the collections in which an inserted log delivers the rows of an input.
 
     If the log also delivers the rows to the other replicas, the whole log counts as their source.
@@ -96,7 +96,7 @@ def _delivered(system: System, input: str) -> Iterator[str]:
                     yield system.id(node.role, f"{path}.submit")
 
 
-def _command(unit: Unit) -> str:
+def _command(unit: RuleNode) -> str:
     """Return the label of the command that a rule submits to a log, or ""."""
     match unit.rule.args:
         case (ir.TupleExpr((ir.Const(str(label)), *_)),) if unit.rule.head.endswith(".submit"):
@@ -104,7 +104,7 @@ def _command(unit: Unit) -> str:
     return ""
 
 
-def _in_protocol(system: System, id: str) -> bool:
+def _in_protocol(system: AnalysisGraph, id: str) -> bool:
     node = system.nodes[id]
     guards = system.program(node.role).guards if node.role else ()
     return any(within(node.collection.name, guard.scope) for guard in guards)

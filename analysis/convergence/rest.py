@@ -9,7 +9,7 @@ from __future__ import annotations
 from functools import cached_property
 
 from bloomish import ir
-from bloomish.analysis.graph import System, Unit
+from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
 from bloomish.ir.binding import assignments
 from bloomish.ir.walk import conjuncts, mentions, variables_of
 
@@ -19,40 +19,40 @@ CLOCKS = (ir.Random, ir.Now, ir.TickNumber)
 class Rest:
     """Finds the collections of a system that may get new rows for ever."""
 
-    def __init__(self, system: System) -> None:
+    def __init__(self, system: AnalysisGraph) -> None:
         self.system = system
         self._once: dict[str, bool] = {}
 
     @cached_property
     def endless(self) -> frozenset[str]:
         """Collections that depend on a rule that is endless."""
-        first = (unit.head for unit in self.system.judged if self._starts_without_end(unit))
+        first = (unit.head for unit in self.system.judged_rules if self._starts_without_end(unit))
         return self.system.downstream(first, lambda unit: not self._is_triggered(unit))
 
-    def is_endless(self, unit: Unit) -> bool:
+    def is_endless(self, unit: RuleNode) -> bool:
         """Return whether a rule may derive new rows for ever."""
         return self._starts_without_end(unit) or (
             not self._is_triggered(unit) and any(use.node in self.endless for use in unit.positives)
         )
 
-    def _starts_without_end(self, unit: Unit) -> bool:
+    def _starts_without_end(self, unit: RuleNode) -> bool:
         if self._is_triggered(unit):
             return False
         return _takes_the_time(unit) or self._reads_a_number(unit) or self._counts_on(unit)
 
-    def _reads_a_number(self, unit: Unit) -> bool:
+    def _reads_a_number(self, unit: RuleNode) -> bool:
         return any(
             self.system.nodes[use.node].kind == "periodic"
             and not all(isinstance(argument, ir.Wild) for argument in use.atom.args)
             for use in unit.positives
         )
 
-    def _counts_on(self, unit: Unit) -> bool:
+    def _counts_on(self, unit: RuleNode) -> bool:
         """Return whether a rule computes a new value from one that it derived before."""
         previous = {
             name
             for use in unit.positives
-            if self.system.recursive(unit, use)
+            if self.system.is_recursive_use(unit, use)
             for name in variables_of(use.atom)
         }
         return bool(previous) and any(
@@ -64,7 +64,7 @@ class Rest:
             )
         )
 
-    def _is_triggered(self, unit: Unit) -> bool:
+    def _is_triggered(self, unit: RuleNode) -> bool:
         return any(self.is_once(use.node) for use in unit.positives)
 
     def is_once(self, node: str) -> bool:
@@ -87,7 +87,7 @@ class Rest:
         )
 
 
-def _takes_the_time(unit: Unit) -> bool:
+def _takes_the_time(unit: RuleNode) -> bool:
     """Return whether a clock or a random number ends up in a row, and not only in a test."""
     values = [
         arg.value if isinstance(arg, ir.Aggregate) else arg

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
 from bloomish.analysis.coordination.commit.claims import Transactions
 from bloomish.analysis.coordination.kept import Kept
 from bloomish.analysis.coordination.ladder import Ladder, logs_of
@@ -18,8 +19,7 @@ from bloomish.analysis.coordination.plan import (
 )
 from bloomish.analysis.coordination.splice import without_unused_channels
 from bloomish.analysis.findings import PointKind
-from bloomish.analysis.graph import System, Unit
-from bloomish.analysis.inference import Inference, infer
+from bloomish.analysis.mode_inference import Inference, infer_modes
 from bloomish.analysis.modes import NONDET
 from bloomish.analysis.result import Point, Report
 from bloomish.analysis.verdicts.evidence import Evidence
@@ -72,8 +72,8 @@ class Analysed:
 
 def analysed(deployed: CompiledCluster, proved: bool = True) -> Analysed:
     """Analyse a deployment.  If `proved` is False, only the known races count as flagged."""
-    system = System(deployed.deployment)
-    judge = Judge(infer(system), Evidence(system, system.sizes))
+    system = AnalysisGraph(deployed.deployment)
+    judge = Judge(infer_modes(system), Evidence(system, system.sizes))
     report = judge.report()
     counted = report if proved else report.races
     agreed = judge.agreed_points(report)
@@ -162,7 +162,7 @@ class Attempt:
         return [
             _echo_point(f"V{number}", unit, why)
             for number, (unit, why) in enumerate(echoes.items(), 1)
-            if system.stated(unit.role, unit.rule.name)
+            if system.units_of_rule(unit.role, unit.rule.name)
             if unit.head not in self.transactions.claim.channels
             if unit.role not in self.transactions.claim.roles
         ]
@@ -211,7 +211,7 @@ class Attempt:
         return Refusal(point.id, point.rule, point.span, why)
 
 
-def _echo_point(id: str, unit: Unit, why: str) -> Point:
+def _echo_point(id: str, unit: RuleNode, why: str) -> Point:
     return Point(
         id=id,
         kind=ECHO,

@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping, Set
 from dataclasses import replace
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
 from bloomish.analysis.coordination import prices
 from bloomish.analysis.coordination.cut import PACKER
 from bloomish.analysis.coordination.log.effects import REPLY, REPLY_SENDER
@@ -29,7 +30,6 @@ from bloomish.analysis.coordination.template import columns_of, filled, insert
 from bloomish.analysis.coordination.templates import bundles as templates
 from bloomish.analysis.coordination.templates import log as log_templates
 from bloomish.analysis.coordination.voices import Speech
-from bloomish.analysis.graph import System, Unit
 from bloomish.checks.ephemeral import is_ephemeral
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
@@ -59,7 +59,7 @@ STAMPING = {MODULES[False, True][0], MODULES[False, False][0], TO_A_COORDINATOR[
 
 def insert_voice(
     before: CompiledCluster,
-    system: System,
+    system: AnalysisGraph,
     speaker: str,
     reasons: Mapping[str, str],
     replies: Set[str],
@@ -83,7 +83,7 @@ def insert_voice(
     return one_voice(before, deployed, speaker, reasons, what, prices.voice(size))
 
 
-def insert_speech(before: CompiledCluster, system: System, speech: Speech) -> Inserted:
+def insert_speech(before: CompiledCluster, system: AnalysisGraph, speech: Speech) -> Inserted:
     """Let the replicas of a role speak as one in the rules of a speech."""
     speaker = speech.speaker
     listener = speech.listener
@@ -94,7 +94,7 @@ def insert_speech(before: CompiledCluster, system: System, speech: Speech) -> In
     speakers = {} if speech.is_in_unison else {"speaker": speaker}
     deployed = embed(before, speaker, path, sending, {"listener": listener}, ONE_VOICE)
     deployed = embed(deployed, listener, path, taking, speakers, ONE_VOICE)
-    units = {system.stated(speaker, rule)[0]: why for rule, why in speech.reasons.items()}
+    units = {system.units_of_rule(speaker, rule)[0]: why for rule, why in speech.reasons.items()}
     channels = {unit.head: why for unit, why in units.items()}
     size = system.sizes[speaker]
     carried = {}
@@ -142,7 +142,11 @@ def one_voice(
 
 
 def _heard(
-    deployed: CompiledCluster, system: System, role: str, channels: Collection[str], path: str
+    deployed: CompiledCluster,
+    system: AnalysisGraph,
+    role: str,
+    channels: Collection[str],
+    path: str,
 ) -> CompiledCluster:
     """Let a role send each row that it takes to itself, on the row's channel."""
     for channel in _read_by(system, role, channels):
@@ -152,7 +156,11 @@ def _heard(
 
 
 def _gated(
-    deployed: CompiledCluster, system: System, listener: str, senders: Collection[Unit], path: str
+    deployed: CompiledCluster,
+    system: AnalysisGraph,
+    listener: str,
+    senders: Collection[RuleNode],
+    path: str,
 ) -> CompiledCluster:
     """Lead the rows of some sending rules through the modules at `path`, into a role's log."""
     channels = {unit.head for unit in senders}
@@ -202,7 +210,7 @@ def _without_idle_rules(deployed: CompiledCluster, role: str, views: Set[str]) -
 
 
 def insert_whole_messages(
-    before: CompiledCluster, system: System, channels: Collection[str]
+    before: CompiledCluster, system: AnalysisGraph, channels: Collection[str]
 ) -> Inserted:
     """Send all rows that a tick has for one node, on these FIFO channels, as one row."""
     deployed = before
@@ -233,7 +241,7 @@ def _carrier(deployed: CompiledCluster, role: str, channel: str) -> str:
 
 def _said(
     deployed: CompiledCluster,
-    system: System,
+    system: AnalysisGraph,
     role: str,
     channels: Collection[str],
     path: str,
@@ -280,11 +288,11 @@ def _with(
     return insert(deployed, role, part.collections, rules, origin)
 
 
-def _readers(system: System, channels: Collection[str]) -> list[str]:
+def _readers(system: AnalysisGraph, channels: Collection[str]) -> list[str]:
     return [*dict.fromkeys(unit.role for id in channels for unit in system.readers[id])]
 
 
-def _read_by(system: System, role: str, channels: Collection[str]) -> list[ir.Collection]:
+def _read_by(system: AnalysisGraph, role: str, channels: Collection[str]) -> list[ir.Collection]:
     """Return how a role declares those of the channels that it reads."""
     read = {id for id in channels if any(unit.role == role for unit in system.readers[id])}
     return [

@@ -22,12 +22,12 @@ from itertools import combinations, combinations_with_replacement
 from typing import Literal as OneOf
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import RuleNode
 from bloomish.analysis.coordination.intent import Stated
 from bloomish.analysis.coordination.rivals import Rivalry, rivalry_for
 from bloomish.analysis.coordination.ways.terms import Term
 from bloomish.analysis.coordination.ways.visits import Touch, Visit
 from bloomish.analysis.coordination.ways.ways import Ways
-from bloomish.analysis.graph import Unit
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.ir.walk import conjuncts, variables_of
 
@@ -126,7 +126,7 @@ class Copies:
                 )
         return frozenset(arrivals)
 
-    def misled(self, role: str) -> Iterator[tuple[str, Unit]]:
+    def misled(self, role: str) -> Iterator[tuple[str, RuleNode]]:
         """Yield each table that is stated to vary, with a rule by which it decides about copies.
 
         The table may do so through views, and through other tables.
@@ -332,7 +332,7 @@ def _kind_of_write(touch: Touch) -> str:
     return "missing" if is_missing else "blind"
 
 
-def _compares_with_the_old_row(unit: Unit) -> bool:
+def _compares_with_the_old_row(unit: RuleNode) -> bool:
     """Return whether a rule replaces a row only by a greater one, or only by a smaller one."""
     read = (use.atom for use in unit.positives if use.node == unit.head)
     new = {name for argument in unit.rule.args for name in variables_of(argument)}

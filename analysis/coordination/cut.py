@@ -21,9 +21,9 @@ from dataclasses import dataclass
 import networkx as nx
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
 from bloomish.analysis.coordination.meeting import kept_apart
-from bloomish.analysis.graph import System, Unit
-from bloomish.analysis.inference import Inference
+from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.modes import NONDET, PART, SEQ
 from bloomish.analysis.proofs.promises import covers
 from bloomish.analysis.properties.contracts import within
@@ -51,7 +51,7 @@ class Cut:
     """A collection whose unordered rows reach the rules wherever the cut is made, or ""."""
 
 
-def placement(inference: Inference, role: str, goals: Iterable[Unit]) -> Cut:
+def placement(inference: Inference, role: str, goals: Iterable[RuleNode]) -> Cut:
     """Return the minimum cut between what arrives at a role and the rules `goals`."""
     graph = _graph(inference, role, tuple(goals))
     if SOURCE not in graph:
@@ -76,7 +76,7 @@ def still_open(
     more: dict[tuple[str, str], str] = {}
     for role in roles:
         rules = dict.fromkeys(point.rule for point in unguarded if point.role == role)
-        goals = [unit for rule in rules for unit in inference.system.stated(role, rule)]
+        goals = [unit for rule in rules for unit in inference.system.units_of_rule(role, rule)]
         goals = [unit for unit in goals if not kept_apart(inference, unit)]
         if not goals:
             continue
@@ -89,7 +89,7 @@ def still_open(
     return more
 
 
-def sharing_an_order(system: System, role: str, entries: Collection[str]) -> dict[str, str]:
+def sharing_an_order(system: AnalysisGraph, role: str, entries: Collection[str]) -> dict[str, str]:
     """Return the other FIFO channels that could overtake `entries`, each with the reason.
 
     All FIFO channels between two nodes share one order.  So if one of them passes through a log or
@@ -110,7 +110,7 @@ def sharing_an_order(system: System, role: str, entries: Collection[str]) -> dic
     return reasons
 
 
-def nearest(system: System, entry: str, goals: Sequence[Unit]) -> Unit:
+def nearest(system: AnalysisGraph, entry: str, goals: Sequence[RuleNode]) -> RuleNode:
     """Return the rule among `goals` that the rows of an entry reach first."""
     steps = nx.single_source_shortest_path_length(system.digraph, entry)
     far = len(system.nodes)
@@ -119,7 +119,7 @@ def nearest(system: System, entry: str, goals: Sequence[Unit]) -> Unit:
     )
 
 
-def _mixed(inference: Inference, unit: Unit) -> str:
+def _mixed(inference: Inference, unit: RuleNode) -> str:
     """Return how a rule joins unordered rows with rows from a log."""
     nodes = inference.system.nodes
     for use in unit.uses:
@@ -130,12 +130,14 @@ def _mixed(inference: Inference, unit: Unit) -> str:
     return f"{unit.rule.name} derives {name} from it, and {name} also depends on that order"
 
 
-def _with_rivals(system: System, goals: Iterable[Unit], kinds: Collection[str]) -> list[Unit]:
+def _with_rivals(
+    system: AnalysisGraph, goals: Iterable[RuleNode], kinds: Collection[str]
+) -> list[RuleNode]:
     """Return the rules `goals`, and all other rules for their tables, or heads of these `kinds`.
 
     A table depends on the log alone only if every rule that changes it does.
     """
-    rules: dict[int, Unit] = {}
+    rules: dict[int, RuleNode] = {}
     for goal in goals:
         rules[goal.id] = goal
         if system.nodes[goal.head].persisted or system.nodes[goal.head].kind in kinds:
@@ -143,7 +145,7 @@ def _with_rivals(system: System, goals: Iterable[Unit], kinds: Collection[str]) 
     return list(rules.values())
 
 
-def _graph(inference: Inference, role: str, goals: tuple[Unit, ...]) -> nx.DiGraph:
+def _graph(inference: Inference, role: str, goals: tuple[RuleNode, ...]) -> nx.DiGraph:
     """Return the dataflow graph of the collections that the `goals` depend on.
 
     Each collection is an edge, weighted with the cost of cutting there.
@@ -201,7 +203,7 @@ def _price(inference: Inference, role: str, node: str, rates: Rates) -> float:
     return rates.of(node) * (UNSETTLED if unsettled else 1.0)
 
 
-def is_private(system: System, role: str, node: str) -> bool:
+def is_private(system: AnalysisGraph, role: str, node: str) -> bool:
     """Return whether a collection belongs to a protocol, which orders its rows itself."""
     program = system.program(role)
     names = [
@@ -239,7 +241,7 @@ class Rates:
     An operation is one row of every input.
     """
 
-    def __init__(self, system: System) -> None:
+    def __init__(self, system: AnalysisGraph) -> None:
         self.system = system
         self._known: dict[str, float] = {}
 
@@ -251,7 +253,7 @@ class Rates:
             self._known[node] = max(1.0, sum(map(self._derived, units)))
         return self._known[node]
 
-    def _derived(self, unit: Unit) -> float:
+    def _derived(self, unit: RuleNode) -> float:
         """Return how many rows a rule derives.  A sent row counts once for each receiving node."""
         rate = 0.0
         fan = 1.0

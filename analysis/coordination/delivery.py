@@ -10,13 +10,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination import prices
 from bloomish.analysis.coordination.attempt import Attempt, analysed
 from bloomish.analysis.coordination.cut import Rates
 from bloomish.analysis.coordination.ladder import Need
 from bloomish.analysis.coordination.plan import Inserted, Insertion
 from bloomish.analysis.coordination.splice import label_of, with_channels, with_fifo
-from bloomish.analysis.graph import System
 from bloomish.analysis.result import Point
 from bloomish.notation.cluster import CompiledCluster
 
@@ -26,11 +26,13 @@ WHAT = {
 }
 
 
-def insert_deliveries(before: CompiledCluster, system: System, points: Sequence[Point]) -> Inserted:
+def insert_deliveries(
+    before: CompiledCluster, system: AnalysisGraph, points: Sequence[Point]
+) -> Inserted:
     """Make each channel durable if the rule of one of these points sends on it."""
     rules: dict[tuple[str, str], dict[str, Point]] = {}
     for point in points:
-        for unit in system.stated(point.role, point.rule):
+        for unit in system.units_of_rule(point.role, point.rule):
             rules.setdefault((point.role, unit.head), {})[point.rule] = point
     step = _raised(before, system, (Need(id, role, "once", "") for role, id in rules))
     insertions = tuple(
@@ -75,7 +77,7 @@ def with_guarantees(attempt: Attempt) -> Attempt:
     return replace(attempt, result=result, insertions=[*rest, *added])
 
 
-def _raised(deployed: CompiledCluster, system: System, needs: Iterable[Need]) -> Inserted:
+def _raised(deployed: CompiledCluster, system: AnalysisGraph, needs: Iterable[Need]) -> Inserted:
     """Make channels durable or FIFO."""
     rates = Rates(system)
     insertions = []

@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.plan import Insertion
-from bloomish.analysis.graph import System
 from bloomish.ir.text import role_text
 
 WAIT_FOR_NO_NODE = ("rewrite", "delivery", "consensus", "one voice")
 
 
-def with_groups(insertion: Insertion, system: System) -> Insertion:
+def with_groups(insertion: Insertion, system: AnalysisGraph) -> Insertion:
     """Add to an insertion the groups that it relies on, and those that it lacks."""
     roles = _awaited(insertion, system)
     price = insertion.price
@@ -28,7 +28,7 @@ def as_groups(role: ir.Role, nodes: int | str) -> str:
     return f"{role.name}={role_text(role.program.name, nodes, 3)}"
 
 
-def _awaited(insertion: Insertion, system: System) -> list[ir.Role]:
+def _awaited(insertion: Insertion, system: AnalysisGraph) -> list[ir.Role]:
     """Return the roles of which one dead node stops some work of an insertion."""
     if insertion.mechanism in WAIT_FOR_NO_NODE:
         return []

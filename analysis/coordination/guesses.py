@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.commit.claims import Group, Transactions
 from bloomish.analysis.coordination.copies import Table
 from bloomish.analysis.coordination.groups import as_groups
 from bloomish.analysis.coordination.intent import line_text, written
 from bloomish.analysis.coordination.ladder import Ladder, logs_of
 from bloomish.analysis.coordination.plan import Answer, Guess, Insertion, Refusal
-from bloomish.analysis.graph import System
 from bloomish.analysis.result import Point
 
 TOGETHER = "two-phase commit: they take effect at all nodes or at none, and wait for these nodes"
@@ -51,7 +51,7 @@ def guesses(transactions: Transactions, insertions: Sequence[Insertion]) -> Iter
 
 
 def _about_tables(
-    system: System, role: str, tables: Sequence[Table], guess: str, why: str
+    system: AnalysisGraph, role: str, tables: Sequence[Table], guess: str, why: str
 ) -> Guess:
     program = system.program(role)
     size = system.sizes[role]
@@ -73,7 +73,7 @@ def _about_tables(
     return Guess(role, program.name, question, why, taken, other)
 
 
-def _about_messages(system: System, group: Group) -> Guess:
+def _about_messages(system: AnalysisGraph, group: Group) -> Guess:
     role = group.cause.role
     program = system.program(role)
     declared = {system.id(role, collection.name): collection for collection in program.collections}

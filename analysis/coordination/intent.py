@@ -8,7 +8,7 @@ the lines that say what decides a vote.
 from __future__ import annotations
 
 from bloomish import ir
-from bloomish.analysis.graph import System
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.ir.errors import ProgramError
 
 
@@ -18,7 +18,7 @@ class Stated:
     Raise ProgramError if two lines contradict each other.
     """
 
-    def __init__(self, system: System) -> None:
+    def __init__(self, system: AnalysisGraph) -> None:
         self.tables: dict[str, ir.Intent] = {}
         self.together: list[frozenset[str]] = []
         self.apart: list[frozenset[str]] = []

@@ -20,6 +20,7 @@ from functools import cached_property
 from itertools import chain, combinations, product
 from typing import Literal as OneOf
 
+from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode, reachable_from
 from bloomish.analysis.coordination.copies import Copies
 from bloomish.analysis.coordination.intent import Stated
 from bloomish.analysis.coordination.kept import Kept
@@ -42,7 +43,6 @@ from bloomish.analysis.coordination.voices import (
 from bloomish.analysis.coordination.ways.terms import SEVERAL, exclude
 from bloomish.analysis.coordination.ways.visits import Visit
 from bloomish.analysis.coordination.ways.ways import Logs, Ways
-from bloomish.analysis.graph import System, Unit, reach
 from bloomish.analysis.result import Point
 
 Rung = OneOf["once", "fifo"]
@@ -70,7 +70,9 @@ def logs_of(insertions: Iterable[Insertion]) -> dict[str, frozenset[str]]:
 class Ladder:
     """Says what a deployment needs, given the logs that it already has."""
 
-    def __init__(self, system: System, kept: Kept | None = None, is_explored: bool = False) -> None:
+    def __init__(
+        self, system: AnalysisGraph, kept: Kept | None = None, is_explored: bool = False
+    ) -> None:
         self.system = system
         self.kept = kept or Kept()
         self._is_explored = is_explored
@@ -91,7 +93,7 @@ class Ladder:
             self._copies[key] = Copies(Ways(self.system, others), self.stated, self.kept.own_timers)
         return self._copies[key]
 
-    def meant(self, system: System, entries: Iterable[str]) -> list[str]:
+    def meant(self, system: AnalysisGraph, entries: Iterable[str]) -> list[str]:
         """Return some entries of `system`, with the user's channels in place of inserted ones."""
         carried = (self.carried.get(label_of(system.nodes[id].collection), [id]) for id in entries)
         return [*dict.fromkeys(chain.from_iterable(carried))]
@@ -196,13 +198,13 @@ class Ladder:
             return [*spoken]
         return [visit for visit in spoken if not (visit.is_reply and is_only_shown(ways, visit))]
 
-    def echoes_without_a_log(self, logs: Logs) -> dict[Unit, str]:
+    def echoes_without_a_log(self, logs: Logs) -> dict[RuleNode, str]:
         """Return the rules by which stated copies without a log each change another role's table.
 
         Their own tables may need no order.  But only a log can give them one voice.
         """
         ways = self.copies(logs).ways
-        found: dict[Unit, str] = {}
+        found: dict[RuleNode, str] = {}
         for visit in ways.visits:
             if not visit.sender or visit.is_signed or visit.is_repeated or visit.table:
                 continue
@@ -448,7 +450,11 @@ def _back(ways: Ways, visit: Visit, taken: Collection[str] = ()) -> list[Visit]:
         )
         return () if ends and effect is not visit else effect.causes
 
-    return [cause for cause in reach([visit], causes)[1:] if not _is_at_all_replicas(ways, cause)]
+    return [
+        cause
+        for cause in reachable_from([visit], causes)[1:]
+        if not _is_at_all_replicas(ways, cause)
+    ]
 
 
 def _is_at_all_replicas(ways: Ways, visit: Visit) -> bool:

@@ -13,16 +13,16 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from bloomish.analysis.coordination.attempt import Attempt
+from bloomish.analysis.dependency_graph import RuleNode
 from bloomish.analysis.streams.flow import Flow, Name
 from bloomish.analysis.streams.watermarks import marked_columns, with_watermarks
-from bloomish.analysis.wiring import Unit
 from bloomish.ir.walk import atoms_of
 
 
 class Lookup(NamedTuple):
     """A rule that reads a changing `table` when a row of `event` arrives, for a final `output`."""
 
-    unit: Unit
+    unit: RuleNode
     event: Name
     table: Name
     output: Name

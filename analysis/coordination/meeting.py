@@ -12,15 +12,15 @@ from collections.abc import Iterable, Sequence
 import networkx as nx
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import SOURCES, AnalysisGraph, RuleNode
 from bloomish.analysis.coordination.one_message import needs_two
-from bloomish.analysis.graph import SOURCES, System, Unit
-from bloomish.analysis.inference import Inference
+from bloomish.analysis.mode_inference import Inference
 
 Prompts = frozenset[tuple[str, int]]
 """Messages and timers, each with the number of ticks until its arrival has an effect."""
 
 
-def kept_apart(inference: Inference, unit: Unit) -> tuple[str, ...]:
+def kept_apart(inference: Inference, unit: RuleNode) -> tuple[str, ...]:
     """Return the messages that a rule joins, if a log would keep the rule from ever firing."""
     apart = never_together(inference.system, unit)
     return apart if apart and not inference.known.lineage.is_clocked(unit) else ()
@@ -35,7 +35,7 @@ def only_by_chance(names: Sequence[str]) -> str:
     )
 
 
-def never_together(system: System, unit: Unit) -> tuple[str, ...]:
+def never_together(system: AnalysisGraph, unit: RuleNode) -> tuple[str, ...]:
     """Return the messages and timers that a rule joins, if they only meet by chance."""
     passing = [use.node for use in unit.positives if _prompts(system, use.node, ()) is not None]
     prompts = _common(system, passing, ())
@@ -56,7 +56,7 @@ def never_together(system: System, unit: Unit) -> tuple[str, ...]:
     return tuple(dict.fromkeys(system.nodes[node].collection.name for node in passing))
 
 
-def _may_need_two(system: System, unit: Unit) -> bool:
+def _may_need_two(system: AnalysisGraph, unit: RuleNode) -> bool:
     """Return whether a rule may need two one-tick rows at once.
 
     That is so if it joins such rows, or tests the result of a join or a count of them.  Merging
@@ -77,7 +77,7 @@ def _may_need_two(system: System, unit: Unit) -> bool:
     return False
 
 
-def sources(system: System, unit: Unit, staged: bool = False) -> frozenset[str]:
+def sources(system: AnalysisGraph, unit: RuleNode, staged: bool = False) -> frozenset[str]:
     """Return the messages and timers whose rows a rule joins in their own tick.
 
     With `staged`, also count the rows that reach the rule in a later tick, through `<+`.
@@ -85,7 +85,7 @@ def sources(system: System, unit: Unit, staged: bool = False) -> frozenset[str]:
     return frozenset[str]().union(*(_messages(system, use.node, staged) for use in unit.positives))
 
 
-def _messages(system: System, node: str, staged: bool = False) -> frozenset[str]:
+def _messages(system: AnalysisGraph, node: str, staged: bool = False) -> frozenset[str]:
     """Return the messages and timers whose rows are in a collection for one tick only."""
     queue = [node]
     for id in queue:
@@ -96,13 +96,13 @@ def _messages(system: System, node: str, staged: bool = False) -> frozenset[str]
     return frozenset(id for id in queue if system.nodes[id].kind in SOURCES)
 
 
-def _is_stored(system: System, source: str, view: str) -> bool:
+def _is_stored(system: AnalysisGraph, source: str, view: str) -> bool:
     """Return whether the rows of a source also reach a view through a table."""
     between = nx.descendants(system.digraph, source) & nx.ancestors(system.digraph, view)
     return any(system.nodes[id].persisted for id in between)
 
 
-def _common(system: System, nodes: Iterable[str], above: tuple[str, ...]) -> Prompts | None:
+def _common(system: AnalysisGraph, nodes: Iterable[str], above: tuple[str, ...]) -> Prompts | None:
     """Return each message or timer that alone, with one row, can put a row into all `nodes`.
 
     Return None if all `nodes` may have rows without any arrival.
@@ -115,7 +115,7 @@ def _common(system: System, nodes: Iterable[str], above: tuple[str, ...]) -> Pro
     return common
 
 
-def _prompts(system: System, node: str, above: tuple[str, ...]) -> Prompts | None:
+def _prompts(system: AnalysisGraph, node: str, above: tuple[str, ...]) -> Prompts | None:
     """Return each message or timer that alone, with one row, can put a row into `node`.
 
     Return None if `node` may have rows without any arrival.

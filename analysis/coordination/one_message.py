@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.graph import System, Unit
+from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
 from bloomish.analysis.logic.clauses import EMPTY, PICKING, Clause, Moment, SymbolicRelation
 from bloomish.analysis.logic.formulas import TRUE
 from bloomish.analysis.logic.integers import IntegerEncoder
@@ -21,7 +21,7 @@ from bloomish.checks.types import RuleChecker
 RLIMIT = 100_000
 
 
-def needs_two(system: System, unit: Unit, sources: frozenset[str]) -> bool:
+def needs_two(system: AnalysisGraph, unit: RuleNode, sources: frozenset[str]) -> bool:
     """Return whether a rule is proved to need two rows of its sources in one tick."""
     try:
         alone = (_Tick(system, unit.role, source).never(unit) for source in sorted(sources))
@@ -36,7 +36,7 @@ class _Tick:
     If `source` is None, any messages arrive.
     """
 
-    def __init__(self, system: System, role: str, source: str | None) -> None:
+    def __init__(self, system: AnalysisGraph, role: str, source: str | None) -> None:
         self.system = system
         self.role = role
         self.source = source
@@ -45,7 +45,7 @@ class _Tick:
         self.moment = Moment(checker, self._read, self.encoder.theory.constant(), 0)
         self._relations: dict[str, SymbolicRelation] = {}
 
-    def never(self, unit: Unit) -> bool:
+    def never(self, unit: RuleNode) -> bool:
         """Return whether a rule is proved to have no match."""
         goal = self.encoder.clause(unit.rule, self.moment).some()
         self.encoder.values.bound_singletons()
@@ -81,7 +81,7 @@ class _Tick:
             return encoder.union(collection, clauses)
         return SymbolicRelation(encoder.theory.function(encoder.sorts(collection), "Bool"))
 
-    def _is_cyclic(self, unit: Unit) -> bool:
+    def _is_cyclic(self, unit: RuleNode) -> bool:
         """Return whether a view depends on itself by way of other views."""
         system = self.system
         queue = [use.node for use in unit.uses]
@@ -93,16 +93,16 @@ class _Tick:
                 queue += [source for source in read if source not in queue]
         return unit.head in queue
 
-    def _breaks_ties(self, unit: Unit) -> bool:
+    def _breaks_ties(self, unit: RuleNode) -> bool:
         """Return whether a rule picks a winner among messages that compete for the same state.
 
         Behind a log there are no such ties.  So it does no harm if the rule for the losers of a tie
         never fires.
         """
         picks = any(aggregate.name in PICKING for _, aggregate in unit.aggregates)
-        return picks and any(self.system.recursive(unit, use) for use in unit.uses)
+        return picks and any(self.system.is_recursive_use(unit, use) for use in unit.uses)
 
-    def _alone(self, unit: Unit) -> ir.Rule:
+    def _alone(self, unit: RuleNode) -> ir.Rule:
         """Return a rule in which each count over the tick's only message is replaced by 1."""
         if self.source is None or {use.node for use in unit.positives} != {self.source}:
             return unit.rule

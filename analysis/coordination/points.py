@@ -35,7 +35,7 @@ from bloomish.analysis.coordination.plan import Inserted
 from bloomish.analysis.coordination.seal.reads import would_wait_for_ever
 from bloomish.analysis.coordination.seal.seal import insert_seals, sealable, too_fine
 from bloomish.analysis.findings import PointKind
-from bloomish.analysis.inference import Inference
+from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.result import Point
 
 QUESTIONS = (PointKind.LATCH.value, PointKind.EXPORT.value, PointKind.FINAL_OUTPUT.value)
@@ -174,7 +174,9 @@ def _held_back(attempt: Attempt) -> set[str]:
 def _is_final_view(inference: Inference, point: Point) -> bool:
     """Return whether a point is the rule of a view that must never take back a row."""
     system = inference.system
-    return any(system.is_final_view(unit.head) for unit in system.stated(point.role, point.rule))
+    return any(
+        system.is_final_view(unit.head) for unit in system.units_of_rule(point.role, point.rule)
+    )
 
 
 def _is_batch(point: Point) -> bool:
@@ -185,7 +187,7 @@ def _is_batch(point: Point) -> bool:
 def _replaces(inference: Inference, point: Point) -> bool:
     """Return whether a point's total feeds a `<-` or `<+-`, so that a later total replaces it."""
     system = inference.system
-    queue = [unit.head for unit in system.stated(point.role, point.rule)]
+    queue = [unit.head for unit in system.units_of_rule(point.role, point.rule)]
     for node in queue:
         for unit in system.readers[node]:
             if unit.op in ("<-", "<+-"):
@@ -240,7 +242,7 @@ def _why_no_order(attempt: Attempt, point: Point) -> str:
         # No log can tell when a cycle of messages ends, so its result would not be final.
         if any(_is_final_view(inference, other) for other in attempt.start.report.unguarded):
             return sealable(inference, report, point)
-    for unit in inference.system.stated(point.role, point.rule):
+    for unit in inference.system.units_of_rule(point.role, point.rule):
         if apart := kept_apart(inference, unit):
             return only_by_chance(apart)
     return ""

@@ -11,18 +11,18 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination import prices
 from bloomish.analysis.coordination.plan import Insertion
 from bloomish.analysis.fixes.candidates import candidates
 from bloomish.analysis.fixes.edits import apply
 from bloomish.analysis.fixes.tried import settles
-from bloomish.analysis.graph import System
 from bloomish.analysis.result import Fix, Report
 from bloomish.notation.cluster import CompiledCluster
 
 
 def rewritten(
-    before: CompiledCluster, system: System, report: Report
+    before: CompiledCluster, system: AnalysisGraph, report: Report
 ) -> tuple[CompiledCluster, Insertion] | None:
     """Return the deployment after one rewrite that settles a point of order, if there is one."""
     for point in report.unguarded:
@@ -46,7 +46,7 @@ def rewritten(
     return None
 
 
-def _keeps_meaning(system: System, fix: Fix) -> bool:
+def _keeps_meaning(system: AnalysisGraph, fix: Fix) -> bool:
     """Return whether a fix has edits, and changes nothing that the program shows.
 
     The columns of tables, of outputs, and of the channels that clients read must stay as they are.

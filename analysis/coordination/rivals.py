@@ -18,10 +18,10 @@ from collections.abc import Iterator, Set
 from dataclasses import dataclass
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import SOURCES, AnalysisGraph, RuleNode
 from bloomish.analysis.coordination.intent import Stated
 from bloomish.analysis.coordination.ways.visits import Touch, Visit
 from bloomish.analysis.coordination.ways.ways import Ways
-from bloomish.analysis.graph import SOURCES, System, Unit
 from bloomish.ir.walk import mentions
 
 
@@ -79,20 +79,20 @@ def rivalry_for(ways: Ways, stated: Stated, table: str) -> Rivalry | None:
     return Rivalry(why, why_varies and f"{why}, but {why_varies}", messages)
 
 
-def _is_a_firing(system: System, visit: Visit) -> bool:
+def _is_a_firing(system: AnalysisGraph, visit: Visit) -> bool:
     return system.nodes[visit.arrival].kind == "periodic"
 
 
-def _arrives(system: System, collection: str) -> bool:
+def _arrives(system: AnalysisGraph, collection: str) -> bool:
     return system.nodes[collection].kind in SOURCES
 
 
-def _sources(system: System, collections: list[str]) -> set[str]:
+def _sources(system: AnalysisGraph, collections: list[str]) -> set[str]:
     """Return some collections, and all that they depend on at their own node."""
     return {*system.upstream(collections, lambda id: not _arrives(system, id))}
 
 
-def _tells(system: System, message: Visit, role: str, decision: Set[str]) -> bool:
+def _tells(system: AnalysisGraph, message: Visit, role: str, decision: Set[str]) -> bool:
     """Return whether a message carries a role's decision to nodes that all its senders share."""
     sender = message.sender
     if sender is None or sender.role != role or message.role == role:
@@ -110,7 +110,7 @@ def _shared_writes(message: Visit) -> list[Touch]:
     return [write for write in message.writes() if addresses.isdisjoint(write.key.values())]
 
 
-def _asks_for_its_address(system: System, unit: Unit) -> bool:
+def _asks_for_its_address(system: AnalysisGraph, unit: RuleNode) -> bool:
     """Return whether a rule reads `here`, other than as the receiver of a message."""
     messages = [use.atom for use in unit.uses if system.nodes[use.node].kind == "channel"]
     parts = [*unit.rule.args, *(part for part in unit.body if part not in messages)]

@@ -15,13 +15,14 @@ from dataclasses import replace
 from functools import partial
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination import prices
 from bloomish.analysis.coordination.attempt import Analysed, Attempt, Request, analysed
 from bloomish.analysis.coordination.lookups import final_lookups
 from bloomish.analysis.coordination.plan import Insertion, Proposal, Refusal
 from bloomish.analysis.coordination.rewrite import rewritten
 from bloomish.analysis.coordination.splice import new_rules
-from bloomish.analysis.graph import System
+from bloomish.analysis.dependency_graph import RuleNode
 from bloomish.analysis.streams.checked_keys import with_checked_keys
 from bloomish.analysis.streams.earliest import with_earliest_rows
 from bloomish.analysis.streams.expressions import choice_names
@@ -35,7 +36,6 @@ from bloomish.analysis.streams.survey import Column, Queue, Survey, Untimed, Wai
 from bloomish.analysis.streams.time_order import keys_of
 from bloomish.analysis.streams.watermarks import marked_columns, survey_of, with_watermarks
 from bloomish.analysis.verdicts.evidence import FLAGGED
-from bloomish.analysis.wiring import Unit
 from bloomish.checks.watermarks import is_time, watermarks
 from bloomish.ir.text import expr_text, type_text
 from bloomish.ir.waits import inserted_paths
@@ -167,7 +167,7 @@ def _explain(attempt: Attempt, reasons: Mapping[str, str]) -> None:
 def _needing_order(flow: Flow, stream: Set[Name], flagged: Set[tuple[str, str]]) -> list[str]:
     """Return the roles whose rules depend on order, if a flagged rule shows that this matters."""
 
-    def matters(unit: Unit) -> bool:
+    def matters(unit: RuleNode) -> bool:
         near = flow.downstream([flow.head(unit)]) | {*flow.reads(unit)}
         rules = (
             other for other in flow.rules if other.role == unit.role and flow.head(other) in near
@@ -422,7 +422,7 @@ def _window(flow: Flow, wait: Wait) -> str:
     return f"{text}, from `{expr_text(rise.at(column, choice_names()).value)}`"
 
 
-def _pairs(system: System, flow: Flow, channel: Name) -> int:
+def _pairs(system: AnalysisGraph, flow: Flow, channel: Name) -> int:
     """Count the pairs of a producer and a consumer of a channel."""
     sides = (flow.makers[channel], flow.readers[channel])
     producers, consumers = (

@@ -6,10 +6,10 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from bloomish.analysis.analysis_graph import reachable_from
 from bloomish.analysis.coordination.ways.terms import Term
 from bloomish.analysis.coordination.ways.visits import Visit
 from bloomish.analysis.coordination.ways.ways import Ways
-from bloomish.analysis.graph import reach
 from bloomish.checks.ephemeral import is_volatile
 
 
@@ -119,7 +119,9 @@ def is_only_shown(ways: Ways, message: Visit) -> bool:
 
 def _caused_by(first: Visit) -> list[Visit]:
     """Return a visit, and those of the rows that are sent once because of it."""
-    return reach([first], lambda visit: [sent for sent in visit.effects if not sent.is_repeated])
+    return reachable_from(
+        [first], lambda visit: [sent for sent in visit.effects if not sent.is_repeated]
+    )
 
 
 def _why_it_writes_again(ways: Ways, visit: Visit) -> str:

@@ -15,12 +15,12 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field, replace
 
 from bloomish import ir
-from bloomish.analysis.graph import System, Unit
+from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
 from bloomish.analysis.result import Edit, Fix
 from bloomish.ir.walk import variables_of
 
 
-def acknowledge_whole_row(system: System, unit: Unit) -> Iterator[Fix]:
+def acknowledge_whole_row(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     """Yield fixes for a rule that sends rows until they are acknowledged.
 
     The first fix only adds the receiver, which is enough if the rest of the row follows from a key.
@@ -50,8 +50,8 @@ def acknowledge_whole_row(system: System, unit: Unit) -> Iterator[Fix]:
 class _Widening:
     """Adds the `missing` columns to the collections that acknowledge the rule `sending`."""
 
-    system: System
-    sending: Unit
+    system: AnalysisGraph
+    sending: RuleNode
     missing: list[int]
     widened: dict[str, None] = field(default_factory=dict)
 
@@ -68,7 +68,7 @@ class _Widening:
         self.widened[id] = None
         return all(self._can_name(unit) for unit in self.system.producers[id])
 
-    def _can_name(self, unit: Unit) -> bool:
+    def _can_name(self, unit: RuleNode) -> bool:
         """Return whether a rule can fill the missing columns, perhaps from widened inputs."""
         if any(use.node == self.sending.head for use in unit.positives):
             return True
@@ -99,7 +99,7 @@ class _Widening:
             if rule != unit.rule:
                 yield Edit(unit.role, rule)
 
-    def _rewritten(self, unit: Unit) -> ir.Rule:
+    def _rewritten(self, unit: RuleNode) -> ir.Rule:
         variables = tuple(map(ir.Var, self.names(variables_of(unit.rule))))
         values: tuple[ir.Expr, ...] = variables
         derives = unit.head in self.widened

@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
 from bloomish.analysis.fixes.acknowledgement import acknowledge_whole_row
 from bloomish.analysis.fixes.declarations import with_key, with_lattices
 from bloomish.analysis.fixes.growth import compare_for_good, keep_deletions, merge_all
 from bloomish.analysis.fixes.promises import declare_key, state_sign, state_value
-from bloomish.analysis.graph import System, Unit
 from bloomish.analysis.result import Edit, Fix, Point
 from bloomish.ir.text import type_text
 
@@ -22,9 +22,9 @@ Place = tuple[str, int]
 """A collection, and the number of one of its columns."""
 
 
-def candidates(system: System, point: Point) -> Iterator[Fix]:
+def candidates(system: AnalysisGraph, point: Point) -> Iterator[Fix]:
     """Yield fixes with edits."""
-    for unit in system.stated(point.role, point.rule):
+    for unit in system.units_of_rule(point.role, point.rule):
         yield from _declare_lattices(system, unit)
         merging = [*merge_all(system, unit)]
         yield from merging
@@ -38,14 +38,14 @@ def candidates(system: System, point: Point) -> Iterator[Fix]:
             yield from declare_key(system, unit)
 
 
-def can_drop_key(system: System, id: str) -> bool:
+def can_drop_key(system: AnalysisGraph, id: str) -> bool:
     """Return whether a collection's key only serves to reject rows, and not to replace or merge."""
     node = system.nodes[id]
     replaces = any(unit.op == "<+-" for unit in system.producers[id])
     return bool(node.keys) and not node.lattices and not replaces
 
 
-def drop_keys(system: System, ids: Sequence[str]) -> Fix:
+def drop_keys(system: AnalysisGraph, ids: Sequence[str]) -> Fix:
     """Return the fix that declares these collections without a key."""
     return Fix(
         "rewrite",
@@ -59,7 +59,7 @@ def drop_keys(system: System, ids: Sequence[str]) -> Fix:
 # ---------------------------------------------------------------- lattice columns
 
 
-def _declare_lattices(system: System, unit: Unit) -> Iterator[Fix]:
+def _declare_lattices(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     """Yield fixes that declare plain columns as lattices if their values only rise.
 
     The first fix changes the columns between the origin of the values and this rule.  The second
@@ -76,7 +76,7 @@ def _declare_lattices(system: System, unit: Unit) -> Iterator[Fix]:
 
 
 def _find_rising(
-    system: System, place: Place, found: dict[Place, ir.Lattice], above: frozenset[Place]
+    system: AnalysisGraph, place: Place, found: dict[Place, ir.Lattice], above: frozenset[Place]
 ) -> ir.Lattice | None:
     """Return the lattice whose values a column holds.
 
@@ -109,7 +109,7 @@ def _rising(arg: ir.HeadArg) -> str:
     return RISING.get(arg.name, "") if isinstance(arg, ir.Aggregate) else ""
 
 
-def _bound_at(unit: Unit, variable: ir.HeadArg) -> Iterator[Place]:
+def _bound_at(unit: RuleNode, variable: ir.HeadArg) -> Iterator[Place]:
     """Yield `(collection, column index)` for each place where the body binds `variable`.
 
     Yield nothing if the argument is not a variable.
@@ -122,7 +122,7 @@ def _bound_at(unit: Unit, variable: ir.HeadArg) -> Iterator[Place]:
                 yield use.node, number
 
 
-def _copies(system: System, places: Mapping[Place, ir.Lattice]) -> dict[Place, ir.Lattice]:
+def _copies(system: AnalysisGraph, places: Mapping[Place, ir.Lattice]) -> dict[Place, ir.Lattice]:
     """Return the columns `places`, and every plain column to which rules copy their values."""
     found = dict(places)
     queue = list(places)
@@ -140,7 +140,7 @@ def _copies(system: System, places: Mapping[Place, ir.Lattice]) -> dict[Place, i
     return found
 
 
-def _is_rising(system: System, place: Place, places: Mapping[Place, ir.Lattice]) -> bool:
+def _is_rising(system: AnalysisGraph, place: Place, places: Mapping[Place, ir.Lattice]) -> bool:
     """Return whether a column gets only rising values, if the columns `places` are lattices."""
     id, number = place
     for unit in system.producers[id]:
@@ -154,7 +154,7 @@ def _is_rising(system: System, place: Place, places: Mapping[Place, ir.Lattice])
     return id not in system.facts
 
 
-def _declaring(system: System, places: Mapping[Place, ir.Lattice]) -> Fix:
+def _declaring(system: AnalysisGraph, places: Mapping[Place, ir.Lattice]) -> Fix:
     texts = [
         f"`{system.nodes[id].columns[number].name}={type_text(lattice)}` in {_name(system, id)}"
         for (id, number), lattice in places.items()
@@ -176,5 +176,5 @@ def _declaring(system: System, places: Mapping[Place, ir.Lattice]) -> Fix:
     return Fix("rewrite", text, edits=tuple(edits), changes=bool(sets or final))
 
 
-def _name(system: System, id: str) -> str:
+def _name(system: AnalysisGraph, id: str) -> str:
     return system.nodes[id].collection.name

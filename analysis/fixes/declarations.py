@@ -6,11 +6,13 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.graph import System
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.result import Edit
 
 
-def with_lattices(system: System, id: str, lattices: Mapping[int, ir.Type]) -> Iterator[Edit]:
+def with_lattices(
+    system: AnalysisGraph, id: str, lattices: Mapping[int, ir.Type]
+) -> Iterator[Edit]:
     """Yield the edits that give some columns a lattice type."""
     columns = tuple(
         replace(column, type=lattices.get(number, column.type))
@@ -26,12 +28,12 @@ def with_lattices(system: System, id: str, lattices: Mapping[int, ir.Type]) -> I
     yield from _with_columns(system, id, columns)
 
 
-def with_key(system: System, id: str, key: frozenset[int]) -> Iterator[Edit]:
+def with_key(system: AnalysisGraph, id: str, key: frozenset[int]) -> Iterator[Edit]:
     """Yield the edits that make these columns the key."""
     yield from _with_columns(system, id, _keyed(system.nodes[id].columns, key))
 
 
-def with_durability(system: System, id: str) -> Iterator[Edit]:
+def with_durability(system: AnalysisGraph, id: str) -> Iterator[Edit]:
     """Yield the edits that let a table keep its rows on disk, or a channel until they arrive."""
     for role, collection in _declared(system, id):
         yield Edit(role, replace(collection, durable=True))
@@ -41,12 +43,12 @@ def _keyed(columns: tuple[ir.Column, ...], key: frozenset[int]) -> tuple[ir.Colu
     return tuple(replace(column, key=number in key) for number, column in enumerate(columns))
 
 
-def _with_columns(system: System, id: str, columns: tuple[ir.Column, ...]) -> Iterator[Edit]:
+def _with_columns(system: AnalysisGraph, id: str, columns: tuple[ir.Column, ...]) -> Iterator[Edit]:
     for role, collection in _declared(system, id):
         yield Edit(role, replace(collection, columns=columns))
 
 
-def _declared(system: System, id: str) -> Iterator[tuple[str, ir.Collection]]:
+def _declared(system: AnalysisGraph, id: str) -> Iterator[tuple[str, ir.Collection]]:
     for role in system.roles.values():
         for collection in role.program.collections:
             if system.id(role.name, collection.name) == id:

@@ -9,13 +9,13 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.graph import System, Unit
+from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
 from bloomish.analysis.result import Edit, Fix
 from bloomish.ir.text import Writer
 from bloomish.ir.walk import variables_of
 
 
-def merge_all(system: System, unit: Unit) -> Iterator[Fix]:
+def merge_all(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     """Yield the fix that lets a rule merge all its rows into lattice columns, with `<=`.
 
     It applies if the rule uses `<+` or `<+-`, or if it negates its own head.
@@ -40,7 +40,7 @@ def merge_all(system: System, unit: Unit) -> Iterator[Fix]:
     )
 
 
-def compare_for_good(unit: Unit) -> Iterator[Fix]:
+def compare_for_good(unit: RuleNode) -> Iterator[Fix]:
     """Yield fixes that replace `==` by a comparison that stays true while a value grows."""
     for index, part in enumerate(unit.body):
         if not (isinstance(part, ir.Condition) and isinstance(part.test, ir.Binary)):
@@ -59,7 +59,7 @@ def compare_for_good(unit: Unit) -> Iterator[Fix]:
             )
 
 
-def keep_deletions(system: System, unit: Unit) -> Iterator[Fix]:
+def keep_deletions(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     """Yield the fix that stores each deletion, so that a deletion may arrive before its row."""
     table = system.nodes[unit.head].collection
     own = ir.Atom(table.name, tuple(arg for arg in unit.rule.args if isinstance(arg, ir.Var)))
@@ -86,7 +86,7 @@ def keep_deletions(system: System, unit: Unit) -> Iterator[Fix]:
     )
 
 
-def is_refilled(system: System, id: str) -> bool:
+def is_refilled(system: AnalysisGraph, id: str) -> bool:
     """Return whether a deletion from the collection `id` lets a rule add a row, as with a lock."""
     units = system.producers[id]
     guards = {guard.node for unit in units if unit.op != "<-" for guard in unit.negatives}

@@ -10,8 +10,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
 from bloomish.analysis.fixes.declarations import with_key
-from bloomish.analysis.graph import System, Unit
 from bloomish.analysis.result import Edit, Fix, assumption_text
 from bloomish.ir.text import type_text
 from bloomish.ir.walk import mentions, variables_of
@@ -19,7 +19,7 @@ from bloomish.ir.walk import mentions, variables_of
 ONLY_A_PROMISE = "this only tells `check` so: if such rows do come, the race stays"
 
 
-def declare_key(system: System, unit: Unit) -> Iterator[Fix]:
+def declare_key(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     """Yield fixes for a rule that treats a part of a row as if it were the whole row.
 
     Such a rule negates some columns of a row, stores one row for them, or looks a row up by them.
@@ -45,13 +45,13 @@ def declare_key(system: System, unit: Unit) -> Iterator[Fix]:
         yield _assuming(system, unit.role, head.id, frozenset(head.keys))
 
 
-def _is_updated(system: System, id: str) -> bool:
+def _is_updated(system: AnalysisGraph, id: str) -> bool:
     """Return whether a rule replaces a row that it reads.  A key then has several rows in turn."""
     replacing = (unit for unit in system.producers[id] if unit.op == "<+-")
     return any(use.node == id for unit in replacing for use in unit.positives)
 
 
-def state_value(system: System, unit: Unit) -> Iterator[Fix]:
+def state_value(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     """Yield fixes for a rule that tests a lattice value as if the value never grew.
 
     Each fix assumes that all messages with the same key carry the same value.
@@ -70,7 +70,7 @@ def state_value(system: System, unit: Unit) -> Iterator[Fix]:
                 yield _assuming(system, unit.role, id, keys)
 
 
-def _origin(system: System, id: str, place: int) -> tuple[str, int]:
+def _origin(system: AnalysisGraph, id: str, place: int) -> tuple[str, int]:
     """Follow a column's values back to the column that they are copied from, and return it.
 
     The search stops at an input or a channel.
@@ -92,7 +92,7 @@ def _origin(system: System, id: str, place: int) -> tuple[str, int]:
     return id, place
 
 
-def _is_computed(system: System, id: str, place: int) -> bool:
+def _is_computed(system: AnalysisGraph, id: str, place: int) -> bool:
     """Return whether a rule computes the values of a column from others, such as with a function.
 
     Such a rule does not show which columns determine the values.
@@ -104,7 +104,7 @@ def _is_computed(system: System, id: str, place: int) -> bool:
     return bool(args) and not messages and not any(mentions(arg, *moving) for arg in args)
 
 
-def _parts(system: System, unit: Unit) -> Iterator[frozenset[str]]:
+def _parts(system: AnalysisGraph, unit: RuleNode) -> Iterator[frozenset[str]]:
     """Yield each set of variables that a rule uses as if they identified a whole row."""
     # If rules replace rows, a key is meant to have several rows, one after the other.
     replaced = any(other.op in ("<-", "<+-") for other in system.producers[unit.head])
@@ -138,7 +138,7 @@ def _places(args: Iterable[ir.HeadArg], names: frozenset[str]) -> set[int]:
 
 
 def _sources(
-    system: System, id: str, keys: set[int], copies: frozenset[str] = frozenset()
+    system: AnalysisGraph, id: str, keys: set[int], copies: frozenset[str] = frozenset()
 ) -> Iterator[tuple[str, frozenset[int]]]:
     """Yield `(collection, column indices)` for each collection where the key could be declared.
 
@@ -165,7 +165,7 @@ def _sources(
         yield id, frozenset(keys)
 
 
-def _with_key(system: System, id: str, count: int) -> Fix:
+def _with_key(system: AnalysisGraph, id: str, count: int) -> Fix:
     node = system.nodes[id]
     columns = node.columns[1 if node.kind == "channel" else 0 : count]
     declared = ", ".join(f"{column.name}=Key({type_text(column.type)})" for column in columns)
@@ -179,7 +179,7 @@ def _with_key(system: System, id: str, count: int) -> Fix:
     )
 
 
-def _assuming(system: System, role: str, id: str, keys: frozenset[int]) -> Fix:
+def _assuming(system: AnalysisGraph, role: str, id: str, keys: frozenset[int]) -> Fix:
     """Return the fix that states a key with `assume("fd", ...)`.
 
     That is needed if the key's columns do not come first, or if the key must hold across nodes.
@@ -199,7 +199,7 @@ def _assuming(system: System, role: str, id: str, keys: frozenset[int]) -> Fix:
     )
 
 
-def state_sign(system: System, unit: Unit) -> Iterator[Fix]:
+def state_sign(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     """Yield fixes for a rule that compares a sum, which only grows if no summand is negative."""
     for use in unit.positives:
         for source in system.producers[use.node]:

@@ -11,11 +11,11 @@ from dataclasses import replace
 from functools import cache, partial
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.findings import PointKind
 from bloomish.analysis.fixes.candidates import can_drop_key, candidates, drop_keys
 from bloomish.analysis.fixes.edits import apply
-from bloomish.analysis.graph import System
-from bloomish.analysis.inference import Inference, infer
+from bloomish.analysis.mode_inference import Inference, infer_modes
 from bloomish.analysis.result import Fix, Point, Report
 from bloomish.analysis.verdicts.deliveries import Deliveries
 from bloomish.analysis.verdicts.evidence import Evidence
@@ -37,7 +37,7 @@ def with_tried_fixes(
 
     `only` has the ids of the points for which fixes are tried; by default these are all.
     """
-    system = System(target)
+    system = AnalysisGraph(target)
     if {role.program.notation for role in system.roles.values()} != {"python"}:
         return report
     tries = iter(range(RULES // max(1, len(system.units))))
@@ -64,7 +64,7 @@ def with_tried_fixes(
 
 
 def _without_keys(
-    system: System, report: Report, asked: Container[str], tries: Iterator[int]
+    system: AnalysisGraph, report: Report, asked: Container[str], tries: Iterator[int]
 ) -> Iterator[tuple[str, Fix]]:
     """Yield each key race that disappears if a `Key` is dropped, with that fix.
 
@@ -109,7 +109,7 @@ def _confirmed(fix: Fix, report: Report, point: Point, left: Container[Kind]) ->
 
 
 def _delivering(
-    system: System, report: Report, point: Point, fix: Fix, tries: Iterator[int]
+    system: AnalysisGraph, report: Report, point: Point, fix: Fix, tries: Iterator[int]
 ) -> Fix:
     """Confirm a fix if, with it, a crash can lose no row of the rule.
 
@@ -127,7 +127,7 @@ def _delivering(
 
 
 def _found(
-    system: System, point: Point, works: Callable[[Fix], Fix | None], tries: Iterator[int]
+    system: AnalysisGraph, point: Point, works: Callable[[Fix], Fix | None], tries: Iterator[int]
 ) -> list[Fix]:
     """Return the fixes that settle a point.  If none does, return pairs that settle it together.
 
@@ -166,7 +166,7 @@ def _settling(
     return found
 
 
-def _edited(system: System, fix: Fix) -> Inference | None:
+def _edited(system: AnalysisGraph, fix: Fix) -> Inference | None:
     """Return the inference for the program with a fix, or None if that is not well formed."""
     edited = apply(system.target, fix.edits)
     roles = [edited] if isinstance(edited, ir.Program) else [role.program for role in edited.roles]
@@ -175,15 +175,15 @@ def _edited(system: System, fix: Fix) -> Inference | None:
             check(program)
     except ProgramError:
         return None
-    return infer(System(edited))
+    return infer_modes(AnalysisGraph(edited))
 
 
-def settles(system: System, report: Report, point: Point, fix: Fix) -> bool:
+def settles(system: AnalysisGraph, report: Report, point: Point, fix: Fix) -> bool:
     """Return whether a fix removes the point, and adds no other point."""
     return _tried(system, report, point, fix) is not None
 
 
-def _tried(system: System, report: Report, point: Point, fix: Fix) -> Fix | None:
+def _tried(system: AnalysisGraph, report: Report, point: Point, fix: Fix) -> Fix | None:
     """Return a fix as confirmed if it settles a point, and else None."""
     after = _edited(system, fix)
     settled = _kind(point)

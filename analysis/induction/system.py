@@ -9,7 +9,7 @@ import networkx as nx
 
 from bloomish import ir
 from bloomish.analysis.induction.sorts import Form, Layout, Sorts
-from bloomish.analysis.untyped_sets import flattening_sends
+from bloomish.analysis.untyped_sets import set_flattening_sends
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.claims import CompiledClaims, Observed
 from bloomish.notation.cluster import CompiledCluster
@@ -55,7 +55,7 @@ class Part:
         self.remote = {name for name in self.collections if self._is_remote(name)}
         """The views that read tables which the claims do not mention, such as the views of a
         failure detector."""
-        self.flattening = flattening_sends(source.program)
+        self.flattening = set_flattening_sends(source.program)
         """The names of the rules whose messages may arrive with a tuple in place of a set."""
 
     def behind(self, names: Iterable[str]) -> set[str]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from bloomish import ir
-from bloomish.analysis.graph import reach
+from bloomish.analysis.analysis_graph import reachable_from
 from bloomish.analysis.proofs.core import shape
 from bloomish.analysis.proofs.forms import are_names, head_of
 from bloomish.analysis.proofs.growth import Reads, rising, standing
@@ -173,7 +173,7 @@ def view(place: Place) -> Premises:
     it reads.
     """
     if place.rules and not place.constant:
-        places = reach([place], lambda source: source.reads() if source.is_view else ())
+        places = reachable_from([place], lambda source: source.reads() if source.is_view else ())
         require(place.is_view and not any(source.passing for source in places))
         yield from (Fact.FUNCTION(source) for source in places if not source.is_view)
 

@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import cast
 
 from bloomish import ir
-from bloomish.analysis.graph import frame_of
+from bloomish.analysis.analysis_graph import frame_rule_negations
 from bloomish.analysis.logic.clauses import PICKING
 from bloomish.analysis.logic.values import is_ordered
 from bloomish.analysis.proofs.normal import Normal, Place, Role
@@ -191,7 +191,7 @@ def _frame(place: Place) -> None:
     if place.kind not in ("scratch", "channel"):
         return
     for rule in [*place.makers]:
-        lost = frame_of(rule)
+        lost = frame_rule_negations(rule)
         if lost is not None and (deletes or not lost) and not place.table:
             place.table = True
             place.makers.remove(rule)

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Set
 from typing import cast
 
 from bloomish import ir
-from bloomish.analysis.graph import reach
+from bloomish.analysis.analysis_graph import reachable_from
 from bloomish.analysis.proofs.casts import is_unchanged, keeps_apart
 from bloomish.analysis.proofs.growth import Reads, standing
 from bloomish.analysis.proofs.kernel import Claim, Fact, Premises, proves, require
@@ -230,7 +230,7 @@ def unchanged(place: Place) -> Premises:
     Reason: a tick without arrivals gives the view the rows of the last tick, which had no conflict.
     """
     role = place.role
-    near = reach([place], lambda source: () if source.table else source.reads())
+    near = reachable_from([place], lambda source: () if source.table else source.reads())
     tables = {source for source in near if source.table and not source.constant}
     for source in near:
         require(not (source.given or source.arrives or source.opaque or source.timed))

@@ -18,11 +18,11 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.analysis import untyped_sets
-from bloomish.analysis.graph import System, reach
-from bloomish.analysis.library import in_library
+from bloomish.analysis.analysis_graph import AnalysisGraph, reachable_from
 from bloomish.analysis.logic.clauses import cell_places, plain_places
 from bloomish.analysis.proofs import promises
 from bloomish.analysis.proofs.promises import covers, is_shipped, is_shipped_seal, is_within, under
+from bloomish.analysis.shipped_programs import is_library_file
 from bloomish.checks.ephemeral import SOURCES, ephemeral_collections, is_volatile
 from bloomish.checks.types import RuleChecker
 from bloomish.checks.waking import waiting_rules
@@ -148,7 +148,9 @@ class Place:
         is_outside = self.kind in ("input", "channel") and not self.senders
         if is_outside and any(map(has_any, self.types)):
             return True
-        return untyped_sets.hides_a_set(self.role.checker, self.types, self.makers, self.facts)
+        return untyped_sets.may_store_set_in_any(
+            self.role.checker, self.types, self.makers, self.facts
+        )
 
     @property
     def is_log(self) -> bool:
@@ -225,7 +227,7 @@ class Role:
                 place.table |= place.kind != "channel"
             place.arrives |= place.given
         self._classify()
-        for unit, why in normal.system.tolerated.items():
+        for unit, why in normal.system.non_monotone_recursive_rules.items():
             if unit.role == name and not (head := self.places[unit.rule.head]).constant:
                 head.opaque = why
 
@@ -310,7 +312,7 @@ class Role:
         places = [place for place in self.places.values() if is_within(place.name, guard)]
         named = [self.places[name] for names in (guard.ordered, *guard.sealed) for name in names]
         if named and not guard.scope and not is_shipped_seal(guard):
-            places = reach(named, _behind)
+            places = reachable_from(named, _behind)
         for place in places:
             if all(self.is_inner(rule, guard) for rule in place.makers):
                 place.guard = place.guard or guard
@@ -334,7 +336,7 @@ class Role:
             or place.volatile
             or (place.kind == "output" and place.name in shown)
         )
-        for place in reach(
+        for place in reachable_from(
             (place for place in starts if not place.table),
             lambda place: (
                 reader for reader, negated in readers[place] if not negated and not reader.table
@@ -347,7 +349,7 @@ class Role:
             if place.opaque or place.volatile or any(rule.op != "<=" for rule in place.rules)
         }
         starts = (place for place in places if place in odd or place.arrives or place.passing)
-        changing = {*reach(starts, lambda source: (place for place, _ in readers[source]))}
+        changing = {*reachable_from(starts, lambda source: (place for place, _ in readers[source]))}
         for place in places:
             place.constant = place not in changing
         waiting = [place for place in places if place.passing and not (place in odd or place.facts)]
@@ -370,14 +372,14 @@ class Normal(ABC):
 
     def __init__(
         self,
-        system: System,
+        system: AnalysisGraph,
         sizes: Mapping[str, int],
         given: Mapping[str, Collection[str]] = {},
         fifo_logs: bool = False,
         views: frozenset[str] = frozenset(),
     ) -> None:
         self.views = views
-        self.graph = system.written
+        self.graph = system.graph_as_written
         self.system = system
         self.sizes = sizes
         self.given = given
@@ -497,7 +499,7 @@ def interference(promised: Place, entry: str = "") -> str:
 
     def is_inside(place: Place) -> bool:
         """Return whether a place that feeds `promised` is internal to the protocol."""
-        is_its_own = is_within(place.name, guard) and in_library(place.collection.span.file)
+        is_its_own = is_within(place.name, guard) and is_library_file(place.collection.span.file)
         declaring = (
             declaring_guard
             for declaring_guard in place.role.written.guards
@@ -526,7 +528,7 @@ def interference(promised: Place, entry: str = "") -> str:
         # model-checked.
         return [
             (is_far or role.is_inner(rule, guard))
-            if in_library(rule.span.file)
+            if is_library_file(rule.span.file)
             else role.is_inner(rule, guard) and rule.origin.startswith(INSERTED)
             for rule in rules
         ]
@@ -539,7 +541,7 @@ def interference(promised: Place, entry: str = "") -> str:
         others = _behind(place) + (place.senders if shipped else []) if all(inner(place)) else []
         return filter(is_inside, others)
 
-    for place in reach([promised], behind):
+    for place in reachable_from([promised], behind):
         name = place.name.rstrip("~")
         is_named = place is promised or (shipped and place.is_sent)
         removes = place is promised and any(
@@ -549,7 +551,7 @@ def interference(promised: Place, entry: str = "") -> str:
             return f"a rule changes {name}, for which a protocol answers"
         if shipped and place.table and place.facts:
             stated = (facts for facts in place.role.written.facts if facts.collection == name)
-            if not all(in_library(facts.span.file) for facts in stated):
+            if not all(is_library_file(facts.span.file) for facts in stated):
                 return f"a fact changes {name}, for which a protocol answers"
     return ""
 
@@ -563,7 +565,7 @@ def _entries(sealed: Place) -> Iterator[Place]:
         seals = (guard for _, _, guard in place.role.seals if is_shipped_seal(guard))
         return any(place.name == under(guard, name) for guard in seals for name in allowed)
 
-    for place in reach(
+    for place in reachable_from(
         [sealed], lambda place: () if is_entry(place) else _behind(place) + place.senders
     ):
         if is_entry(place):
@@ -584,17 +586,17 @@ def _behind(place: Place) -> list[Place]:
 
 def slice_of(place: Place) -> list[Place]:
     """Return the *slice* of a place: the place, and everything in its role that feeds it."""
-    return reach([place], Place.reads)
+    return reachable_from([place], Place.reads)
 
 
 def in_one_tick(places: Iterable[Place]) -> list[Place]:
     """Return `places`, and all places that feed them within the same tick."""
-    return reach(places, lambda place: place.reads("<="))
+    return reachable_from(places, lambda place: place.reads("<="))
 
 
 def upstream(place: Place) -> list[Place]:
     """Return a place and everything in any role that feeds it."""
-    return reach(
+    return reachable_from(
         [place],
         lambda reached: [
             *reached.reads(),

@@ -14,7 +14,7 @@ from functools import cache, partial
 from itertools import count
 
 from bloomish import ir
-from bloomish.analysis.graph import reach
+from bloomish.analysis.analysis_graph import reachable_from
 from bloomish.analysis.logic import formulas as f
 from bloomish.analysis.logic.clauses import EMPTY, Clause, Encoder, Moment, SymbolicRelation
 from bloomish.analysis.logic.formulas import TRUE, Term, and_, equal, forall, implies, not_, or_
@@ -130,7 +130,9 @@ class ObligationEncoder(Encoder):
         @cache
         def rows(place: Place) -> SymbolicRelation:
             """Return a constant place's rows, or any rows if it is recursive or has many facts."""
-            if len(place.facts) > search.FACTS or place in reach(place.reads(), Place.reads):
+            if len(place.facts) > search.FACTS or place in reachable_from(
+                place.reads(), Place.reads
+            ):
                 return self.free(place, here)
             return self.view(place, rows, here)
 
@@ -285,7 +287,7 @@ class ObligationEncoder(Encoder):
                 rule,
                 *(
                     source_rule
-                    for place in reach(role.read(rule), Place.reads)
+                    for place in reachable_from(role.read(rule), Place.reads)
                     for source_rule in place.rules
                 ),
             )

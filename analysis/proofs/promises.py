@@ -10,7 +10,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from bloomish import ir
-from bloomish.analysis.library import in_library, tested_together
+from bloomish.analysis.shipped_programs import is_library_file, is_tested_with_protocol
 from bloomish.notation.layout import INSERTED
 
 Promise = ir.Guard | ir.Assume | ir.FunctionDecl | ir.LatticeDecl | ir.Collection
@@ -63,7 +63,7 @@ ITEM = "item"
 
 def is_shipped(guard: ir.Guard) -> bool:
     """Return whether a protocol comes with bloomish."""
-    return in_library(guard.span.file)
+    return is_library_file(guard.span.file)
 
 
 def is_shipped_seal(guard: ir.Guard) -> bool:
@@ -91,7 +91,7 @@ def covers(guard: ir.Guard, rule: ir.Rule) -> bool:
     if not is_within(rule.head, guard):
         return False
     inserted = bool(guard.scope) and rule.origin.startswith(INSERTED)
-    if is_shipped(guard) and (inserted or tested_together(rule.span.file, guard.span.file)):
+    if is_shipped(guard) and (inserted or is_tested_with_protocol(rule.span.file, guard.span.file)):
         return True
     classes = guard.span.protocols
     return not classes or any(name in classes for name in rule.span.protocols)

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from functools import cache
 
-from bloomish.analysis.graph import System, reach
+from bloomish.analysis.analysis_graph import AnalysisGraph, reachable_from
 from bloomish.analysis.logic.values import Unsupported
 from bloomish.analysis.proofs import (
     closing,
@@ -64,7 +64,7 @@ class Prover:
 
     def __init__(
         self,
-        system: System,
+        system: AnalysisGraph,
         sizes: Mapping[str, int],
         given: Mapping[str, Collection[str]] = {},
         fifo_logs: bool = False,
@@ -314,7 +314,7 @@ class Prover:
             )
             return kept and bool(self.function(source))
 
-        near = reach([place], lambda source: () if is_source(source) else source.reads())
+        near = reachable_from([place], lambda source: () if is_source(source) else source.reads())
         return frozenset(filter(is_source, near))
 
     def _merge(self, claim: Claim) -> Proof:
@@ -422,7 +422,7 @@ class Prover:
             return self._by(claim, rest.spreads) if worth else _missing(claim)
         for sent in place.senders:
             if not all(to_all(sent.role, rule) == place.role.name for rule in sent.rules):
-                near = reach([sent], lambda source: () if source.table else source.reads())
+                near = reachable_from([sent], lambda source: () if source.table else source.reads())
                 listed = any(source.collection.role == place.role.name for source in near)
                 if not listed or sent.guard or search.is_large(sent):
                     return _missing(claim)
@@ -481,6 +481,6 @@ def _views(place: Place) -> tuple[dict[Place, None], list[Place]]:
             None if found is None else [read for rule_shape in found for read in rule_shape.reads]
         )
 
-    places = reach([place], lambda source: formed(source) or ())
+    places = reachable_from([place], lambda source: formed(source) or ())
     inner = dict.fromkeys(source for source in places if formed(source) is not None)
     return inner, [source for source in places if source not in inner or source.passing]

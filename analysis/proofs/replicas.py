@@ -8,8 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from bloomish import ir
-from bloomish.analysis.graph import reach
-from bloomish.analysis.library import in_library
+from bloomish.analysis.analysis_graph import reachable_from
 from bloomish.analysis.proofs.core import is_ignored, to_all
 from bloomish.analysis.proofs.facts import Sources, ends_empty
 from bloomish.analysis.proofs.growth import Reads, rising
@@ -19,6 +18,7 @@ from bloomish.analysis.proofs.logs import busy_of, keeps_awake
 from bloomish.analysis.proofs.normal import Place, entry_of, slice_of
 from bloomish.analysis.proofs.promises import BUSY, INSTALLED, ONE_SLOT, STEERING, is_shipped, under
 from bloomish.analysis.proofs.snapshots import is_replaced
+from bloomish.analysis.shipped_programs import is_library_file
 from bloomish.checks.behind_logs import behind_logs
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.ir.walk import atoms_of, chooses, mentions, walk
@@ -42,7 +42,9 @@ def same(place: Place, shared: Sources) -> Premises:
         return
     normal = place.role.normal
     own = normal.cut(shared).own(place)
-    places = reach([own], lambda source: [] if source.promise else source.reads() + source.needs)
+    places = reachable_from(
+        [own], lambda source: [] if source.promise else source.reads() + source.needs
+    )
     addressed = _address_columns(places)
     require(not any(source.opaque for source in places) and addressed is not None)
     require(own.kind == "channel" or not any(addressee is own for addressee, _ in addressed or ()))
@@ -88,7 +90,7 @@ def _is_steered(log: Place) -> bool:
     """Return whether a rule of the program changes which commands a shipped log delivers."""
     entries = filter(None, (entry_of(log, name) for name in STEERING))
     rules = (rule for place in entries for rule in place.makers + place.cut_off)
-    return not all(in_library(rule.span.file) for rule in rules)
+    return not all(is_library_file(rule.span.file) for rule in rules)
 
 
 def _follows_one_sender(queued: Place) -> bool:
@@ -126,7 +128,7 @@ def _stalls_alike(log: Place) -> Premises:
     busy = busy_of(log)
     if busy is None or keeps_awake(busy):
         return
-    viewed = reach([busy], lambda place: place.reads() if place.is_view else ())
+    viewed = reachable_from([busy], lambda place: place.reads() if place.is_view else ())
     require(busy.is_view and all(place.is_view or place.table for place in viewed))
     if not ends_empty(busy):
         places = slice_of(busy)
@@ -221,7 +223,7 @@ def below(
     )
     require(place.kind != "output" or place.name in place.role.events)  # a view takes rows back
     outer = yield from rising(inner, reads, joins=True)
-    for source in reach(
+    for source in reachable_from(
         (outer_place for outer_place in outer if outer_place.passing),
         lambda reached: () if reached.table else reached.reads(),
     ):

@@ -13,7 +13,7 @@ from dataclasses import replace
 from functools import partial
 
 from bloomish import ir
-from bloomish.analysis.graph import reach
+from bloomish.analysis.analysis_graph import reachable_from
 from bloomish.analysis.logic.clauses import Clause, SymbolicRelation
 from bloomish.analysis.logic.formulas import TRUE, Term, and_, equal, forall, implies, not_, or_
 from bloomish.analysis.logic.values import Unsupported
@@ -72,7 +72,7 @@ class Flow:
         state = [
             place for place in node.role.read(rule) if not place.passing and not place.constant
         ]
-        beneath = reach(state, lambda place: place.reads() if place.is_view else ())
+        beneath = reachable_from(state, lambda place: place.reads() if place.is_view else ())
         if is_volatile(rule) or not all(place.table or place.is_view for place in beneath):
             return
         if not passing:

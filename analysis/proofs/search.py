@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.graph import reach
+from bloomish.analysis.analysis_graph import reachable_from
 from bloomish.analysis.logic.formulas import FALSE
 from bloomish.analysis.logic.solver import Search, SolverAnswer
 from bloomish.analysis.proofs.kernel import Goal
@@ -96,10 +96,11 @@ def has_steps(place: Place) -> bool:
 
 def is_passed_on(table: Place) -> bool:
     """Return whether a table is gossiped: its rows are sent on a channel that also fills it."""
-    channels = reach(table.reads(), lambda place: place.reads() if place.passing else ())
+    channels = reachable_from(table.reads(), lambda place: place.reads() if place.passing else ())
     sends = (sent for place in channels for sent in place.senders if sent.role is table.role)
     return any(
-        table in reach(place.reads(), lambda reached: () if reached.table else reached.reads())
+        table
+        in reachable_from(place.reads(), lambda reached: () if reached.table else reached.reads())
         for place in sends
     )
 
@@ -125,7 +126,7 @@ def is_unwieldy(place: Place) -> bool:
     """Return whether the rules that feed a place are recursive, or too large for the solver."""
     return is_large(place) or any(
         not source.constant
-        and source in reach(source.reads("<="), lambda reached: reached.reads("<="))
+        and source in reachable_from(source.reads("<="), lambda reached: reached.reads("<="))
         for source in slice_of(place)
     )
 
@@ -160,7 +161,7 @@ def keeps_the_best(place: Place) -> bool:
     return any(
         rule.op == "<+-"
         and any(_aggregates(rule, "min", "max", "argmin", "argmax"))
-        and source in reach(source.role.read(rule), Place.reads)
+        and source in reachable_from(source.role.read(rule), Place.reads)
         for source in slice_of(place)
         for rule in source.rules
     )
@@ -191,7 +192,7 @@ def _has_manifest(place: Place) -> bool:
     """Return whether a sender counts its rows, so that a receiver knows when all have come."""
     return place.guard is None and any(
         sent.is_sent and any(_aggregates(rule, "count"))
-        for sent in reach([place], lambda source: source.reads() + source.senders)
+        for sent in reachable_from([place], lambda source: source.reads() + source.senders)
         for rule in sent.rules
     )
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Container, Sequence
 from functools import cache
 
 from bloomish import ir
-from bloomish.analysis.graph import reach
+from bloomish.analysis.analysis_graph import reachable_from
 from bloomish.analysis.logic.clauses import Clause, SymbolicRelation
 from bloomish.analysis.logic.formulas import Term, and_, equal, not_
 from bloomish.analysis.proofs import search
@@ -152,7 +152,7 @@ def bases(role: Role, rule: ir.Rule) -> tuple[Place, ...]:
     """Return the places that a rule reads, directly or through views."""
     sealed = {place for seal in role.seals for place in seal[:2]}
     inlined = cache(lambda place: place not in sealed and _is_inlined(place))
-    found = reach(role.read(rule), lambda place: place.reads() if inlined(place) else ())
+    found = reachable_from(role.read(rule), lambda place: place.reads() if inlined(place) else ())
     return tuple(place for place in found if not place.constant and not inlined(place))
 
 
@@ -162,7 +162,7 @@ def _is_inlined(place: Place) -> bool:
     That holds for a view without recursion, and for a table that only selects sealed rows.
     """
     if place.is_view:
-        return place not in reach(
+        return place not in reachable_from(
             place.reads(), lambda source: source.reads() if source.is_view else ()
         )
     sealed = [rows for rows, _, _ in place.role.seals if rows.given and not rows.cells]

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from bloomish import ir
-from bloomish.analysis.graph import System, Unit, Use
+from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
 from bloomish.checks.monotonicity import Doubt, Monotonicity, Position
 from bloomish.lattices.structure import BOOL, INT
 
@@ -26,7 +26,7 @@ class Cell:
     """A variable that an atom binds to a value that rises, and how the rule uses it."""
 
     name: str
-    use: Use
+    use: BodyAtom
     is_whole: bool
     """Whether the rule needs the fully merged value: it would derive less if it got the value's
     parts one by one."""
@@ -45,8 +45,8 @@ class Typing:
 
     def __init__(
         self,
-        system: System,
-        unit: Unit,
+        system: AnalysisGraph,
+        unit: RuleNode,
         constant: frozenset[str] = frozenset(),
         fixed: Callable[[str], frozenset[int]] = lambda _: frozenset(),
     ) -> None:
@@ -66,7 +66,7 @@ class Typing:
                     self.opaque.add(index)
         rule = replace(unit.rule, body=unit.body)
         head = system.nodes[unit.head].columns
-        if any(System.is_own_row(unit, use) for use in unit.positives):
+        if any(AnalysisGraph.is_own_row(unit, use) for use in unit.positives):
             rule = replace(rule, args=())
             head = ()
         elif unit.op == "<-":  # a deletion merges nothing
@@ -97,7 +97,7 @@ class Typing:
         return self._found.rises(aggregate, column, ACCEPTED)
 
 
-def implicit_cells(system: System, node: str) -> dict[int, ir.Lattice | None] | None:
+def implicit_cells(system: AnalysisGraph, node: str) -> dict[int, ir.Lattice | None] | None:
     """Return the lattices in which the aggregates of a view rise, by column.
 
     `total(k, count(x)) <= seen(k, x)` has one row per `k`, whose number only rises. A threshold on
@@ -111,7 +111,7 @@ def implicit_cells(system: System, node: str) -> dict[int, ir.Lattice | None] | 
     return system.implicit[node]
 
 
-def _implicit_cells(system: System, node: str) -> dict[int, ir.Lattice | None] | None:
+def _implicit_cells(system: AnalysisGraph, node: str) -> dict[int, ir.Lattice | None] | None:
     units = system.producers[node]
     declared = system.nodes[node]
     if len(units) != 1 or not units[0].aggregates or declared.lattices or declared.persisted:

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from bloomish import ir
-from bloomish.analysis.graph import System, Unit
+from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
 from bloomish.analysis.modes import CERTAIN, EVENT, GROW, NONDET, Mode
 
 
@@ -34,7 +34,7 @@ class Contract:
 class Contracts:
     """All contracts of one system."""
 
-    def __init__(self, system: System) -> None:
+    def __init__(self, system: AnalysisGraph) -> None:
         self.system = system
         self.by_rows: dict[str, Contract] = {}
         self.by_complete: dict[str, Contract] = {}
@@ -56,7 +56,7 @@ class Contracts:
 
     # ---------------------------------------------------------------- scopes
 
-    def scope(self, unit: Unit) -> str | None:
+    def scope(self, unit: RuleNode) -> str | None:
         """Return the module that a rule belongs to: the one that has all its collections."""
         if not self.scopes:
             return None
@@ -69,7 +69,7 @@ class Contracts:
                 return scope
         return None
 
-    def gives(self, unit: Unit) -> bool:
+    def gives(self, unit: RuleNode) -> bool:
         """Return whether a rule outside a module hands rows to it."""
         return (
             bool(self.scopes)
@@ -108,7 +108,7 @@ class Contracts:
                         queue.append(use.node)
         return tuple(entries)
 
-    def mode(self, unit: Unit, modes: Mapping[str, Mode]) -> Mode | None:
+    def mode(self, unit: RuleNode, modes: Mapping[str, Mode]) -> Mode | None:
         """Return the mode that a module promises for the rows that a rule derives, or None."""
         entries = self.interface.get(unit.head)
         if entries is None or self.scope(unit) is None:

@@ -12,7 +12,7 @@ from enum import Enum
 from itertools import combinations
 
 from bloomish import ir
-from bloomish.analysis.graph import System, Unit, Use
+from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
 from bloomish.ir.walk import conjuncts, mentions, variables_of
 
 MOST_RULES = 20
@@ -33,7 +33,7 @@ class Level(Enum):
 class Dependencies:
     """Proves functional dependencies in one system, and remembers the proofs."""
 
-    def __init__(self, system: System) -> None:
+    def __init__(self, system: AnalysisGraph) -> None:
         self.system = system
         self._proofs: dict[tuple[str, frozenset[int], Level], frozenset[int]] = {}
         self._assumed: dict[str, list[tuple[frozenset[int], frozenset[int]]]] = {}
@@ -120,7 +120,7 @@ class Dependencies:
     # ----------------------------------------------------- between two rules
 
     def agreed(
-        self, first: Unit, second: Unit, start: Iterable[int], level: Level
+        self, first: RuleNode, second: RuleNode, start: Iterable[int], level: Level
     ) -> frozenset[int]:
         """Return the columns in which rows of two rules must agree if they agree in `start`.
 
@@ -150,7 +150,7 @@ class Dependencies:
         found = {i for i, pair in enumerate(pairs) if matching.is_equal(*pair)}
         return self._stated(first.head, start) | found
 
-    def _match_atoms(self, matching: _Matching, use: Use, other: Use) -> None:
+    def _match_atoms(self, matching: _Matching, use: BodyAtom, other: BodyAtom) -> None:
         pairs = list(zip(use.atom.args, other.atom.args, strict=True))
         columns = [i for i, pair in enumerate(pairs) if matching.is_equal(*pair)]
         if self.system.nodes[use.node].kind == "channel" and matching.level is not Level.RUN:
@@ -162,7 +162,7 @@ class Dependencies:
 
     def head_determined(
         self,
-        unit: Unit,
+        unit: RuleNode,
         start: frozenset[int],
         level: Level,
         settled: frozenset[int] = frozenset(),
@@ -184,7 +184,7 @@ class Dependencies:
             determined |= self._ranked(unit, start, known)
         return frozenset(determined) | self._stated(unit.head, start)
 
-    def _ranked(self, unit: Unit, start: frozenset[int], known: frozenset[str]) -> set[int]:
+    def _ranked(self, unit: RuleNode, start: frozenset[int], known: frozenset[str]) -> set[int]:
         """Return the head columns that are determined within a tick because of an `index`.
 
         A rank determines the ranked value, and the value determines its rank.
@@ -204,7 +204,7 @@ class Dependencies:
                 found |= {j for j, arg in args if self._is_known(arg, more, level)}
         return found
 
-    def _one_node(self, first: Unit, second: Unit, start: Iterable[int]) -> bool:
+    def _one_node(self, first: RuleNode, second: RuleNode, start: Iterable[int]) -> bool:
         """Return whether two rules' rows must come from the same node if they agree in `start`."""
         by_address = any(
             isinstance(item, ir.Here) and isinstance(rival, ir.Here)
@@ -214,7 +214,7 @@ class Dependencies:
         alone = self.system.closed and self.system.roles[first.role].size == 1
         return by_address or (alone and first.role == second.role)
 
-    def _same_groups(self, unit: Unit, level: Level, settled: frozenset[int]) -> bool:
+    def _same_groups(self, unit: RuleNode, level: Level, settled: frozenset[int]) -> bool:
         """Return whether an aggregate has one value per group among all rows of this level.
 
         Within one tick, that is always so. Over a run, it is so if nothing in the rule changes from
@@ -237,7 +237,7 @@ class Dependencies:
 
     def closure(
         self,
-        unit: Unit,
+        unit: RuleNode,
         known: Iterable[str],
         level: Level,
         settled: frozenset[int] = frozenset(),
@@ -258,7 +258,7 @@ class Dependencies:
             grown = len(names) > before
         return frozenset(names)
 
-    def _from_atom(self, use: Use, names: set[str], level: Level) -> set[str]:
+    def _from_atom(self, use: BodyAtom, names: set[str], level: Level) -> set[str]:
         columns = [i for i, arg in enumerate(use.atom.args) if self._is_known(arg, names, level)]
         if self.system.nodes[use.node].kind == "channel" and level is not Level.RUN:
             columns.append(0)  # all messages that a node reads carry its own address

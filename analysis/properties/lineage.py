@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping, Set
 from functools import cached_property
 
 from bloomish import ir
-from bloomish.analysis.graph import SOURCES, System, Unit, Use
+from bloomish.analysis.analysis_graph import SOURCES, AnalysisGraph, BodyAtom, RuleNode
 from bloomish.analysis.modes import CONST, SEQ, Mode
 from bloomish.analysis.proofs.promises import ONE_SLOT
 from bloomish.ir.walk import variables_of, walk
@@ -40,16 +40,16 @@ CLOCK = "clock"
 class Lineage:
     """Finds out where the rows of one system come from, and remembers it."""
 
-    def __init__(self, system: System) -> None:
+    def __init__(self, system: AnalysisGraph) -> None:
         self.system = system
         self._pulses: dict[str, str] = {}
         self._clocks: dict[int, tuple[str, ...]] = {}
         self._traces: dict[tuple[str, str], Columns | None] = {}
-        self._carriers: dict[tuple[int, str], Use | None] = {}
+        self._carriers: dict[tuple[int, str], BodyAtom | None] = {}
 
     # --------------------------------------------------------------- timers
 
-    def clocks(self, unit: Unit) -> tuple[str, ...]:
+    def clocks(self, unit: RuleNode) -> tuple[str, ...]:
         """Return the clock expressions in a rule: `now()`, `random()`, `tick_number()`."""
         if unit.id not in self._clocks:
             kinds = {type(part) for node in (*unit.rule.args, *unit.body) for part in walk(node)}
@@ -66,11 +66,11 @@ class Lineage:
             self._pulses[node] = self._pulse(node)
         return self._pulses[node]
 
-    def only_says_when(self, use: Use) -> bool:
+    def only_says_when(self, use: BodyAtom) -> bool:
         """Return whether an atom uses a timer only as a trigger, and ignores its firing number."""
         return bool(self.pulse(use.node)) and not self.reads_number(use)
 
-    def timers(self, unit: Unit) -> frozenset[str]:
+    def timers(self, unit: RuleNode) -> frozenset[str]:
         """Return the timers that a rule reads.
 
         The rule matches only in a tick in which they all fire.
@@ -101,11 +101,11 @@ class Lineage:
                 return ""
         return pulses[0] if len(pulses) == 1 else ""
 
-    def reads_clock(self, unit: Unit) -> bool:
+    def reads_clock(self, unit: RuleNode) -> bool:
         """Return whether a rule reads a clock, chance, or the firing number of a timer."""
         return bool(self.clocks(unit)) or any(map(self.reads_number, unit.uses))
 
-    def reads_number(self, use: Use) -> bool:
+    def reads_number(self, use: BodyAtom) -> bool:
         """Return whether an atom reads the firing number of a timer, or when it fires."""
         if use.atom.at is not None:
             return bool(self.pulse(use.node))
@@ -113,7 +113,7 @@ class Lineage:
             isinstance(argument, ir.Wild) for argument in use.atom.args
         )
 
-    def races(self, unit: Unit) -> bool:
+    def races(self, unit: RuleNode) -> bool:
         """Return whether the result of a local rule depends on when its node ticks.
 
         It does if a clock reading or chance flows into the rule. It also does if two independent
@@ -122,11 +122,11 @@ class Lineage:
         """
         return self.is_clocked(unit) or len(self._causes_in(unit)) > 1
 
-    def is_clocked(self, unit: Unit) -> bool:
+    def is_clocked(self, unit: RuleNode) -> bool:
         """Return whether a clock reading or chance flows into a rule, also through local state."""
         return self.reads_clock(unit) or CLOCK in self._causes_in(unit)
 
-    def _causes_in(self, unit: Unit) -> frozenset[str]:
+    def _causes_in(self, unit: RuleNode) -> frozenset[str]:
         return frozenset().union(*(self.causes[use.node] for use in unit.uses))
 
     @cached_property
@@ -160,7 +160,7 @@ class Lineage:
         timers = {id for id, node in self.system.nodes.items() if node.kind == "periodic"}
         return self._only_with(timers, lambda unit: unit.op == "<=", lambda unit: False)
 
-    def is_prompted(self, unit: Unit) -> bool:
+    def is_prompted(self, unit: RuleNode) -> bool:
         """Return whether a rule fires only in ticks in which it reads a one-tick row."""
         return any(use.node in self._passing for use in unit.positives)
 
@@ -174,7 +174,7 @@ class Lineage:
         return self._only_with(given, lambda unit: unit.head not in facts, self.one_slot)
 
     def _only_with(
-        self, given: Set[str], may: Callable[[Unit], bool], does: Callable[[Unit], bool]
+        self, given: Set[str], may: Callable[[RuleNode], bool], does: Callable[[RuleNode], bool]
     ) -> frozenset[str]:
         """Return `given`, and the views that have rows only when one of `given` has a row.
 
@@ -188,7 +188,7 @@ class Lineage:
             if units and not self.system.nodes[id].persisted and all(map(may, units))
         }
 
-        def needs_one(unit: Unit) -> bool:
+        def needs_one(unit: RuleNode) -> bool:
             return any(use.node in views or use.node in given for use in unit.positives) or does(
                 unit
             )
@@ -219,7 +219,7 @@ class Lineage:
                 registers.add(id)
         return frozenset(registers)
 
-    def _advances(self, unit: Unit) -> bool:
+    def _advances(self, unit: RuleNode) -> bool:
         if unit.op != "<+-" or unit.negatives or unit.aggregates:
             return False
         own = [use for use in unit.positives if use.node == unit.head]
@@ -230,7 +230,7 @@ class Lineage:
         slots = {arg.name for arg in own[0].atom.args if isinstance(arg, ir.Var)}
         return any(variables_of(step) & slots for step in steps) and self._at_cursor(unit, own[0])
 
-    def _at_cursor(self, unit: Unit, cursor: Use) -> bool:
+    def _at_cursor(self, unit: RuleNode, cursor: BodyAtom) -> bool:
         """Return whether the rule reads the log only at the slot of the cursor.
 
         The cursor's step must join this log on the same column. The log must keep its slots.
@@ -244,7 +244,7 @@ class Lineage:
             for log in logs
         )
 
-    def one_slot(self, unit: Unit) -> bool:
+    def one_slot(self, unit: RuleNode) -> bool:
         """Return whether the rule reads the log at a cursor, and so one slot per tick."""
         return any(
             use.node in self.cursors and self._at_cursor(unit, use) for use in unit.positives
@@ -255,7 +255,7 @@ class Lineage:
         units = self.system.producers[node]
         return bool(units) and all(self._takes_a_slot(unit) for unit in units)
 
-    def _takes_a_slot(self, unit: Unit) -> bool:
+    def _takes_a_slot(self, unit: RuleNode) -> bool:
         for use in unit.positives:
             if use.node in self._advancing:
                 slots = {arg for arg in use.atom.args if isinstance(arg, ir.Var)}
@@ -294,7 +294,7 @@ class Lineage:
             return SEQ
         return Mode.GROW if persisted else Mode.EVENT
 
-    def over_a_log(self, unit: Unit, modes: Mapping[str, Mode]) -> str:
+    def over_a_log(self, unit: RuleNode, modes: Mapping[str, Mode]) -> str:
         """Return why the result of a rule depends only on the log, or "" if it does not."""
         if self.clocks(unit):
             return ""
@@ -313,7 +313,7 @@ class Lineage:
             return "depends only on the log"
         return ""
 
-    def follows_several(self, unit: Unit) -> bool:
+    def follows_several(self, unit: RuleNode) -> bool:
         """Return whether a rule depends on several logs, which replicas may apply unevenly."""
         mixed = [use.node for use in unit.uses]
         if unit.op in ("<+-", "<-") or self.system.nodes[unit.head].plain_values:
@@ -349,13 +349,13 @@ class Lineage:
                     queue.append(unit.head)
         return found
 
-    def depends_on_a_log(self, unit: Unit, modes: Mapping[str, Mode]) -> bool:
+    def depends_on_a_log(self, unit: RuleNode, modes: Mapping[str, Mode]) -> bool:
         """Return whether a rule is part of a cycle that a log feeds.
 
         During the inference such a rule may still seem to read only constants.
         """
         system = self.system
-        if not any(system.recursive(unit, use) for use in unit.uses):
+        if not any(system.is_recursive_use(unit, use) for use in unit.uses):
             return False
         return any(
             modes[use.node] is SEQ
@@ -365,7 +365,7 @@ class Lineage:
         )
 
     @staticmethod
-    def _all_const(uses: list[Use], modes: Mapping[str, Mode]) -> bool:
+    def _all_const(uses: list[BodyAtom], modes: Mapping[str, Mode]) -> bool:
         return all(modes[use.node] is CONST for use in uses)
 
     # -------------------------------------------------------------- columns
@@ -415,11 +415,11 @@ class Lineage:
         )
         return frozenset(() if alone else declared.lattices)
 
-    def _trace_rule(self, unit: Unit, target: str) -> dict[int, frozenset[int]] | None:
+    def _trace_rule(self, unit: RuleNode, target: str) -> dict[int, frozenset[int]] | None:
         use = self._carrier(unit, target)
         return None if use is None else self._carried(unit, use, target)
 
-    def _carrier(self, unit: Unit, target: str) -> Use | None:
+    def _carrier(self, unit: RuleNode, target: str) -> BodyAtom | None:
         """Return the atom that copies the most columns of a `target` row into the head, or None.
 
         Two atoms may come from different rows, so their columns cannot be put together.
@@ -434,7 +434,7 @@ class Lineage:
             )
         return self._carriers[memo]
 
-    def _carried(self, unit: Unit, use: Use, target: str) -> dict[int, frozenset[int]]:
+    def _carried(self, unit: RuleNode, use: BodyAtom, target: str) -> dict[int, frozenset[int]]:
         """Return which columns of `target` an atom carries to each column of the head."""
         traced = self.trace(use.node, target) or {}
         carried: dict[int, frozenset[int]] = {}
@@ -462,14 +462,14 @@ class Lineage:
             found = columns if found is None else found & columns
         return found or frozenset()
 
-    def _same_value(self, use: Use, argument: ir.HeadArg) -> list[int]:
+    def _same_value(self, use: BodyAtom, argument: ir.HeadArg) -> list[int]:
         """Return the columns of an atom that hold the value of an argument of the head."""
         if isinstance(argument, (ir.Aggregate, ir.Wild)):
             return []
         return [j for j, other in enumerate(use.atom.args) if other == argument]
 
 
-def _joins(cursor: Use, log: Use) -> set[tuple[int, int]]:
+def _joins(cursor: BodyAtom, log: BodyAtom) -> set[tuple[int, int]]:
     """Return each pair of a cursor's column and a log's column that share a variable."""
     return {
         (i, j)
@@ -479,14 +479,14 @@ def _joins(cursor: Use, log: Use) -> set[tuple[int, int]]:
     }
 
 
-def _waits_at(step: Unit, log: str) -> set[tuple[int, int]]:
+def _waits_at(step: RuleNode, log: str) -> set[tuple[int, int]]:
     """Return the column pairs on which the rule `step`, which advances a cursor, joins `log`."""
     cursors = [use for use in step.positives if use.node == step.head]
     entries = [use for use in step.positives if use.node == log]
     return {pair for cursor in cursors for entry in entries for pair in _joins(cursor, entry)}
 
 
-def _adds(unit: Unit, own: Use) -> bool:
+def _adds(unit: RuleNode, own: BodyAtom) -> bool:
     slots = {argument.name for argument in own.atom.args if isinstance(argument, ir.Var)}
     return any(
         isinstance(argument, ir.Binary) and argument.op == "+" and variables_of(argument) & slots

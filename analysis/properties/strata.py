@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from bloomish.analysis.graph import System
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.checks.strata import edges, strata
 
 
-def stratum_numbers(system: System) -> dict[str, int]:
+def stratum_numbers(system: AnalysisGraph) -> dict[str, int]:
     """Return for each collection how many negations or aggregates lie below it in a tick."""
     numbers: dict[str, int] = {}
     for name, role in system.roles.items():
@@ -30,7 +30,7 @@ def stratum_numbers(system: System) -> dict[str, int]:
     return numbers
 
 
-def temporal_clusters(system: System) -> list[frozenset[str]]:
+def temporal_clusters(system: AnalysisGraph) -> list[frozenset[str]]:
     """Return the cycles that contain both a non-monotone rule and a step to a later tick.
 
     Non-monotone means a negation, aggregate, deletion or overwrite. If messages reach such a cycle,
@@ -38,7 +38,7 @@ def temporal_clusters(system: System) -> list[frozenset[str]]:
     CIDR 2011, section 4).
     """
     clusters = []
-    for number in sorted(system.remembering):
+    for number in sorted(system.temporal_cycle_components):
         component = system.components[number]
         inner = [
             (unit, use)

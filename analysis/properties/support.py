@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from bloomish import ir
-from bloomish.analysis.graph import System, Unit, Use
+from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
 from bloomish.analysis.modes import CONST, LASTING, Mode
 
 Fixed = tuple[tuple[int, ir.Expr], ...]
@@ -40,7 +40,7 @@ class Ground:
     """Everything that an answer depends on, and the obstacles to sealing it."""
 
     leaves: list[Leaf] = field(default_factory=list)
-    units: dict[int, Unit] = field(default_factory=dict)
+    units: dict[int, RuleNode] = field(default_factory=dict)
     obstacles: list[str] = field(default_factory=list)
 
 
@@ -49,11 +49,11 @@ class Walk:
 
     def __init__(
         self,
-        system: System,
+        system: AnalysisGraph,
         modes: Mapping[str, Mode],
         is_leaf: Callable[[str], bool],
-        reveals: Callable[[Unit, Use], bool],
-        clocks: Callable[[Unit], tuple[str, ...]],
+        reveals: Callable[[RuleNode, BodyAtom], bool],
+        clocks: Callable[[RuleNode], tuple[str, ...]],
     ) -> None:
         self.system = system
         self.modes = modes
@@ -61,13 +61,13 @@ class Walk:
         self.reveals = reveals
         self.clocks = clocks
 
-    def question(self, unit: Unit, uses: tuple[Use, ...], strict: bool = False) -> Ground:
+    def question(self, unit: RuleNode, uses: tuple[BodyAtom, ...], strict: bool = False) -> Ground:
         """Return the collections that the atoms `uses` of a rule depend on.
 
         With `strict`, all of them must be complete.
         """
         ground = Ground()
-        group = {unit.rule.args[i] for i in unit.group}
+        group = {unit.rule.args[i] for i in unit.group_by_columns}
         for use in uses:
             fixed = tuple(
                 (column, argument)
@@ -80,8 +80,8 @@ class Walk:
 
     def _use(
         self,
-        unit: Unit,
-        use: Use,
+        unit: RuleNode,
+        use: BodyAtom,
         fixed: Fixed,
         strict: bool,
         ground: Ground,
@@ -124,7 +124,7 @@ class Walk:
             ground.units[unit.id] = unit
             # Only grouping columns without a lattice keep rows apart. A rank or a lattice value
             # also depends on other rows.
-            apart = set(unit.group) - set(self.system.nodes[node].lattices)
+            apart = set(unit.group_by_columns) - set(self.system.nodes[node].lattices)
             holds: dict[ir.Expr, ir.Expr] = {}
             for column, value in fixed:
                 argument = unit.rule.args[column]
@@ -138,7 +138,7 @@ class Walk:
                 )
                 self._use(unit, use, inner, strict, ground, seen)
 
-    def _obstacle(self, unit: Unit, name: str) -> str:
+    def _obstacle(self, unit: RuleNode, name: str) -> str:
         """Return why the rows of a rule may be incomplete although its body is complete, or ""."""
         if unit.op in ("<-", "<+-"):
             return f"rows of {name} are deleted or replaced"

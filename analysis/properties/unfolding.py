@@ -16,7 +16,7 @@ from functools import cached_property
 import networkx as nx
 
 from bloomish import ir
-from bloomish.analysis.graph import System, Unit, Use
+from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
 from bloomish.ir import transform
 from bloomish.ir.walk import mentions, variables_of
 
@@ -28,13 +28,13 @@ stays unchanged."""
 class Unfolding:
     """Unfolds the rules of one system."""
 
-    def __init__(self, system: System) -> None:
+    def __init__(self, system: AnalysisGraph) -> None:
         self.system = system
         self._views: dict[str, bool] = {}
         self._fresh = 0
         self._unit = len(system.units)
 
-    def alternatives(self, unit: Unit, whole: Set[str] = frozenset()) -> tuple[Unit, ...]:
+    def alternatives(self, unit: RuleNode, whole: Set[str] = frozenset()) -> tuple[RuleNode, ...]:
         """Return rules that read no views, and together derive the same rows as `unit`.
 
         Collections in `whole` are not unfolded.
@@ -44,7 +44,7 @@ class Unfolding:
         found = list(self._unfold(unit, whole, 0))
         return tuple(found) if 0 < len(found) <= MOST else (unit,)
 
-    def _unfold(self, unit: Unit, whole: Set[str], depth: int) -> Iterator[Unit]:
+    def _unfold(self, unit: RuleNode, whole: Set[str], depth: int) -> Iterator[RuleNode]:
         use = next((use for use in unit.uses if self._is_open(use, whole)), None)
         if use is None or depth > MOST:
             yield unit
@@ -59,7 +59,7 @@ class Unfolding:
 
     # ---------------------------------------------------------------- views
 
-    def _is_open(self, use: Use, whole: Set[str]) -> bool:
+    def _is_open(self, use: BodyAtom, whole: Set[str]) -> bool:
         if use.node in whole or use.atom.at is not None or not self.is_view(use.node):
             return False
         return not use.atom.negated or all(map(_is_projection, self.system.producers[use.node]))
@@ -92,7 +92,7 @@ class Unfolding:
     def _recursive(self) -> frozenset[str]:
         """Collections that depend on themselves within one tick."""
         graph = nx.DiGraph()
-        for unit in self.system.judged:
+        for unit in self.system.judged_rules:
             if unit.op == "<=":
                 graph.add_edges_from((use.node, unit.head) for use in unit.uses)
         return frozenset(
@@ -104,7 +104,7 @@ class Unfolding:
 
     # ------------------------------------------------------------ rewriting
 
-    def _joined(self, unit: Unit, use: Use, view: Unit) -> Unit | None:
+    def _joined(self, unit: RuleNode, use: BodyAtom, view: RuleNode) -> RuleNode | None:
         """Return the rule with one atom replaced by the body of a view, or None if none matches."""
         args, body = self.renamed(view)
         terms = Terms()
@@ -123,7 +123,7 @@ class Unfolding:
             tuple(transform.literal(literal, terms.change) for literal in literals),
         )
 
-    def _without_negated_view(self, unit: Unit, use: Use) -> Unit:
+    def _without_negated_view(self, unit: RuleNode, use: BodyAtom) -> RuleNode:
         """Return the rule with `notin` of a view replaced by `notin` of what the view copies."""
         denied: list[ir.Literal] = []
         for view in self.system.producers[use.node]:
@@ -139,15 +139,15 @@ class Unfolding:
         return self.rewritten(unit, unit.rule.args, body)
 
     def rewritten(
-        self, unit: Unit, args: tuple[ir.HeadArg, ...], body: tuple[ir.Literal, ...]
-    ) -> Unit:
+        self, unit: RuleNode, args: tuple[ir.HeadArg, ...], body: tuple[ir.Literal, ...]
+    ) -> RuleNode:
         """Return a rule with another head and body, under an id of its own."""
         self._unit += 1
         body = tuple(dict.fromkeys(body))
         rule = replace(unit.rule, args=args, body=body)
-        return self.system.unit(self._unit, unit.role, rule, unit.op, body)
+        return self.system.make_rule_node(self._unit, unit.role, rule, unit.op, body)
 
-    def renamed(self, unit: Unit) -> tuple[tuple[ir.HeadArg, ...], tuple[ir.Literal, ...]]:
+    def renamed(self, unit: RuleNode) -> tuple[tuple[ir.HeadArg, ...], tuple[ir.Literal, ...]]:
         """Return the head and body of a rule with variables that no other rule has."""
         self._fresh += 1
         number = self._fresh
@@ -161,7 +161,7 @@ class Unfolding:
         )
 
 
-def _is_projection(view: Unit) -> bool:
+def _is_projection(view: RuleNode) -> bool:
     """Return whether a rule only copies columns of one collection, each at most once."""
     if len(view.body) != 1 or len(view.positives) != 1:
         return False

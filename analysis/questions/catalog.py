@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from bloomish import ir
-from bloomish.analysis.graph import System, Unit
-from bloomish.analysis.inference import Inference
+from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
+from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.properties.strata import stratum_numbers, temporal_clusters
 from bloomish.analysis.result import Report
 from bloomish.ir.text import type_text
@@ -28,7 +28,7 @@ class Catalog:
     report: Report
 
     @property
-    def system(self) -> System:
+    def system(self) -> AnalysisGraph:
         return self.inference.system
 
 
@@ -42,7 +42,7 @@ class CatalogEntry:
     rows: Callable[[Catalog], Iterator[Row]]
 
 
-def rule_name(system: System, unit: Unit) -> str:
+def rule_name(system: AnalysisGraph, unit: RuleNode) -> str:
     """Return the name of a rule, with its role if there are several roles."""
     return unit.rule.name if len(system.roles) == 1 else f"{unit.role}.{unit.rule.name}"
 

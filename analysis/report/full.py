@@ -11,7 +11,7 @@ import textwrap
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import groupby
 
-from bloomish.analysis.modes import label_of
+from bloomish.analysis.modes import mode_label
 from bloomish.analysis.report import table
 from bloomish.analysis.report.causes import (
     Cause,
@@ -227,8 +227,8 @@ def _fixes(fixes: Sequence[Fix]) -> Iterator[str]:
 
 def _derivation(derivation: Derivation) -> Iterator[str]:
     place = where(derivation.span) or derivation.role
-    yield f"{derivation.rule}  {label_of(derivation.mode)}  ({place})"
+    yield f"{derivation.rule}  {mode_label(derivation.mode)}  ({place})"
     for line in derivation.text.splitlines():
         yield f"    {line}"
     for step in derivation.steps:
-        yield f"    {step.rule:<4}{label_of(step.mode):<8}{step.text}"
+        yield f"    {step.rule:<4}{mode_label(step.mode):<8}{step.text}"

@@ -13,7 +13,7 @@ from html import escape
 from importlib.resources import files
 from typing import Any
 
-from bloomish.analysis.modes import label_of
+from bloomish.analysis.modes import mode_label
 from bloomish.analysis.report.colours import MODE_COLOURS, MODE_MEANING, MODE_NAMES, RED
 from bloomish.analysis.report.fields import fix_text, gate, judged
 from bloomish.analysis.report.picture import Picture
@@ -86,7 +86,7 @@ def _data(picture: Picture) -> dict[str, Any]:
     rules = {(box.lane, box.title): box.id for box in picture.boxes if box.is_rule}
     steps = {
         (derivation.role, derivation.rule): [
-            [step.rule, label_of(step.mode), step.text] for step in derivation.steps
+            [step.rule, mode_label(step.mode), step.text] for step in derivation.steps
         ]
         for derivation in report.derivations
     }
@@ -102,7 +102,7 @@ def _data(picture: Picture) -> dict[str, Any]:
                 "shape": box.shape,
                 "isRule": box.is_rule,
                 "mode": box.mode,
-                "label": label_of(box.mode),
+                "label": mode_label(box.mode),
                 "lane": box.lane,
                 "group": box.group,
                 "flagged": box.flagged,

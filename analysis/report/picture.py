@@ -9,9 +9,9 @@ from pathlib import PurePath
 import networkx as nx
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import MONITORS, AnalysisGraph, RuleNode
 from bloomish.analysis.checking import analyse
-from bloomish.analysis.graph import MONITORS, System, Unit
-from bloomish.analysis.inference import Inference
+from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.modes import NONDET, Mode
 from bloomish.analysis.report.fields import judged
 from bloomish.analysis.result import Report
@@ -149,7 +149,7 @@ Classes = Mapping[str, list[tuple[int, str]]]
 """For each file, without its folder and ending, the classes with the lines where they begin."""
 
 
-def _classes(system: System) -> Classes:
+def _classes(system: AnalysisGraph) -> Classes:
     found: dict[str, set[tuple[int, str]]] = {}
     for role in system.roles.values():
         for class_ in role.program.classes:
@@ -173,11 +173,11 @@ def _mode(report: Report, collection: str, mode: Mode) -> str:
     return "Agreed" if mode is NONDET and collection in report.agreed else mode.word
 
 
-def rule_id(unit: Unit) -> str:
+def rule_id(unit: RuleNode) -> str:
     return f"rule {unit.role} {unit.rule.name}"
 
 
-def _lines(system: System, unit: Unit) -> list[Line]:
+def _lines(system: AnalysisGraph, unit: RuleNode) -> list[Line]:
     id = rule_id(unit)
     lines: dict[Line, None] = {}
     for part in unit.rule.body:
@@ -187,6 +187,6 @@ def _lines(system: System, unit: Unit) -> list[Line]:
     return list(lines)
 
 
-def _lane_of_channel(system: System, id: str) -> str:
+def _lane_of_channel(system: AnalysisGraph, id: str) -> str:
     units = system.producers[id] or system.readers[id]
     return units[0].role if units else next(iter(system.roles))

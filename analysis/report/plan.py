@@ -6,11 +6,11 @@ import textwrap
 from collections.abc import Iterator
 from typing import Any
 
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.convergence.local_inputs import local_inputs
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.log.senders import FOR_SOME
 from bloomish.analysis.coordination.plan import Guess, Insertion
-from bloomish.analysis.graph import System
 from bloomish.analysis.proofs.replicas import SKIPPED
 from bloomish.analysis.report.json import as_json
 from bloomish.analysis.result import Report
@@ -59,7 +59,7 @@ def as_data(coordinated: Coordinated) -> dict[str, Any]:
 
 
 def _warnings(coordinated: Coordinated) -> list[str]:
-    system = System(coordinated.deployed.deployment)
+    system = AnalysisGraph(coordinated.deployed.deployment)
     doubted = (
         f"the invariant {invariant.collection} may break, and nothing is inserted for it: "
         f"{invariant.why}\n"

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from bloomish import ir
-from bloomish.analysis.findings import PointKind, Reason
-from bloomish.analysis.graph import Use
+from bloomish.analysis.analysis_graph import BodyAtom
+from bloomish.analysis.findings import PointKind, RetractionReason
 from bloomish.analysis.modes import (
     CONST,
     DET,
@@ -16,7 +16,7 @@ from bloomish.analysis.modes import (
     PART,
     SEQ,
     Mode,
-    label_of,
+    mode_label,
 )
 from bloomish.analysis.properties.cells import implicit_cells
 from bloomish.analysis.rules.case import Case
@@ -76,19 +76,19 @@ def t4_threshold(case: Case) -> None:
                 )
 
 
-def _test_aggregates_of_a_view(case: Case, use: Use, mode: Mode) -> None:
+def _test_aggregates_of_a_view(case: Case, use: BodyAtom, mode: Mode) -> None:
     """Treat the aggregates of a view like lattice values that the user did not declare."""
     if mode is FLUX and case.rises(use):
         case.effective[use.index] = case.cell_modes.get(use.node, FLUX)
         case.note("T4", f"{use.atom.collection} is only tested against a threshold")
 
 
-def _from_its_tick(use: Use) -> Mode:
+def _from_its_tick(use: BodyAtom) -> Mode:
     """Return the mode of `p(x)@3` if no message reaches `p`.  Its rows appear in tick 3."""
     return CONST if use.atom.at == 1 else GROW
 
 
-def _read_at_a_tick(case: Case, use: Use, mode: Mode) -> None:
+def _read_at_a_tick(case: Case, use: BodyAtom, mode: Mode) -> None:
     """Judge `p(x)@3`, which reads the rows of one numbered tick."""
     if use.node not in case.system.asynchronous:
         case.effective[use.index] = _from_its_tick(use)
@@ -99,7 +99,7 @@ def _read_at_a_tick(case: Case, use: Use, mode: Mode) -> None:
         case.flag(PointKind.CLOCK, "T13", why, through=use.node)
 
 
-def _reveal(case: Case, use: Use, mode: Mode, why: str, tested: bool) -> None:
+def _reveal(case: Case, use: BodyAtom, mode: Mode, why: str, tested: bool) -> None:
     """Record that the rule looks at the current value of a lattice column."""
     if case.circular(use) and mode is not NONDET:
         case.effective[use.index] = NONDET
@@ -108,7 +108,7 @@ def _reveal(case: Case, use: Use, mode: Mode, why: str, tested: bool) -> None:
         case.effective[use.index] = FLUX
         node = case.system.nodes[use.node]
         keys = tuple(node.columns[i].name for i in node.keys)
-        reason: Reason = "test" if tested else "reveal"
+        reason: RetractionReason = "test" if tested else "reveal"
         case.takes_back(reason, use.atom.collection, keys, use.node, why)
         case.note("T4", f"{why}: Retract")
     elif mode in (EVENT, PART):
@@ -222,7 +222,7 @@ def t1_join(case: Case) -> None:
     if case.pulsed:
         mode = {CONST: EVENT, GROW: EVENT, EVENT: PART, FLUX: NONDET}.get(mode, mode)
     names = ", ".join(
-        f"{use.atom.collection} {label_of(case.effective[use.index].word)}"
+        f"{use.atom.collection} {mode_label(case.effective[use.index].word)}"
         for use in case.unit.positives
     )
     if mode is NONDET and NONDET not in modes:
@@ -265,8 +265,8 @@ def _first_node(case: Case, mode: Mode) -> str:
 def _carried_by_a_cycle(case: Case) -> bool:
     """Return whether the rule passes rows on to itself through later ticks."""
     system = case.system
-    return system.component[case.unit.head] in system.remembering and any(
-        system.recursive(case.unit, use) for use in case.unit.positives
+    return system.component[case.unit.head] in system.temporal_cycle_components and any(
+        system.is_recursive_use(case.unit, use) for use in case.unit.positives
     )
 
 
@@ -373,7 +373,7 @@ def t2_negation(case: Case) -> None:
         case.flag(kind, "T2", why, gate, use.node, origin)
 
 
-def _forgetful(case: Case, use: Use) -> str:
+def _forgetful(case: Case, use: BodyAtom) -> str:
     """Return a table that forgets messages in a crash although their sender will not resend them.
 
     Return "" if there is none. The sender stops because it has a durable acknowledgement.
@@ -391,7 +391,7 @@ def _forgetful(case: Case, use: Use) -> str:
     return next((id for id in system.nodes if id in in_memory and system.nodes[id].persisted), "")
 
 
-def _guards_own_key(case: Case, use: Use) -> bool:
+def _guards_own_key(case: Case, use: BodyAtom) -> bool:
     """Return whether the negation admits only the first row of a key.
 
     An example is `lock(k, who) <+ ask(k, who) & notin(lock(k, _))`. The negated collection may

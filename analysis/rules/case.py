@@ -10,14 +10,26 @@ from collections.abc import Hashable, Mapping
 from dataclasses import dataclass
 
 from bloomish import ir
-from bloomish.analysis.findings import Finding, Origin, PointKind, Reason, Step
-from bloomish.analysis.graph import MONITORS, Node, System, Unit, Use
+from bloomish.analysis.analysis_graph import (
+    MONITORS,
+    AnalysisGraph,
+    BodyAtom,
+    CollectionNode,
+    RuleNode,
+)
+from bloomish.analysis.findings import (
+    DerivationStep,
+    OrderFinding,
+    PointKind,
+    RetractionOrigin,
+    RetractionReason,
+)
+from bloomish.analysis.mode_read_tracking import ReadTrackingModes
 from bloomish.analysis.modes import CONST, NONDET, Mode
 from bloomish.analysis.properties.cells import Cell, Typing, implicit_cells
 from bloomish.analysis.properties.contracts import Contracts
 from bloomish.analysis.properties.dependencies import Dependencies, Level
 from bloomish.analysis.properties.lineage import Lineage
-from bloomish.analysis.watched import Watched
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,18 +56,18 @@ class Known:
     tell what the rows look like, so the properties are then taken from the `whole` system.
     """
 
-    def __init__(self, system: System, whole: Known | None = None) -> None:
+    def __init__(self, system: AnalysisGraph, whole: Known | None = None) -> None:
         self.system = system
         self.proved: dict[str, Proved] = dict(whole.proved) if whole else {}
         self.dependencies: Dependencies = whole.dependencies if whole else Dependencies(system)
         self.lineage: Lineage = whole.lineage if whole else Lineage(system)
         self.contracts: Contracts = whole.contracts if whole else Contracts(system)
-        self.cell_modes = Watched({})
+        self.cell_modes = ReadTrackingModes({})
         """The modes of views with aggregates, for readers that only test thresholds."""
         self._typings: dict[tuple[int, frozenset[str]], Typing | None] = {}
         self._with_cells: dict[int, tuple[str, ...] | None] = {}
 
-    def reveals(self, unit: Unit, use: Use, modes: Mapping[str, Mode]) -> bool:
+    def reveals(self, unit: RuleNode, use: BodyAtom, modes: Mapping[str, Mode]) -> bool:
         """Return whether a rule looks at the current value of a lattice column of this atom."""
         typing = self.typing(unit, modes)
         return typing is not None and (
@@ -63,7 +75,7 @@ class Known:
             or any(cell.use.index == use.index and cell.blame for cell in typing.cells)
         )
 
-    def typing(self, unit: Unit, modes: Mapping[str, Mode]) -> Typing | None:
+    def typing(self, unit: RuleNode, modes: Mapping[str, Mode]) -> Typing | None:
         """Return how a rule uses lattice values, or None if it has none."""
         sources = self._cell_sources(unit)
         if sources is None:
@@ -84,7 +96,7 @@ class Known:
             return lattices
         return lattices & self.dependencies.determined(node, others, Level.NODE)
 
-    def _cell_sources(self, unit: Unit) -> tuple[str, ...] | None:
+    def _cell_sources(self, unit: RuleNode) -> tuple[str, ...] | None:
         """Return the collections in a body that have lattice values.
 
         None if neither the body nor the head has any.
@@ -113,14 +125,14 @@ class Case:
     """One evaluation of one rule.  The inference rules read and change it in turn."""
 
     def __init__(
-        self, known: Known, unit: Unit, modes: Mapping[str, Mode], verbose: bool = False
+        self, known: Known, unit: RuleNode, modes: Mapping[str, Mode], verbose: bool = False
     ) -> None:
         self.known = known
         self.system = known.system
         self.unit = unit
         self.modes = modes
         self.cell_modes = known.cell_modes
-        self.head: Node = known.system.nodes[unit.head]
+        self.head: CollectionNode = known.system.nodes[unit.head]
         self.local = not known.system.is_async(unit)
         """Whether no message reaches the rule."""
         self.typing = known.typing(unit, modes)
@@ -137,9 +149,9 @@ class Case:
         self.mode: Mode = CONST
         self.as_cell: Mode | None = None
         """The mode of the head for readers that only test thresholds on its aggregates."""
-        self.findings: list[Finding] = []
-        self.origins: list[Origin] = []
-        self.steps: list[Step] = []
+        self.findings: list[OrderFinding] = []
+        self.origins: list[RetractionOrigin] = []
+        self.steps: list[DerivationStep] = []
         self.verbose = verbose
         self.proved = known.proved.get(unit.head, Proved())
 
@@ -163,7 +175,7 @@ class Case:
     def note(self, rule: str, text: str) -> None:
         """Record one step of the derivation."""
         if self.verbose:
-            step = Step(rule, text, self.mode.word)
+            step = DerivationStep(rule, text, self.mode.word)
             if step not in self.steps:
                 self.steps.append(step)
 
@@ -179,19 +191,21 @@ class Case:
         why: str,
         gate: tuple[str, ...] = (),
         through: str = "",
-        origin: Origin | None = None,
+        origin: RetractionOrigin | None = None,
         *,
         rejects: bool = False,
     ) -> None:
         """Record a point of order: the rule becomes `Nondet`."""
-        self.findings.append(Finding(self.unit.id, kind, rule, why, gate, through, origin, rejects))
+        self.findings.append(
+            OrderFinding(self.unit.id, kind, rule, why, gate, through, origin, rejects)
+        )
         self.become(NONDET, rule, why)
 
     def takes_back(
-        self, reason: Reason, subject: str, gate: tuple[str, ...], node: str, why: str
-    ) -> Origin:
+        self, reason: RetractionReason, subject: str, gate: tuple[str, ...], node: str, why: str
+    ) -> RetractionOrigin:
         """Record that this rule may take back rows that it derived."""
-        origin = Origin(self.unit.id, reason, subject, gate, node, why)
+        origin = RetractionOrigin(self.unit.id, reason, subject, gate, node, why)
         self.origins.append(origin)
         return origin
 
@@ -239,23 +253,23 @@ class Case:
         """Return whether a collection never changes."""
         return self.modes[node] is CONST
 
-    def reads_constant(self, use: Use) -> bool:
+    def reads_constant(self, use: BodyAtom) -> bool:
         """Return whether an atom has the same rows in every tick.  `p(x)@3` is empty at first."""
         return self.is_constant(use.node) and use.atom.at in (None, 1)
 
-    def cells_of(self, use: Use) -> list[Cell]:
+    def cells_of(self, use: BodyAtom) -> list[Cell]:
         """Return the variables that an atom binds to lattice values."""
         return [cell for cell in self.cells if cell.use.index == use.index]
 
-    def reveals(self, use: Use) -> bool:
+    def reveals(self, use: BodyAtom) -> bool:
         """Return whether the rule looks at the current value of a lattice column of this atom."""
         return self.known.reveals(self.unit, use, self.modes)
 
-    def is_revealed(self, use: Use) -> bool:
+    def is_revealed(self, use: BodyAtom) -> bool:
         """Return whether the rule compares a lattice column of this atom with a given value."""
         return self.typing is not None and use.index in self.typing.reveals
 
-    def rises(self, use: Use) -> bool:
+    def rises(self, use: BodyAtom) -> bool:
         """Return whether the rule only tests thresholds on the aggregates of a view."""
         return (
             self.typing is not None
@@ -264,11 +278,11 @@ class Case:
             and all(not cell.blame for cell in self.cells_of(use))
         )
 
-    def circular(self, use: Use) -> bool:
+    def circular(self, use: BodyAtom) -> bool:
         """Return whether messages reach the atom, and it depends on this rule's head in turn."""
-        return use.node in self.system.asynchronous and self.system.recursive(self.unit, use)
+        return use.node in self.system.asynchronous and self.system.is_recursive_use(self.unit, use)
 
-    def gate_of(self, use: Use) -> tuple[str, ...]:
+    def gate_of(self, use: BodyAtom) -> tuple[str, ...]:
         """Return the columns of an atom that the rule names: the group that must be complete."""
         columns = self.system.nodes[use.node].columns
         return tuple(
@@ -279,7 +293,7 @@ class Case:
 
     def group(self) -> tuple[str, ...]:
         """Return the columns of the head that name the group of its aggregates."""
-        return tuple(self.head.columns[i].name for i in self.unit.group)
+        return tuple(self.head.columns[i].name for i in self.unit.group_by_columns)
 
     def keys(self) -> tuple[str, ...]:
         """Return the names of the key columns of the head."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Container, Set
 
 from bloomish import ir
-from bloomish.analysis.graph import Use
+from bloomish.analysis.analysis_graph import BodyAtom
 from bloomish.analysis.modes import CONST, GROW, LASTING, NONDET, Mode
 from bloomish.analysis.properties.dependencies import Level
 from bloomish.analysis.properties.support import Leaf, Walk
@@ -15,7 +15,7 @@ from bloomish.ir.walk import variables_of
 
 def _group(case: Case) -> frozenset[str]:
     """Return the variables by which the rule's aggregates group."""
-    group = (case.unit.rule.args[i] for i in case.unit.group)
+    group = (case.unit.rule.args[i] for i in case.unit.group_by_columns)
     return frozenset(argument.name for argument in group if isinstance(argument, ir.Var))
 
 
@@ -31,7 +31,7 @@ def _all_closed(case: Case, complete: Container[int]) -> bool:
     )
 
 
-def _only_says_whether(case: Case, use: Use, known: Set[str]) -> bool:
+def _only_says_whether(case: Case, use: BodyAtom, known: Set[str]) -> bool:
     """Return whether an atom only tests whether the group with the variables `known` exists.
 
     A sum or a count of matches also changes with the number of rows that match the atom.
@@ -86,7 +86,7 @@ def r13_assumed(case: Case) -> None:
             case.excuse("aggregate", "R13", reason)
 
 
-def _groups_by(case: Case, use: Use, key: tuple[str, ...]) -> bool:
+def _groups_by(case: Case, use: BodyAtom, key: tuple[str, ...]) -> bool:
     """Return whether the rule's aggregates group by these columns of an atom."""
     columns = case.system.nodes[use.node].columns
     group = _group(case)
@@ -139,7 +139,7 @@ def r14_contract(case: Case) -> None:
         case.excuse("key", "R14", "complete collections give one answer per key")
 
 
-def _mode_once_complete(case: Case, guards: list[Use], use: Use) -> Mode | None:
+def _mode_once_complete(case: Case, guards: list[BodyAtom], use: BodyAtom) -> Mode | None:
     """Return the mode that an atom has while the guards hold.
 
     `CONST` if everything that it depends on is complete, `GROW` if later rows can only add to it,
@@ -180,7 +180,7 @@ def _answers_once(case: Case, complete: frozenset[int]) -> bool:
     return alone and bool(keys) and determined >= frozenset(case.head.plain_values)
 
 
-def _covers(case: Case, guard: Use, leaf: Leaf) -> bool:
+def _covers(case: Case, guard: BodyAtom, leaf: Leaf) -> bool:
     """Return whether the atom `guard` promises that all rows which `leaf` needs have arrived."""
     contract = case.known.contracts.by_complete[guard.node]
     fixed = dict(leaf.fixed)

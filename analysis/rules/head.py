@@ -320,7 +320,7 @@ def _keeps_out_rows(case: Case) -> bool:
         for id in system.components[system.component[case.head.id]]
         for producer in system.producers[id]
     )
-    return any(system.recursive(unit, use) for unit in units for use in unit.negatives)
+    return any(system.is_recursive_use(unit, use) for unit in units for use in unit.negatives)
 
 
 def _settles(case: Case) -> bool:

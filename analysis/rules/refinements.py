@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Set
 
 from bloomish import ir
-from bloomish.analysis.graph import Unit, Use
+from bloomish.analysis.analysis_graph import BodyAtom, RuleNode
 from bloomish.analysis.modes import CONST, DET, EVENT, LASTING
 from bloomish.analysis.properties.dependencies import Level
 from bloomish.analysis.rules.case import Case
@@ -134,12 +134,12 @@ def _is_alone(case: Case, columns: Iterable[int]) -> bool:
     )
 
 
-def _names_the_row(case: Case, guard: Use) -> bool:
+def _names_the_row(case: Case, guard: BodyAtom) -> bool:
     """Return whether a negated atom names the very row that the rule inserts."""
     return guard.node == case.unit.head and guard.atom.args == case.unit.rule.args
 
 
-def _keeps_out_equals(case: Case, guard: Use) -> bool:
+def _keeps_out_equals(case: Case, guard: BodyAtom) -> bool:
     """Return whether the `notin` atom `guard` blocks only rows that the table already has."""
     traced = case.known.lineage.trace(guard.node, case.unit.head) or {}
     args = case.unit.rule.args
@@ -168,7 +168,7 @@ def _level(case: Case, for_good: bool) -> Level:
     return Level.NODE if kept else Level.TICK
 
 
-def _is_own_key(case: Case, use: Use) -> bool:
+def _is_own_key(case: Case, use: BodyAtom) -> bool:
     """Return whether a negated atom looks up the new row's values in the head or in its view.
 
     The head must keep its rows. Otherwise a row that the guard keeps out may be gone.
@@ -193,7 +193,9 @@ def _is_own_key(case: Case, use: Use) -> bool:
     )
 
 
-def disjoint(first: Unit, second: Unit, keys: Iterable[int], same: Set[str] | None = None) -> bool:
+def disjoint(
+    first: RuleNode, second: RuleNode, keys: Iterable[int], same: Set[str] | None = None
+) -> bool:
     """Return whether two rules never derive rows with the same key.
 
     Either a constant in the key tells them apart, or one rule negates an atom of the other.  The
@@ -213,7 +215,7 @@ def disjoint(first: Unit, second: Unit, keys: Iterable[int], same: Set[str] | No
 
 
 def _negates_an_atom_of(
-    denying: Unit, asking: Unit, key: set[ir.HeadArg], same: Set[str] | None
+    denying: RuleNode, asking: RuleNode, key: set[ir.HeadArg], same: Set[str] | None
 ) -> bool:
     """Return whether a rule negates, for the same key, an atom that the other rule requires."""
     return any(

@@ -15,7 +15,7 @@ from typing import Any
 from bloomish.analysis.cache_folder import cache_folder
 from bloomish.analysis.logic.answer_file import answer_file
 from bloomish.analysis.logic.solver import solver_version
-from bloomish.analysis.remembered import our_version
+from bloomish.analysis.result_cache import source_version
 from bloomish.analysis.services.effort import is_limited
 from bloomish.analysis.services.footprints import Footprints
 from bloomish.ir.json import to_json
@@ -54,7 +54,7 @@ class Known:
         minted = sorted((place, sorted(prefixes)) for place, prefixes in footprints.minted.items())
         declared = (service.counters, service.stale, program.functions, program.lattices)
         return _digest(
-            our_version(),
+            source_version(),
             solver_version(),
             repr((self._shared, minted, footprints.invariants)),
             to_json(declared, spans=False),

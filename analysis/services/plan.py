@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from bloomish.analysis.logic.solver import solver_version
-from bloomish.analysis.progress import counted
-from bloomish.analysis.remembered import remembered_data
+from bloomish.analysis.progress import iterate_with_progress
+from bloomish.analysis.result_cache import cached_json
 from bloomish.analysis.services.bounds import asked_for
 from bloomish.analysis.services.lock_file import (
     Decision,
@@ -86,9 +86,12 @@ def proved_plan(service: Compiled, prover: Prover | None = None) -> Plan:
         from bloomish.analysis.services.prover import Prover
 
         proving = prover or Prover(Written(service.program), remembers=True)
-        return {name: decision(proving, name) for name in counted("classing", proving.calls)}
+        return {
+            name: decision(proving, name)
+            for name in iterate_with_progress("classing", proving.calls)
+        }
 
-    known = remembered_data(f"plan {digest_of(service)} {solver_version()}", decisions)
+    known = cached_json(f"plan {digest_of(service)} {solver_version()}", decisions)
     return Plan({name: Decision(*stored) for name, stored in known.items()})
 
 

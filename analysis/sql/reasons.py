@@ -9,14 +9,14 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.graph import System, Unit, Use
-from bloomish.analysis.inference import evaluate, infer
+from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
+from bloomish.analysis.mode_inference import apply_inference_rules, infer_modes
+from bloomish.analysis.mode_read_tracking import ReadTrackingModes
 from bloomish.analysis.modes import CONST, GROW, Mode
 from bloomish.analysis.rules.case import Case, Proved
 from bloomish.analysis.sql.project import Item, Project
 from bloomish.analysis.sql.writes import Write
 from bloomish.analysis.verdicts.evidence import Evidence
-from bloomish.analysis.watched import Watched
 from bloomish.ir.walk import variables_of
 from bloomish.readers.sql.clauses import Clause
 from bloomish.readers.sql.scalar import sql_value
@@ -74,9 +74,9 @@ class Reasons:
         self.project = project
         builder = self.builder = project.builder
         parts = (tuple(builder.collections), tuple(builder.rules))
-        self.system = System(ir.Program("Views", *parts, functions=(sql_value._decl,)))
+        self.system = AnalysisGraph(ir.Program("Views", *parts, functions=(sql_value._decl,)))
         proved = self._for_all()
-        self.inference = infer(self.system, prove=proved.get, doubted=proved)
+        self.inference = infer_modes(self.system, prove=proved.get, doubted=proved)
         self._ids = {node.collection.name: id for id, node in self.system.nodes.items()}
         self._cases: dict[int, Case] = {}
         self._fillers: dict[str, list[Item]] = {}
@@ -195,11 +195,11 @@ class Reasons:
                     found += [clause for clause in known if whole or clause.kind in DEPENDS]
         return found
 
-    def _moves(self, unit: Unit, use: Use) -> bool:
+    def _moves(self, unit: RuleNode, use: BodyAtom) -> bool:
         """Return whether a rule takes rows back when the collection that it reads changes."""
         if unit.id not in self._cases:
-            modes = Watched(self.inference.modes)
-            self._cases[unit.id] = evaluate(self.inference.known, unit, modes, False)
+            modes = ReadTrackingModes(self.inference.modes)
+            self._cases[unit.id] = apply_inference_rules(self.inference.known, unit, modes, False)
         case = self._cases[unit.id]
         if use.atom.negated:
             excused = (
@@ -208,7 +208,7 @@ class Reasons:
             return not excused and self.inference.modes[use.node] is not CONST
         return case.effective[use.index] not in (CONST, GROW)
 
-    def _tested(self, clause: Clause, unit: Unit, use: Use, target: str) -> Clause | None:
+    def _tested(self, clause: Clause, unit: RuleNode, use: BodyAtom, target: str) -> Clause | None:
         """Return the clause to blame: `clause`, or a condition that tests the value of `clause`.
 
         Return None if the real cause is a table that loses the tested rows.
@@ -230,7 +230,7 @@ class Reasons:
             return None
         return Clause("threshold", f"{span.text} can turn false again", span)
 
-    def _instead(self, unit: Unit, target: str) -> str:
+    def _instead(self, unit: RuleNode, target: str) -> str:
         """Return the advice to select the missing rows, instead of only the new ones."""
         key = ["id"]
         for use in unit.positives:

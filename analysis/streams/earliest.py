@@ -18,11 +18,11 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.coordination.splice import replace_rules
+from bloomish.analysis.dependency_graph import RuleNode
 from bloomish.analysis.streams.flow import Flow
 from bloomish.analysis.streams.guards import Guarded
 from bloomish.analysis.streams.splice import atom, cells, merges, test
 from bloomish.analysis.streams.survey import Survey
-from bloomish.analysis.wiring import Unit
 from bloomish.ir.waits import flat
 from bloomish.notation.cluster import CompiledCluster
 
@@ -43,7 +43,7 @@ def with_earliest_rows(deployed: CompiledCluster, survey: Survey) -> CompiledClu
     return None if splice.deployed is deployed else splice.deployed
 
 
-def _minimum(flow: Flow, unit: Unit) -> ir.Expr | None:
+def _minimum(flow: Flow, unit: RuleNode) -> ir.Expr | None:
     """Return the value whose minimum over stored rows decides all aggregates of a rule."""
     found = {
         {"min": arg.value, "argmin": arg.by}.get(arg.name)
@@ -54,7 +54,7 @@ def _minimum(flow: Flow, unit: Unit) -> ir.Expr | None:
     return found.pop() if is_plain and len(found) == 1 else None
 
 
-def _lacks_a_window(survey: Survey, unit: Unit, time: ir.Expr) -> bool:
+def _lacks_a_window(survey: Survey, unit: RuleNode, time: ir.Expr) -> bool:
     """Return whether the minimum of a rule follows the time, and its groups do not."""
     groups = (arg for arg in unit.rule.args if not isinstance(arg, ir.Aggregate))
     return survey.follows_time(unit, time) and not any(
@@ -62,7 +62,7 @@ def _lacks_a_window(survey: Survey, unit: Unit, time: ir.Expr) -> bool:
     )
 
 
-def _rewrite(splice: Guarded, unit: Unit, time: ir.Expr) -> None:
+def _rewrite(splice: Guarded, unit: RuleNode, time: ir.Expr) -> None:
     role = unit.role
     rule = unit.rule
     head = splice.flow.declared[splice.flow.head(unit)]

@@ -8,8 +8,8 @@ from functools import cached_property
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.ghosts import ghosts
-from bloomish.analysis.wiring import Graph, Node, Unit
+from bloomish.analysis.dependency_graph import CollectionNode, DependencyGraph, RuleNode
+from bloomish.analysis.ghost_collections import ghost_names
 from bloomish.checks.ephemeral import SOURCES, ephemeral_collections, is_volatile
 from bloomish.ir.walk import atoms_of
 
@@ -32,7 +32,7 @@ class Flow:
         roles = (
             replace(role, program=_without_ghost_rules(role.program)) for role in deployment.roles
         )
-        self._graph = graph = Graph(replace(deployment, roles=tuple(roles)))
+        self._graph = graph = DependencyGraph(replace(deployment, roles=tuple(roles)))
         self._names = {id: _name_of(node) for id, node in graph.nodes.items()}
         self.ids = {name: id for id, name in self._names.items()}
         """The name that each collection has in reports."""
@@ -52,17 +52,17 @@ class Flow:
             if self.name(role, collection.name) == name
         )
 
-    def head(self, unit: Unit) -> Name:
+    def head(self, unit: RuleNode) -> Name:
         return self._names[unit.head]
 
-    def reads(self, unit: Unit) -> list[Name]:
+    def reads(self, unit: RuleNode) -> list[Name]:
         """Return the collection of each atom of a rule."""
         return [self.name(unit.role, atom.collection) for atom in atoms_of(unit.rule)]
 
     def kind(self, name: Name) -> ir.Kind:
         return self.declared[name].kind
 
-    def type_of(self, unit: Unit, value: ir.Expr) -> ir.Type:
+    def type_of(self, unit: RuleNode, value: ir.Expr) -> ir.Type:
         """Return the type of an expression in a rule."""
         checker = self._graph.checkers[unit.role]
         return checker.expr(value, checker.rule(unit.rule))
@@ -71,12 +71,12 @@ class Flow:
         """Return whether the rows that an atom reads last for one tick."""
         return atom.collection in ephemeral_collections(self.programs[role])
 
-    def is_prompted(self, unit: Unit) -> bool:
+    def is_prompted(self, unit: RuleNode) -> bool:
         """Return whether a rule reads an event."""
         return any(self.is_event(unit.role, atom) for atom in atoms_of(unit.rule))
 
     def downstream(
-        self, names: Iterable[Name], through: Callable[[Unit], bool] = lambda _: True
+        self, names: Iterable[Name], through: Callable[[RuleNode], bool] = lambda _: True
     ) -> set[Name]:
         """Return `names`, and all collections that they feed by rules that `through` accepts."""
         found = self._graph.downstream((self.ids[name] for name in names), through)
@@ -103,11 +103,11 @@ class Flow:
         return self.downstream([*sources, *staged, *timed])
 
 
-def _name_of(node: Node) -> Name:
+def _name_of(node: CollectionNode) -> Name:
     collection = node.collection
     return Name(node.role, collection.name if node.role else collection.wire or collection.name)
 
 
 def _without_ghost_rules(program: ir.Program) -> ir.Program:
-    hidden = ghosts(program)
+    hidden = ghost_names(program)
     return replace(program, rules=tuple(rule for rule in program.rules if rule.head not in hidden))

@@ -23,6 +23,7 @@ from itertools import count
 from bloomish import ir
 from bloomish.analysis.coordination.splice import reading, replace_rules, role_of
 from bloomish.analysis.coordination.template import unused_variables
+from bloomish.analysis.dependency_graph import RuleNode
 from bloomish.analysis.streams.expressions import Rise, choice_names
 from bloomish.analysis.streams.flow import Name
 from bloomish.analysis.streams.splice import (
@@ -39,7 +40,6 @@ from bloomish.analysis.streams.splice import (
     unkeyed,
 )
 from bloomish.analysis.streams.survey import Column, Read, Trace, Untimed, Wait
-from bloomish.analysis.wiring import Unit
 from bloomish.ir.binding import assignments, is_positive, ranged
 from bloomish.ir.text import Writer
 from bloomish.ir.waits import flat, is_inserted
@@ -158,7 +158,7 @@ class _Guards:
     def _add(self, head: str, rule: ir.Rule) -> None:
         self._splice.rule(self._role, head, rule.args, *rule.body, span=rule.span)
 
-    def _at_once(self, head: str, unit: Unit, guard: ir.Atom) -> None:
+    def _at_once(self, head: str, unit: RuleNode, guard: ir.Atom) -> None:
         """Derive `head` by a rule that has a single window.  All its views get the same guard."""
         flow = self._flow
         views = {}

@@ -13,18 +13,18 @@ from __future__ import annotations
 from collections.abc import Iterator, Set
 
 from bloomish import ir
+from bloomish.analysis.dependency_graph import RuleNode
 from bloomish.analysis.streams.flow import Flow, Name
 from bloomish.analysis.streams.splice import merges
 from bloomish.analysis.streams.survey import Queue, Untimed
-from bloomish.analysis.wiring import Unit
 from bloomish.checks.ephemeral import SOURCES, is_volatile
 from bloomish.ir.walk import atoms_of, mentions
 
 
-def ordering_rules(flow: Flow, stream: Set[Name]) -> list[Unit]:
+def ordering_rules(flow: Flow, stream: Set[Name]) -> list[RuleNode]:
     """Return the rules that overwrite, delete or look up rows when a row of the stream arrives."""
 
-    def depends_on_order(unit: Unit) -> bool:
+    def depends_on_order(unit: RuleNode) -> bool:
         pairs = zip(atoms_of(unit.rule), flow.reads(unit), strict=True)
         changing = [
             (name, flow.is_event(unit.role, atom)) for atom, name in pairs if name in flow.changing
@@ -74,7 +74,7 @@ class _Region:
         )
         return Queue(self._role, tuple(entries), frozenset(timers), frozenset(rules))
 
-    def _with(self, name: Name) -> Iterator[Unit]:
+    def _with(self, name: Name) -> Iterator[RuleNode]:
         """Yield the rules that come behind the queue together with a collection."""
         flow = self._flow
         if flow.kind(name) in SOURCES:
@@ -133,7 +133,7 @@ class _Region:
             name in flow.changing and not flow.is_event(self._role, atom) for atom, name in pairs
         )
 
-    def _only_joins(self, last: Unit) -> bool:
+    def _only_joins(self, last: RuleNode) -> bool:
         """Return whether a rule and its views neither negate nor aggregate what changes."""
         flow = self._flow
         rules = [last]
@@ -147,7 +147,7 @@ class _Region:
                     rules += [maker for maker in makers if maker not in rules]
         return last.rule.op in ("<=", "<~")
 
-    def _check(self, unit: Unit) -> None:
+    def _check(self, unit: RuleNode) -> None:
         """Raise Untimed if the ticks between two deliveries could change what a rule does."""
         flow = self._flow
         rule = unit.rule
@@ -166,7 +166,7 @@ class _Region:
             f"{rule.name} changes {rule.head} between two rows; let a row or a timer trigger it"
         )
 
-    def _sets_a_default(self, unit: Unit) -> bool:
+    def _sets_a_default(self, unit: RuleNode) -> bool:
         """Return whether a rule only adds constant rows in the first tick, for missing keys."""
         flow = self._flow
         head = self._flow.head(unit)

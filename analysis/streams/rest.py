@@ -20,12 +20,12 @@ import networkx as nx
 
 from bloomish import ir
 from bloomish.analysis.coordination.splice import replace_rules, with_channels
+from bloomish.analysis.dependency_graph import RuleNode
 from bloomish.analysis.streams.flow import Flow, Name
 from bloomish.analysis.streams.guards import Guarded
 from bloomish.analysis.streams.rounds import FIRST, PATH, Barrier, Stamps
 from bloomish.analysis.streams.splice import YES, Waiting, any_row, finished, merges
 from bloomish.analysis.streams.survey import WHOLE, Survey, Untimed, Wait
-from bloomish.analysis.wiring import Unit
 from bloomish.ir.walk import atoms_of, mentions, walk
 from bloomish.notation.cluster import CompiledCluster
 
@@ -97,7 +97,7 @@ def with_merging_channels(deployed: CompiledCluster) -> CompiledCluster:
     return deployed
 
 
-def _merged_into(flow: Flow, reader: Unit, channel: Name) -> ir.Type | None:
+def _merged_into(flow: Flow, reader: RuleNode, channel: Name) -> ir.Type | None:
     """Return the type of the table's column to which a rule only copies a channel's last value."""
     rule = reader.rule
     head = flow.declared[flow.head(reader)]
@@ -117,7 +117,7 @@ def _behind_finals(flow: Flow) -> set[Name]:
     )
 
 
-def _feeds(flow: Flow, unit: Unit, other: Unit) -> bool:
+def _feeds(flow: Flow, unit: RuleNode, other: RuleNode) -> bool:
     return not flow.downstream([flow.head(unit)]).isdisjoint(flow.reads(other))
 
 
@@ -140,14 +140,14 @@ def _without_delays_in_cycles(deployed: CompiledCluster) -> CompiledCluster:
     return deployed
 
 
-def _needs_all_rows(flow: Flow, sink: Unit) -> bool:
+def _needs_all_rows(flow: Flow, sink: RuleNode) -> bool:
     """Return whether a sink must wait.  A rule in a cycle cannot, because it causes more rows."""
     if flow.changing.isdisjoint(flow.reads(sink)) or _feeds(flow, sink, sink):
         return False
     return sink.rule.op in ("<+", "<+-") or _may_take_back(flow, sink, lattices=True)
 
 
-def _may_take_back(flow: Flow, last: Unit, lattices: bool) -> bool:
+def _may_take_back(flow: Flow, last: RuleNode, lattices: bool) -> bool:
     """Return whether a rule, or a view that it reads, may lose a row when more rows arrive."""
     rules = [last]
     for unit in rules:
@@ -163,7 +163,7 @@ def _may_take_back(flow: Flow, last: Unit, lattices: bool) -> bool:
     return False
 
 
-def _strata(flow: Flow, waiting: list[Unit]) -> Mapping[Unit, int]:
+def _strata(flow: Flow, waiting: list[RuleNode]) -> Mapping[RuleNode, int]:
     """Return a number for each rule that is greater than those of the rules that feed it."""
     graph = nx.DiGraph()
     graph.add_nodes_from(waiting)

@@ -20,6 +20,7 @@ from dataclasses import dataclass, replace
 import networkx as nx
 
 from bloomish import ir
+from bloomish.analysis.dependency_graph import RuleNode
 from bloomish.analysis.streams.flow import Flow, Name
 from bloomish.analysis.streams.guards import Guarded
 from bloomish.analysis.streams.splice import (
@@ -35,7 +36,6 @@ from bloomish.analysis.streams.splice import (
     path_of,
 )
 from bloomish.analysis.streams.survey import WHOLE, Column, Path, Survey, Untimed, Wait
-from bloomish.analysis.wiring import Unit
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.ir.waits import PREFIX
 from bloomish.notation.cluster import CompiledCluster
@@ -182,7 +182,7 @@ class _Rounds:
                     elif isinstance(source, Wait):
                         yield source, wait, rise.shift
 
-    def _depths(self, sinks: Sequence[Unit], region: set[Name]) -> dict[Unit, int]:
+    def _depths(self, sinks: Sequence[RuleNode], region: set[Name]) -> dict[RuleNode, int]:
         """Map each rule to the number of barriers on the longest path to it, its own included.
 
         The rules are `sinks`, and each sending rule that reads a collection in `region`.
@@ -216,7 +216,7 @@ class Barrier:
         self._survey = survey
         self._flow = survey.flow
 
-    def check(self, unit: Unit, may_replace: bool = False) -> None:
+    def check(self, unit: RuleNode, may_replace: bool = False) -> None:
         """Raise Untimed unless a rule derives its rows at once, and takes none back.
 
         With `may_replace`, any rule may replace the rows of a table.
@@ -244,7 +244,7 @@ class Barrier:
     def insert(
         self,
         module: str,
-        rules: Sequence[Unit],
+        rules: Sequence[RuleNode],
         feeding: Set[Name],
         stamps: Stamps,
         always: Sequence[int],

@@ -32,10 +32,10 @@ from bloomish.analysis.coordination.splice import (
     with_role,
 )
 from bloomish.analysis.coordination.template import insert
+from bloomish.analysis.dependency_graph import RuleNode
 from bloomish.analysis.streams.expressions import Rise, choice_names
 from bloomish.analysis.streams.flow import Flow, Name
 from bloomish.analysis.streams.survey import Path, Queue, Survey, Wait
-from bloomish.analysis.wiring import Unit
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.scalars import EPOCH
 from bloomish.ir.waits import (
@@ -80,9 +80,9 @@ class Waiting:
     reclaimed: Sequence[Name] = ()
     growing: Sequence[Name] = ()
     """The tables of the stream that never lose the rows of closed windows."""
-    feeding: set[Unit] = field(default_factory=set)
+    feeding: set[RuleNode] = field(default_factory=set)
     """The rules on the way to the waits.  No other mechanism may change them."""
-    hindrances: Mapping[Unit, str] = field(default_factory=dict)
+    hindrances: Mapping[RuleNode, str] = field(default_factory=dict)
     ends: Sequence[Name] = ()
     """The inputs with which clients say how far their rows have come."""
     queues: Sequence[Queue] = ()

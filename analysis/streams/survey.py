@@ -19,11 +19,11 @@ from operator import attrgetter
 from typing import NamedTuple
 
 from bloomish import ir
+from bloomish.analysis.dependency_graph import RuleNode
 from bloomish.analysis.streams.delays import Scale, delay, scale_of
 from bloomish.analysis.streams.expressions import Rise, rise_of
 from bloomish.analysis.streams.flow import Flow, Name
 from bloomish.analysis.streams.intervals import ordered_columns
-from bloomish.analysis.wiring import Unit
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.checks.watermarks import is_time
 from bloomish.ir.text import expr_text
@@ -93,7 +93,7 @@ class Read(NamedTuple):
 class Trace(NamedTuple):
     """How a value in a rule follows from the atoms that read the stream, and from the bases."""
 
-    stated: Unit
+    stated: RuleNode
     value: ir.Expr
     reads: tuple[Read, ...]
     paths: tuple[Path, ...]
@@ -103,7 +103,7 @@ class Trace(NamedTuple):
 class Wait:
     """A rule that emits its rows window by window."""
 
-    stated: Unit
+    stated: RuleNode
     window: ir.Expr
     trace: Trace | None = field(default=None, compare=False)
     """None if the window is `WHOLE`."""
@@ -114,12 +114,12 @@ class Wait:
         return self.trace.paths if self.trace else ()
 
     @property
-    def endless_reads(self) -> list[Unit]:
+    def endless_reads(self) -> list[RuleNode]:
         """The rule of each atom on the way whose rows matter to all later windows."""
         return [*_endless_reads(self.trace)] if self.trace else []
 
 
-def _endless_reads(trace: Trace) -> Iterator[Unit]:
+def _endless_reads(trace: Trace) -> Iterator[RuleNode]:
     for read in trace.reads:
         if read.rise.is_endless:
             yield trace.stated
@@ -136,7 +136,7 @@ class Queue:
     """The inputs and channels, in the order that their rows have at equal times."""
     timers: frozenset[Name]
     """The entries that the rules behind the queue send to their own node."""
-    rules: frozenset[Unit]
+    rules: frozenset[RuleNode]
     """The rules that a delivered row triggers, and those that store or send what it changes."""
     times: Mapping[Name, int] = field(default_factory=dict, compare=False)
     """The time column of each entry; empty until a first survey has found them."""
@@ -200,18 +200,18 @@ class Survey:
     # -- waiting rules
 
     @cached_property
-    def sinks(self) -> list[Unit]:
+    def sinks(self) -> list[RuleNode]:
         """The rules that read a stream's stored rows, and whose results cannot be taken back."""
         rules = (unit for unit in self.flow.rules if unit not in self._ordered)
         return [unit for unit in rules if self.is_sink(unit) and self._reads_stream(unit)]
 
-    def is_sink(self, unit: Unit) -> bool:
+    def is_sink(self, unit: RuleNode) -> bool:
         """Return whether a rule turns state into rows that cannot be taken back."""
         head = self.flow.declared[self.flow.head(unit)]
         lasts = head.kind in ("table", "channel") or head.final
         return lasts and unit.rule.op != "<-" and not self.flow.is_prompted(unit)
 
-    def wait(self, unit: Unit) -> Wait:
+    def wait(self, unit: RuleNode) -> Wait:
         """Return how a sink waits.  Raise Untimed if it has no window.
 
         Every window is right.  The best one lets rows be deleted, and closes first.
@@ -238,7 +238,7 @@ class Survey:
             raise NoTimeWithAdvice(f"{best}. {KEEP_TIME} {rule.head}. {AT_THE_END}")
         raise best
 
-    def _dropped_time(self, reader: Unit, seen: set[Name]) -> str:
+    def _dropped_time(self, reader: RuleNode, seen: set[Name]) -> str:
         """Return advice for the first view before a rule that has a time, and does not keep it."""
         flow = self.flow
         for view in flow.reads(reader):
@@ -265,7 +265,7 @@ class Survey:
                     )
         return ""
 
-    def follows_time(self, unit: Unit, value: ir.Expr) -> bool:
+    def follows_time(self, unit: RuleNode, value: ir.Expr) -> bool:
         """Return whether a bound on the times to come is a bound on a value in a rule."""
         try:
             return is_time(self.flow.type_of(unit, value)) and bool(
@@ -298,7 +298,7 @@ class Survey:
                 ]
         return scale_of(path.rise, max(sources, key=attrgetter("step"), default=Scale()))
 
-    def hindrances(self) -> Iterator[tuple[Unit, str]]:
+    def hindrances(self) -> Iterator[tuple[RuleNode, str]]:
         """Yield each rule that would need to wait and cannot, with the reason."""
         for unit in self.flow.rules:
             try:
@@ -367,10 +367,10 @@ class Survey:
                 lost.append(column)
         return lost
 
-    def _reads_stream(self, unit: Unit) -> bool:
+    def _reads_stream(self, unit: RuleNode) -> bool:
         return not self.stream.isdisjoint(self.flow.reads(unit))
 
-    def _head_value(self, unit: Unit, column: Column) -> ir.Expr:
+    def _head_value(self, unit: RuleNode, column: Column) -> ir.Expr:
         """Return the expression that a rule puts into a column, if it may be a time."""
         value = unit.rule.args[column.place]
         declared = self.flow.declared[column.of]
@@ -379,7 +379,7 @@ class Survey:
             raise NoTime(f"{NO_TIME}{own.name} of {declared.name}")
         return value
 
-    def _trace(self, unit: Unit, value: ir.Expr, above: tuple[Column, ...]) -> Trace:
+    def _trace(self, unit: RuleNode, value: ir.Expr, above: tuple[Column, ...]) -> Trace:
         """Return how a value in a rule follows from timed columns.
 
         `above` has the columns that the recursion has already visited.
@@ -424,7 +424,7 @@ class Survey:
                 raise fault
         return Trace(unit, value, tuple(reads), tuple(dict.fromkeys(paths)))
 
-    def _stream_atoms(self, unit: Unit) -> Iterator[tuple[int, ir.Atom]]:
+    def _stream_atoms(self, unit: RuleNode) -> Iterator[tuple[int, ir.Atom]]:
         """Yield the atoms whose rows have times.  Behind a queue, only the delivered row counts."""
         flow = self.flow
         for position, atom in enumerate(unit.rule.body):
@@ -434,7 +434,7 @@ class Survey:
                     yield position, atom
 
     def _through(
-        self, unit: Unit, value: ir.Expr, atom: ir.Atom, above: tuple[Column, ...]
+        self, unit: RuleNode, value: ir.Expr, atom: ir.Atom, above: tuple[Column, ...]
     ) -> tuple[Column, Rise, tuple[Trace, ...], list[Path]]:
         """Return the column of an atom that a value follows, the function, and `_paths` of it."""
         reasons = []
@@ -477,7 +477,7 @@ class Survey:
             raise Untimed(f"the recursion of {name} leads from one window into another")
         return tuple(makers), [path for path in paths if path.column != column]
 
-    def _find_rise(self, unit: Unit, value: ir.Expr, time: ir.Expr) -> Rise | None:
+    def _find_rise(self, unit: RuleNode, value: ir.Expr, time: ir.Expr) -> Rise | None:
         def is_constant(atom: ir.Atom) -> bool:
             return self.flow.name(unit.role, atom.collection) not in self.flow.changing
 
@@ -486,7 +486,7 @@ class Survey:
         rule = replace(unit.rule, body=(*unit.rule.body, *implied))
         return rise_of(rule, value, time, is_constant, type_of, self._is_narrow)
 
-    def _find_implied(self, unit: Unit) -> list[ir.Condition]:
+    def _find_implied(self, unit: RuleNode) -> list[ir.Condition]:
         """Return the order of two times that a rule reads from a view, if the view ensures it."""
         flow = self.flow
         found = []
@@ -505,14 +505,14 @@ class Survey:
                     found.append(ir.Condition(ir.Binary("<=", atom.args[low], atom.args[high])))
         return found
 
-    def _mixing(self, unit: Unit, value: ir.Expr, time: str) -> Untimed:
+    def _mixing(self, unit: RuleNode, value: ir.Expr, time: str) -> Untimed:
         return MixesWindows(
             f"it mixes windows: in {unit.rule.name}, `{expr_text(value)}` is not computed from "
             f"{time} by +, -, * and // with constants"
             + (". Write that arithmetic in place of the call" if mentions(value, ir.Call) else "")
         )
 
-    def check(self, unit: Unit) -> None:
+    def check(self, unit: RuleNode) -> None:
         """Raise Untimed if the rows of a rule depend on when other rows arrive."""
         flow = self.flow
         rule = unit.rule
@@ -538,12 +538,12 @@ class Survey:
 
     # -- reclaiming
 
-    def other_readers(self, table: Name, waits: Iterable[Wait]) -> list[Unit]:
+    def other_readers(self, table: Name, waits: Iterable[Wait]) -> list[RuleNode]:
         """Return the rules that need the rows of a table for longer than their windows are open."""
         flow = self.flow
         windowed = {wait.stated for wait in waits if wait.paths}
 
-        def is_view(unit: Unit) -> bool:
+        def is_view(unit: RuleNode) -> bool:
             return flow.kind(flow.head(unit)) == "scratch"
 
         views = sorted(flow.downstream([table], is_view))

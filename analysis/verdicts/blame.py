@@ -7,10 +7,10 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cache, cached_property
 from pathlib import Path
 
-from bloomish.analysis.findings import Finding, Origin, PointKind
-from bloomish.analysis.graph import System, Unit
-from bloomish.analysis.inference import Conclusion, Inference
-from bloomish.analysis.modes import FLUX, NONDET, label_of
+from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
+from bloomish.analysis.findings import OrderFinding, PointKind, RetractionOrigin
+from bloomish.analysis.mode_inference import Conclusion, Inference
+from bloomish.analysis.modes import FLUX, NONDET, mode_label
 from bloomish.analysis.result import Hop
 from bloomish.analysis.verdicts.rejections import rejections
 
@@ -24,25 +24,25 @@ class Blame:
     If the inference takes some collections as given, paths still lead through the `whole` graph.
     """
 
-    def __init__(self, inference: Inference, whole: System | None = None) -> None:
+    def __init__(self, inference: Inference, whole: AnalysisGraph | None = None) -> None:
         self.inference = inference
         self.system = whole or inference.system
         self.by_head: dict[str, list[Conclusion]] = {}
         for conclusion in inference.conclusions:
             self.by_head.setdefault(conclusion.unit.head, []).append(conclusion)
-        self._reach: dict[str, tuple[Finding, ...]] = {}
-        self._entries: dict[Finding, tuple[Hop, ...]] = {}
+        self._reach: dict[str, tuple[OrderFinding, ...]] = {}
+        self._entries: dict[OrderFinding, tuple[Hop, ...]] = {}
         self._trees: dict[str, Tree] = {}
         self._hops: dict[tuple[str, str], list[Hop]] = {}
 
     @cached_property
-    def rejections(self) -> Mapping[str, tuple[Finding, ...]]:
+    def rejections(self) -> Mapping[str, tuple[OrderFinding, ...]]:
         """Maps each collection to the key races that may reject a row which feeds it."""
         return rejections(self.inference)
 
-    def findings(self, collection: str) -> tuple[Finding, ...]:
+    def findings(self, collection: str) -> tuple[OrderFinding, ...]:
         """Return the findings that make a collection depend on the schedule, the nearest first."""
-        reached: dict[Finding, None] = {}
+        reached: dict[OrderFinding, None] = {}
         seen = {collection: None}
         queue = deque([collection])
         while queue:
@@ -58,7 +58,7 @@ class Blame:
                         queue.append(use.node)
         return tuple(reached) or tuple(self._mixed_in_a_cycle(seen))
 
-    def _at(self, node: str) -> tuple[Finding, ...]:
+    def _at(self, node: str) -> tuple[OrderFinding, ...]:
         if node not in self._reach:
             conclusions = self.by_head.get(node, [])
             findings = [finding for conclusion in conclusions for finding in conclusion.findings]
@@ -71,7 +71,7 @@ class Blame:
             self._reach[node] = tuple(findings)
         return self._reach[node]
 
-    def _mixed_in_a_cycle(self, nodes: Iterable[str]) -> Iterator[Finding]:
+    def _mixed_in_a_cycle(self, nodes: Iterable[str]) -> Iterator[OrderFinding]:
         """Yield a finding for a cycle in which each rule is harmless on its own.
 
         In such a cycle every rule ends as `Nondet`. The rules that feed the cycle from outside keep
@@ -90,28 +90,28 @@ class Blame:
                 rest = next(
                     (conclusion for conclusion in conclusions if gives(conclusion.unit)), rest
                 )
-                modes = sorted({label_of(conclusion.mode.word) for conclusion in fine})
+                modes = sorted({mode_label(conclusion.mode.word) for conclusion in fine})
                 why = (
                     f"its rules mix {' and '.join(modes)} rows with rows whose time of arrival "
                     "depends on the schedule"
                 )
                 kind = PointKind.FINAL_OUTPUT if self._is_output(node) else PointKind.LATCH
-                yield Finding(rest.unit.id, kind, "T1", why)
+                yield OrderFinding(rest.unit.id, kind, "T1", why)
                 return
 
-    def _mixture(self, node: str, conclusions: list[Conclusion]) -> Finding:
+    def _mixture(self, node: str, conclusions: list[Conclusion]) -> OrderFinding:
         """Return a finding for a collection whose rules are harmless alone, but not together."""
-        modes = sorted({label_of(conclusion.mode.word) for conclusion in conclusions})
+        modes = sorted({mode_label(conclusion.mode.word) for conclusion in conclusions})
         unit = conclusions[-1].unit
         kind = PointKind.FINAL_OUTPUT if self._is_output(node) else PointKind.LATCH
         why = f"its rules mix {' and '.join(modes)} rows in one collection"
         origin = next((other for conclusion in conclusions for other in conclusion.origins), None)
-        return Finding(unit.id, kind, "T1", why, origin.gate if origin else (), "", origin)
+        return OrderFinding(unit.id, kind, "T1", why, origin.gate if origin else (), "", origin)
 
     def _is_output(self, node: str) -> bool:
         return self.system.nodes[node].kind == "output"
 
-    def origin(self, finding: Finding) -> Origin | None:
+    def origin(self, finding: OrderFinding) -> RetractionOrigin | None:
         """Return the nearest rule that may take back the rows behind a finding, or None."""
         if finding.origin is not None:
             return finding.origin
@@ -127,7 +127,7 @@ class Blame:
                         queue.append(use.node)
         return None
 
-    def entry(self, finding: Finding) -> tuple[Hop, ...]:
+    def entry(self, finding: OrderFinding) -> tuple[Hop, ...]:
         """Return the path from the nearest channel or input to the head of the finding's rule.
 
         The path leads through the negated or aggregated collection, because a fix would order or
@@ -137,7 +137,7 @@ class Blame:
             self._entries[finding] = self._entry(finding)
         return self._entries[finding]
 
-    def _entry(self, finding: Finding) -> tuple[Hop, ...]:
+    def _entry(self, finding: OrderFinding) -> tuple[Hop, ...]:
         unit = self.system.units[finding.unit]
         origin = self.origin(finding)
         system = self.system
@@ -164,7 +164,7 @@ class Blame:
         last = self._hop(unit.head, unit)
         return tuple(hops) if hops[-1:] == [last] else (*hops, last)
 
-    def _hop(self, collection: str, by: Unit | None) -> Hop:
+    def _hop(self, collection: str, by: RuleNode | None) -> Hop:
         if by is None:
             return Hop(collection)
         return Hop(collection, by.rule.name, shipped_protocol(self.system, by))
@@ -180,13 +180,13 @@ class Blame:
             self._hops[start, goal] = [self._hop(node, by) for node, by in reversed(way)]
         return self._hops[start, goal]
 
-    def path(self, finding: Finding, collection: str) -> tuple[Hop, ...]:
+    def path(self, finding: OrderFinding, collection: str) -> tuple[Hop, ...]:
         """Return the path from a channel or input, through the finding's rule, to a collection."""
         unit = self.system.units[finding.unit]
         return (*self.entry(finding), *self._onward(unit.head, collection)[1:])
 
 
-def shipped_protocol(system: System, unit: Unit) -> str:
+def shipped_protocol(system: AnalysisGraph, unit: RuleNode) -> str:
     """Return the module of a rule if it is part of a protocol that comes with bloomish, or ""."""
     return _shipped_module(unit.rule.span.file) if system.program(unit.role).guards else ""
 
@@ -205,15 +205,15 @@ def _shipped_module(file: str) -> str:
     return path.relative_to(SHIPPED).parts[0].removesuffix(".py")
 
 
-Way = list[tuple[str, Unit | None]]
-Tree = dict[str, tuple[str, Unit] | None]
+Way = list[tuple[str, RuleNode | None]]
+Tree = dict[str, tuple[str, RuleNode] | None]
 """Maps each node that a search has reached to its predecessor and the rule between them.  A start
 maps to None."""
 
 
 def _shortest(
     starts: Iterable[str],
-    neighbours: Callable[[str], Iterable[tuple[str, Unit]]],
+    neighbours: Callable[[str], Iterable[tuple[str, RuleNode]]],
     is_goal: Callable[[str], bool],
 ) -> Way:
     """Return the shortest way from a start to a goal, each node with the rule that led to it."""
@@ -223,7 +223,7 @@ def _shortest(
 
 def _search(
     starts: Iterable[str],
-    neighbours: Callable[[str], Iterable[tuple[str, Unit]]],
+    neighbours: Callable[[str], Iterable[tuple[str, RuleNode]]],
     is_goal: Callable[[str], bool] = lambda node: False,
 ) -> tuple[Tree, str]:
     """Search breadth first.  Return how each node was reached, and the first goal, or ""."""
@@ -255,7 +255,7 @@ def _way_to(goal: str, tree: Tree) -> Way:
 def _as_hops(way: Way) -> Way:
     """Reverse a way that was searched backwards, so that each rule is listed at its own head."""
     turned: Way = []
-    before: Unit | None = None
+    before: RuleNode | None = None
     for node, unit in reversed(way):
         turned.append((node, before))
         before = unit

@@ -21,9 +21,9 @@ from functools import cached_property
 import networkx as nx
 
 from bloomish import ir
-from bloomish.analysis.findings import Finding, PointKind
-from bloomish.analysis.graph import Node, System, Unit, Use
-from bloomish.analysis.inference import Inference
+from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, CollectionNode, RuleNode
+from bloomish.analysis.findings import OrderFinding, PointKind
+from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.proofs.promises import covers
 from bloomish.analysis.verdicts.outboxes import Outboxes
 from bloomish.analysis.verdicts.repetition import Repetition, is_durable
@@ -35,7 +35,7 @@ from bloomish.ir.walk import variables_of
 class Loss:
     """A rule that sends rows once, although a durable table depends on them."""
 
-    unit: Unit
+    unit: RuleNode
     table: str
     kept: str
     """A durable table in which the sender stores what it sends, or ""."""
@@ -51,14 +51,14 @@ class Deliveries:
     """Finds the rules whose rows can get lost for good."""
 
     def __init__(self, inference: Inference) -> None:
-        self.system: System = inference.system
+        self.system: AnalysisGraph = inference.system
         self._repetition = Repetition(self.system)
         self._logs = inference.known.lineage.logs
         self._outboxes = Outboxes(inference.known, self._reaches_several)
         self._known_sources: dict[str, dict[str, None]] = {}
         self._several: dict[tuple[int, int], bool] = {}
 
-    def behind(self, collection: str) -> list[Finding]:
+    def behind(self, collection: str) -> list[OrderFinding]:
         """Return the losses that make a collection differ between nodes for good.
 
         Only the losses at the nearest durable tables are returned.  Earlier losses show once these
@@ -74,11 +74,11 @@ class Deliveries:
         units = sorted({unit for id in nearest for unit in differing(id)})
         return [self._finding(self.losses[unit]) for unit in units]
 
-    def harmless(self) -> list[Finding]:
+    def harmless(self) -> list[OrderFinding]:
         """Return the losses after which no nodes differ."""
         return [self._finding(loss) for loss in self.losses.values() if not loss.differs]
 
-    def _finding(self, loss: Loss) -> Finding:
+    def _finding(self, loss: Loss) -> OrderFinding:
         def name(id: str) -> str:
             return self.system.nodes[id].collection.name
 
@@ -88,7 +88,7 @@ class Deliveries:
                 f"{name(loss.forgotten)} is in memory; if this node dies before {table} has the "
                 "row, nobody sends it again, and other nodes have it"
             )
-            return Finding(loss.unit.id, PointKind.FORGOTTEN, "", why, through=loss.forgotten)
+            return OrderFinding(loss.unit.id, PointKind.FORGOTTEN, "", why, through=loss.forgotten)
         effect = f"{table} never gets it"
         if loss.differs and loss.kept:
             effect = "others never get it" if loss.kept == loss.table else effect
@@ -100,7 +100,7 @@ class Deliveries:
             outbox = name(loss.emptied)
             sent = f"a row may leave {outbox} before all receivers have it, and is not sent again"
         why = f"{sent}; if this node dies, or the network is cut, before the row arrives, {effect}"
-        return Finding(loss.unit.id, PointKind.SENT_ONCE, "", why)
+        return OrderFinding(loss.unit.id, PointKind.SENT_ONCE, "", why)
 
     @cached_property
     def losses(self) -> dict[int, Loss]:
@@ -118,7 +118,7 @@ class Deliveries:
             if self._is_judged(node)
         }
 
-    def _is_judged(self, node: Node) -> bool:
+    def _is_judged(self, node: CollectionNode) -> bool:
         """Return whether a table promises its users that its rows survive crashes.
 
         The tables of a protocol make no such promise, because the protocol deals with lost rows
@@ -171,27 +171,27 @@ class Deliveries:
 
     # ------------------------------------------------- sent once, or again and again
 
-    def _sends_once(self, unit: Unit) -> bool:
+    def _sends_once(self, unit: RuleNode) -> bool:
         return self._may_lose(unit) and not self._repetition.repeats(unit)
 
-    def _emptied_early(self, unit: Unit, table: str) -> str:
+    def _emptied_early(self, unit: RuleNode, table: str) -> str:
         """Return the table from which a rule sends, if it may lose a row before delivery; or ""."""
         if self._may_lose(unit) and not self._sends_once(unit):
             return self._outboxes.emptied_early(unit, table)
         return ""
 
-    def _may_lose(self, unit: Unit) -> bool:
+    def _may_lose(self, unit: RuleNode) -> bool:
         """Return whether a rule sends on a channel that may lose its rows."""
         durable = self.system.nodes[unit.head].collection.durable
         return unit.op == "<~" and not durable and not self._is_protocol(unit)
 
-    def _is_protocol(self, unit: Unit) -> bool:
+    def _is_protocol(self, unit: RuleNode) -> bool:
         """Return whether a rule belongs to a protocol."""
         return any(covers(guard, unit.rule) for guard in self.system.program(unit.role).guards)
 
     # ----------------------------------------------------------- what a loss does
 
-    def _kept_by_sender(self, unit: Unit) -> str:
+    def _kept_by_sender(self, unit: RuleNode) -> str:
         """Return a durable table in which the sender also stores the event that it sends, or ""."""
         events = [use.node for use in unit.positives if use.node not in self._repetition.lasting]
         queue = self._views_behind(events)
@@ -215,7 +215,7 @@ class Deliveries:
                 queue += (use.node for use in unit.positives if use.node not in queue)
         return queue
 
-    def _reaches_several(self, unit: Unit, column: int = 0) -> bool:
+    def _reaches_several(self, unit: RuleNode, column: int = 0) -> bool:
         """Return whether a rule sends each row to several nodes.
 
         `column` is the head column that names the receiver.  The planner's ways cannot answer this:
@@ -227,7 +227,7 @@ class Deliveries:
             self._several[memo] = self._names_several(unit, column)
         return self._several[memo]
 
-    def _names_several(self, unit: Unit, column: int) -> bool:
+    def _names_several(self, unit: RuleNode, column: int) -> bool:
         to = unit.rule.args[column]
         if not isinstance(to, ir.Var):
             return False
@@ -253,7 +253,7 @@ class Deliveries:
             if to.name in variables_of(use.atom)
         )
 
-    def _has_several(self, use: Use, name: str) -> bool:
+    def _has_several(self, use: BodyAtom, name: str) -> bool:
         """Return whether a collection may have several values for a variable of an atom."""
         node = self.system.nodes[use.node]
         if node.kind == "roster" and node.collection.role in self.system.roles:
@@ -281,7 +281,7 @@ class Deliveries:
                         if self._is_forgotten(use.node, unit, table):
                             yield Loss(unit, table, "", True, forgotten=use.node)
 
-    def _waits(self, unit: Unit) -> bool:
+    def _waits(self, unit: RuleNode) -> bool:
         """Return whether a rule waits for an answer, or for more than one message."""
         if unit.op == "<~":
             return self._may_lose(unit)
@@ -295,7 +295,7 @@ class Deliveries:
             or any(self.system.nodes[use.node].lattices and unit.conditions for use in changing)
         )
 
-    def _is_forgotten(self, memory: str, reader: Unit, table: str) -> bool:
+    def _is_forgotten(self, memory: str, reader: RuleNode, table: str) -> bool:
         """Return whether a crash can lose a row at some nodes, because `memory` is not durable."""
         node = self.system.nodes[memory]
         if is_durable(node) or not (node.kind == "table" or self._comes_late(memory)):
@@ -312,7 +312,7 @@ class Deliveries:
             or any(self._is_answered_early(unit, table) for unit in sends)
         )
 
-    def _is_step_of_command(self, view: Node) -> bool:
+    def _is_step_of_command(self, view: CollectionNode) -> bool:
         """Return whether a log waits for a view.
 
         Such a view is committed together with the command.
@@ -320,7 +320,7 @@ class Deliveries:
         steps = command_steps(self.system.program(view.role))
         return any(unit.rule.head in steps for unit in self.system.readers[view.id])
 
-    def _sends_to(self, nodes: Iterable[str]) -> list[Unit]:
+    def _sends_to(self, nodes: Iterable[str]) -> list[RuleNode]:
         """Return the rules that send on the channels among these collections."""
         channels = (id for id in nodes if self.system.nodes[id].kind == "channel")
         return [unit for id in channels for unit in self.system.producers[id]]
@@ -338,7 +338,7 @@ class Deliveries:
         for unit in self.system.producers[table]:
             yield from (use.node for use in unit.positives if unit.op != "<-")
 
-    def _is_answered_early(self, unit: Unit, table: str) -> bool:
+    def _is_answered_early(self, unit: RuleNode, table: str) -> bool:
         """Return whether a rule stops sending a row that has not yet reached a durable table."""
         answers = {use.node for use in unit.negatives}
         for use in unit.positives:
@@ -352,7 +352,7 @@ class Deliveries:
         return any(answer != table and unit.head in self._sources(answer) for answer in answers)
 
     @cached_property
-    def _repeated_sends(self) -> list[Unit]:
+    def _repeated_sends(self) -> list[RuleNode]:
         return [
             unit for unit in self.system.units if unit.op == "<~" and self._repetition.repeats(unit)
         ]

@@ -11,8 +11,8 @@ from dataclasses import replace
 from functools import cached_property
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.convergence.rest import Rest
-from bloomish.analysis.graph import System
 from bloomish.analysis.modes import EVENT, FLUX, GROW, NONDET
 from bloomish.analysis.proofs import core, seals, words
 from bloomish.analysis.proofs.normal import Place, only_fifo_sender, slice_of, upstream
@@ -36,7 +36,7 @@ class Evidence:
 
     def __init__(
         self,
-        system: System,
+        system: AnalysisGraph,
         replicas: Mapping[str, int],
         sources: frozenset[str] = frozenset(),
         fifo_logs: bool = False,

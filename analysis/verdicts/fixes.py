@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.findings import CHOOSING, Finding, Origin, PointKind
+from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
+from bloomish.analysis.findings import CHOOSING, OrderFinding, PointKind, RetractionOrigin
 from bloomish.analysis.fixes.declarations import with_durability, with_lattices
 from bloomish.analysis.fixes.growth import is_refilled
-from bloomish.analysis.graph import System, Unit, Use
 from bloomish.analysis.result import COSTS, Edit, Fix
 from bloomish.analysis.streams.advice import CANNOT, advice
 from bloomish.checks.ephemeral import is_ephemeral
@@ -17,7 +17,9 @@ from bloomish.ir.text import type_text
 from bloomish.ir.walk import mentions, variables_of
 
 
-def fixes(system: System, finding: Finding, origin: Origin | None) -> tuple[Fix, ...]:
+def fixes(
+    system: AnalysisGraph, finding: OrderFinding, origin: RetractionOrigin | None
+) -> tuple[Fix, ...]:
     """Return all fixes that apply, ordered by cost; those that change the program come last."""
     unit = system.units[finding.unit]
     candidates = [*dict.fromkeys(_fixes(system, unit, finding, origin))]
@@ -27,7 +29,9 @@ def fixes(system: System, finding: Finding, origin: Origin | None) -> tuple[Fix,
     return tuple(sorted(candidates, key=lambda fix: (fix.changes, COSTS.index(fix.cost))))
 
 
-def _fixes(system: System, unit: Unit, finding: Finding, origin: Origin | None) -> Iterator[Fix]:
+def _fixes(
+    system: AnalysisGraph, unit: RuleNode, finding: OrderFinding, origin: RetractionOrigin | None
+) -> Iterator[Fix]:
     match finding.kind:
         case PointKind.EXPORT if finding.rule == "R14":
             yield Fix(
@@ -78,11 +82,11 @@ def _per(names: tuple[str, ...]) -> str:
     return f"per ({', '.join(names)})" if names else "for the whole collection"
 
 
-def _name(system: System, id: str) -> str:
+def _name(system: AnalysisGraph, id: str) -> str:
     return system.nodes[id].collection.name if id in system.nodes else id
 
 
-def _events(system: System, unit: Unit) -> str:
+def _events(system: AnalysisGraph, unit: RuleNode) -> str:
     """Return the names of the events that the rule reads, for a sentence."""
     passing = [
         _name(system, use.node)
@@ -92,10 +96,10 @@ def _events(system: System, unit: Unit) -> str:
     return " and ".join(dict.fromkeys(passing))
 
 
-def _join(system: System, unit: Unit) -> Iterator[Fix]:
+def _join(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     """Yield fixes for a join whose rows only meet if they share a tick."""
     unit = _meeting(system, unit)
-    shrinking = system.shrinking(unit)
+    shrinking = system.shrinking_table_read_by(unit)
     tables = [use.node for use in unit.positives if system.nodes[use.node].persisted]
     table = _name(system, shrinking or next(iter(tables), ""))
     if table:
@@ -106,7 +110,7 @@ def _join(system: System, unit: Unit) -> Iterator[Fix]:
         yield _persist(_events(system, unit))
 
 
-def _meeting(system: System, unit: Unit) -> Unit:
+def _meeting(system: AnalysisGraph, unit: RuleNode) -> RuleNode:
     """Return the rule that joins the arriving rows: this rule, or one that feeds it."""
     units = [unit]
     for candidate in units:
@@ -127,12 +131,12 @@ def _persist(events: str) -> Fix:
     )
 
 
-def _delete(system: System, unit: Unit, finding: Finding) -> Iterator[Fix]:
+def _delete(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> Iterator[Fix]:
     name = _name(system, unit.head)
     yield Fix("consensus", f"put inserts and deletes of {name} into one log {_per(finding.gate)}")
 
 
-def _values(system: System, unit: Unit, finding: Finding) -> tuple[str, str]:
+def _values(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> tuple[str, str]:
     """Return the names and the type of the columns for which rows compete."""
     node = system.nodes[unit.head]
     columns = [
@@ -145,7 +149,7 @@ def _values(system: System, unit: Unit, finding: Finding) -> tuple[str, str]:
     return ", ".join(column.name for column in columns), type_text(type_)
 
 
-def _overwrite(system: System, unit: Unit, finding: Finding) -> Iterator[Fix]:
+def _overwrite(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> Iterator[Fix]:
     name = _name(system, unit.head)
     values, type_ = _values(system, unit, finding)
     writers = system.producers[unit.head]
@@ -174,7 +178,7 @@ def _overwrite(system: System, unit: Unit, finding: Finding) -> Iterator[Fix]:
     )
 
 
-def _old_values(system: System, unit: Unit) -> Iterator[tuple[Unit, list[ir.Expr]]]:
+def _old_values(system: AnalysisGraph, unit: RuleNode) -> Iterator[tuple[RuleNode, list[ir.Expr]]]:
     """Yield each rule that passes values of the old row on to a write, with these values.
 
     These are the write itself, and the rules of the views that it reads.
@@ -193,12 +197,12 @@ def _old_values(system: System, unit: Unit) -> Iterator[tuple[Unit, list[ir.Expr
                 yield rule, [arg for arg in use.atom.args if _occurrences(arg, rule) == 1]
 
 
-def _occurrences(arg: ir.Expr, unit: Unit) -> int:
+def _occurrences(arg: ir.Expr, unit: RuleNode) -> int:
     """Count the positive atoms of a rule that have a variable.  Other arguments have none."""
     return sum(isinstance(arg, ir.Var) and arg in use.atom.args for use in unit.positives)
 
 
-def _computes_from_old_row(system: System, unit: Unit) -> bool:
+def _computes_from_old_row(system: AnalysisGraph, unit: RuleNode) -> bool:
     """Return whether a write computes its row from the one that it replaces, as a counter does."""
     for rule, old in _old_values(system, unit):
         computed = (arg for arg in rule.rule.args if not isinstance(arg, (ir.Var, ir.Const)))
@@ -208,7 +212,7 @@ def _computes_from_old_row(system: System, unit: Unit) -> bool:
     return False
 
 
-def _tests_old_row(system: System, unit: Unit) -> bool:
+def _tests_old_row(system: AnalysisGraph, unit: RuleNode) -> bool:
     """Return whether a write only replaces a row that passes a test, such as a free lock.
 
     It does not count if the test is that the new row has a greater value: then the latest write
@@ -227,7 +231,7 @@ def _tests_old_row(system: System, unit: Unit) -> bool:
     return False
 
 
-def _is_greater(test: ir.Expr, unit: Unit) -> bool:
+def _is_greater(test: ir.Expr, unit: RuleNode) -> bool:
     """Return whether a condition compares a value of the new row with another one."""
     if not isinstance(test, ir.Binary) or test.op not in ("<", "<=", ">", ">="):
         return False
@@ -236,7 +240,7 @@ def _is_greater(test: ir.Expr, unit: Unit) -> bool:
     )
 
 
-def _key_race(system: System, unit: Unit, finding: Finding) -> Iterator[Fix]:
+def _key_race(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> Iterator[Fix]:
     if any(other.op == "<+-" for other in system.producers[unit.head]):
         yield from _overwrite(system, unit, finding)
         return
@@ -254,7 +258,7 @@ def _key_race(system: System, unit: Unit, finding: Finding) -> Iterator[Fix]:
         )
 
 
-def _choice(system: System, unit: Unit, finding: Finding) -> Iterator[Fix]:
+def _choice(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> Iterator[Fix]:
     source = _name(system, finding.through) if finding.through else "the rows"
     head = system.nodes[unit.head]
     yield Fix(
@@ -277,7 +281,7 @@ def _choice(system: System, unit: Unit, finding: Finding) -> Iterator[Fix]:
     yield Fix("consensus", f"use one log {_per(finding.gate)}, and apply one entry per tick")
 
 
-def _clock(system: System, unit: Unit, finding: Finding) -> Iterator[Fix]:
+def _clock(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> Iterator[Fix]:
     if finding.origin is not None and finding.origin.what == "negation":
         silent = finding.origin.subject
         yield Fix(
@@ -302,7 +306,7 @@ def _clock(system: System, unit: Unit, finding: Finding) -> Iterator[Fix]:
     yield Fix("consensus", f"put {reading} into a log, and let all nodes read it from there")
 
 
-def _read_once(system: System, unit: Unit) -> Iterator[Fix]:
+def _read_once(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     """Yield the fix for a rule that reads the clock when a message arrives."""
     causes = [system.nodes[id] for id in _causes(system, unit)]
     sent = " and ".join(cause.collection.name for cause in causes if cause.kind == "channel")
@@ -321,7 +325,7 @@ def _read_once(system: System, unit: Unit) -> Iterator[Fix]:
         )
 
 
-def _causes(system: System, unit: Unit) -> list[str]:
+def _causes(system: AnalysisGraph, unit: RuleNode) -> list[str]:
     """Return the channels and inputs whose rows a rule reads, also through views."""
     causes: list[str] = []
     views = [unit]
@@ -339,7 +343,7 @@ def _causes(system: System, unit: Unit) -> list[str]:
 
 
 def _irreversible(
-    system: System, unit: Unit, finding: Finding, origin: Origin | None
+    system: AnalysisGraph, unit: RuleNode, finding: OrderFinding, origin: RetractionOrigin | None
 ) -> Iterator[Fix]:
     """Yield fixes for a rule that stores, sends or outputs rows that may still change."""
     head = _name(system, unit.head)
@@ -395,7 +399,7 @@ def _irreversible(
         yield Fix("consensus", text)
 
 
-def _sent_once(system: System, unit: Unit) -> Iterator[Fix]:
+def _sent_once(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     """Yield fixes for a rule that sends rows only once, although a durable table needs them."""
     for use in unit.positives:
         for other in system.readers[use.node]:
@@ -408,7 +412,9 @@ def _sent_once(system: System, unit: Unit) -> Iterator[Fix]:
     )
 
 
-def _sent_from_table(system: System, unit: Unit, event: Use, store: Unit) -> Iterator[Fix]:
+def _sent_from_table(
+    system: AnalysisGraph, unit: RuleNode, event: BodyAtom, store: RuleNode
+) -> Iterator[Fix]:
     """Yield the fix that sends from the table that `store` fills, instead of from the event.
 
     The table must hold every value that the rule needs, and must never lose a row.
@@ -459,7 +465,7 @@ def _sent_from_table(system: System, unit: Unit, event: Use, store: Unit) -> Ite
     yield Fix("rewrite", text, edits=tuple(edits))
 
 
-def _recursive_by(system: System, id: str) -> frozenset[str]:
+def _recursive_by(system: AnalysisGraph, id: str) -> frozenset[str]:
     """Return the operators of the rules through which a collection depends on itself."""
     if id not in system.component:
         return frozenset()

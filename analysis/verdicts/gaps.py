@@ -6,8 +6,8 @@ finds the points of order that may explain the gap.
 
 from __future__ import annotations
 
-from bloomish.analysis.findings import Finding, PointKind
-from bloomish.analysis.graph import System, Unit
+from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
+from bloomish.analysis.findings import OrderFinding, PointKind
 from bloomish.analysis.proofs import core
 from bloomish.analysis.proofs.normal import REMOVING, Place, slice_of
 from bloomish.analysis.proofs.proof import Gap
@@ -36,7 +36,7 @@ MISSING = {
 IRREVERSIBLE = (PointKind.LATCH, PointKind.EXPORT, PointKind.FINAL_OUTPUT)
 
 
-def missing_fact(system: System, finding: Finding) -> str:
+def missing_fact(system: AnalysisGraph, finding: OrderFinding) -> str:
     """Return the fact about a rule that has no proof, or "" if the finding says that itself."""
     if finding.is_gap:
         return ""
@@ -51,7 +51,7 @@ def missing_fact(system: System, finding: Finding) -> str:
     return MISSING[kind].format(head=head, through=through)
 
 
-def findings_of(gap: Gap, blame: Blame, evidence: Evidence) -> tuple[Finding, ...]:
+def findings_of(gap: Gap, blame: Blame, evidence: Evidence) -> tuple[OrderFinding, ...]:
     """Return the findings that may explain a gap; there is at least one.
 
     `blame` has all findings of the inference, including the findings that proofs later withdrew.
@@ -70,23 +70,23 @@ def findings_of(gap: Gap, blame: Blame, evidence: Evidence) -> tuple[Finding, ..
     return tuple(dict.fromkeys(found)) or (_nearest(gap, blame.system, evidence),)
 
 
-def _fills(unit: Unit, place: Place) -> bool:
+def _fills(unit: RuleNode, place: Place) -> bool:
     if place.senders:
         return unit.op == "<~"
     return unit.role == place.role.name and (unit.op == "<~") == place.name.endswith("~")
 
 
-def _nearest(gap: Gap, system: System, evidence: Evidence) -> Finding:
+def _nearest(gap: Gap, system: AnalysisGraph, evidence: Evidence) -> OrderFinding:
     """Return a finding for the nearest rule that is not monotone, or else the nearest rule."""
     places = slice_of(gap.place)
     units = [(place, unit) for place in places for unit in system.producers[place.id]]
     if gap.fact == "IN TIME":
         entering = (unit for _, unit in units)
         unit = next(entering, None) or system.readers[gap.place.id][0]
-        return Finding(unit.id, PointKind.EXPORT, "R14", gap.why)
+        return OrderFinding(unit.id, PointKind.EXPORT, "R14", gap.why)
     if gap.is_about_a_key:
         adding = (unit for _, unit in units if unit.op != "<-")
-        return Finding(next(adding).id, PointKind.KEY_RACE, "T11", gap_text(gap), is_gap=True)
+        return OrderFinding(next(adding).id, PointKind.KEY_RACE, "T11", gap_text(gap), is_gap=True)
     doubtful = (
         unit
         for place, unit in units
@@ -99,7 +99,7 @@ def _nearest(gap: Gap, system: System, evidence: Evidence) -> Finding:
         iter((*(other for _, other in units), *readers, *system.units))
     )
     if gap.fact == "ENDS" and follows_a_log(gap.place):
-        return Finding(unit.id, PointKind.LATE_EFFECT, "T14", LATE)
+        return OrderFinding(unit.id, PointKind.LATE_EFFECT, "T14", LATE)
     if unit.op in REMOVING:
         kind = PointKind.DELETE_RACE if unit.op == "<-" else PointKind.OVERWRITE
     elif system.nodes[unit.head].kind == "output":
@@ -108,4 +108,4 @@ def _nearest(gap: Gap, system: System, evidence: Evidence) -> Finding:
         kind = PointKind.EXPORT if unit.op == "<~" else PointKind.LATCH
     through = (use.node for use in (*unit.negatives, *unit.positives))
     changing = next((id for id in through if id in system.asynchronous), "")
-    return Finding(unit.id, kind, "T5", gap_text(gap), through=changing, is_gap=True)
+    return OrderFinding(unit.id, kind, "T5", gap_text(gap), through=changing, is_gap=True)

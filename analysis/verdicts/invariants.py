@@ -13,8 +13,8 @@ from __future__ import annotations
 
 from collections import deque
 
-from bloomish.analysis.graph import System, Unit
-from bloomish.analysis.inference import Inference
+from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
+from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.modes import CONST
 from bloomish.analysis.result import Fix, Invariance
 
@@ -52,7 +52,9 @@ def _violable(inference: Inference, id: str) -> str:
     return ""
 
 
-def _violable_rule(inference: Inference, unit: Unit, above: frozenset[int] = frozenset()) -> str:
+def _violable_rule(
+    inference: Inference, unit: RuleNode, above: frozenset[int] = frozenset()
+) -> str:
     """Return why merging may make the rule derive a violation, or "".
 
     The rules of the views that it reads count as its own.  `above` has those on the way here.
@@ -77,7 +79,7 @@ def _violable_rule(inference: Inference, unit: Unit, above: frozenset[int] = fro
     )
 
 
-def _is_view(system: System, id: str) -> bool:
+def _is_view(system: AnalysisGraph, id: str) -> bool:
     return system.nodes[id].kind in ("scratch", "output") and not system.nodes[id].persisted
 
 
@@ -93,7 +95,7 @@ def _loses_rows(inference: Inference, id: str) -> str:
     return ""
 
 
-def _aggregated(system: System, id: str) -> list[str]:
+def _aggregated(system: AnalysisGraph, id: str) -> list[str]:
     """Return the names of the aggregates in the views below a collection."""
     names: list[str] = []
     seen = {id}

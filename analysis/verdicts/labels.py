@@ -23,8 +23,8 @@ from dataclasses import dataclass
 from functools import cache
 from typing import NamedTuple
 
-from bloomish.analysis.graph import System
-from bloomish.analysis.inference import Conclusion, Inference
+from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.mode_inference import Conclusion, Inference
 from bloomish.analysis.verdicts import blazes
 
 
@@ -49,7 +49,7 @@ def dataflow(inference: Inference, replicas: dict[str, int]) -> blazes.Dataflow:
     return blazes.Dataflow(tuple(components), _seals(system) | told, _injections(system))
 
 
-def _seals(system: System) -> dict[str, blazes.Label]:
+def _seals(system: AnalysisGraph) -> dict[str, blazes.Label]:
     return {
         system.id(role.name, assumption.collection): blazes.seal(*assumption.key)
         for role in system.roles.values()
@@ -58,7 +58,7 @@ def _seals(system: System) -> dict[str, blazes.Label]:
     }
 
 
-def _injections(system: System) -> frozenset[tuple[str, str]]:
+def _injections(system: AnalysisGraph) -> frozenset[tuple[str, str]]:
     return frozenset(
         (key, value)
         for role in system.roles.values()

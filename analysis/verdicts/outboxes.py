@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from bloomish import ir
-from bloomish.analysis.graph import Unit, Use
+from bloomish.analysis.analysis_graph import BodyAtom, RuleNode
 from bloomish.analysis.properties.dependencies import Level
 from bloomish.analysis.properties.unfolding import Unfolding
 from bloomish.analysis.rules.case import Known
@@ -22,14 +22,14 @@ from bloomish.ir.walk import mentions, variables_of, walk
 class Outboxes:
     """Finds rules that stop sending a row too early, because a table has lost it."""
 
-    def __init__(self, known: Known, reaches_several: Callable[[Unit], bool]) -> None:
+    def __init__(self, known: Known, reaches_several: Callable[[RuleNode], bool]) -> None:
         self.system = known.system
         self.lineage = known.lineage
         self.dependencies = known.dependencies
         self.unfolding = Unfolding(known.system)
         self.reaches_several = reaches_several
 
-    def emptied_early(self, unit: Unit, table: str) -> str:
+    def emptied_early(self, unit: RuleNode, table: str) -> str:
         """Return a table that may lose a row while a receiver still waits for it, or "".
 
         `table` itself is never returned.  If its rows are sent to other nodes, so are its
@@ -43,7 +43,7 @@ class Outboxes:
                     return use.node
         return ""
 
-    def _carried(self, sending: Unit) -> Sequence[Use]:
+    def _carried(self, sending: RuleNode) -> Sequence[BodyAtom]:
         """Return the atoms on tables whose values a rule sends.
 
         If there are none, return all its atoms on tables.
@@ -52,7 +52,7 @@ class Outboxes:
         stored = [use for use in sending.positives if self.system.nodes[use.node].persisted]
         return [use for use in stored if variables_of(use.atom) & sent] or stored
 
-    def _ends(self, use: Use) -> Iterator[Unit]:
+    def _ends(self, use: BodyAtom) -> Iterator[RuleNode]:
         """Yield the rules that delete a row which the atom `use` reads, or overwrite its values."""
         values = self.system.nodes[use.node].plain_values
         for unit in self.system.producers[use.node]:
@@ -62,7 +62,7 @@ class Outboxes:
             if unit.op == "<-" or replaces:
                 yield unit
 
-    def _has_arrived(self, sending: Unit, kept: Use, end: Unit) -> bool:
+    def _has_arrived(self, sending: RuleNode, kept: BodyAtom, end: RuleNode) -> bool:
         """Return whether a row is only taken away once all of its receivers have it.
 
         If the message only asks a question, one receiver is enough.
@@ -79,7 +79,7 @@ class Outboxes:
             )
         )
 
-    def _makes_one_message(self, sending: Unit, kept: Use) -> bool:
+    def _makes_one_message(self, sending: RuleNode, kept: BodyAtom) -> bool:
         """Return whether a row always gives the same messages, such as one for each receiver."""
         nodes = self.system.nodes
         fixed = [use for use in sending.positives if nodes[use.node].kind in ("const", "roster")]
@@ -90,7 +90,9 @@ class Outboxes:
         clocks = any(mentions(arg, ir.Random, ir.Now, ir.TickNumber) for arg in sending.rule.args)
         return not clocks and _variables((*sending.rule.args, *tests)) <= known
 
-    def _acknowledges(self, ack: Use, sending: Unit, kept: Use, end: Unit) -> bool:
+    def _acknowledges(
+        self, ack: BodyAtom, sending: RuleNode, kept: BodyAtom, end: RuleNode
+    ) -> bool:
         """Return whether an atom acknowledges the message for the very row that is removed."""
         traced = self.lineage.trace(ack.node, sending.head)
         message = sending.rule.args
@@ -113,12 +115,12 @@ class Outboxes:
         named = {i for i, _ in carried}
         return len(self.dependencies.determined(kept.node, named, level)) == len(end.rule.args)
 
-    def _returns_to_sender(self, sending: Unit, node: str) -> bool:
+    def _returns_to_sender(self, sending: RuleNode, node: str) -> bool:
         """Return whether each reply in the collection `node` goes back to the node that asked."""
         columns = self.lineage.holder(node, sending.head)
         return any(sending.rule.args[column] == ir.Here() for column in columns)
 
-    def _counts_all(self, end: Unit) -> bool:
+    def _counts_all(self, end: RuleNode) -> bool:
         """Return whether a rule waits until two counts of nodes are equal."""
         counts: list[ir.Expr] = [
             use.atom.args[place]
@@ -134,7 +136,7 @@ class Outboxes:
             if isinstance(test, ir.Binary) and test.op == "=="
         )
 
-    def _any_answer_will_do(self, sending: Unit, answer: Use) -> bool:
+    def _any_answer_will_do(self, sending: RuleNode, answer: BodyAtom) -> bool:
         """Return whether a message only asks for an answer, which is the same from every receiver.
 
         Then it does no harm if one receiver never gets the message.  The answers may be counted at

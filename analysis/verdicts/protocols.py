@@ -11,9 +11,9 @@ from __future__ import annotations
 from itertools import chain
 
 from bloomish import ir
-from bloomish.analysis.findings import Finding
-from bloomish.analysis.graph import SOURCES, Node, Unit
-from bloomish.analysis.inference import Inference
+from bloomish.analysis.analysis_graph import SOURCES, CollectionNode, RuleNode
+from bloomish.analysis.findings import OrderFinding
+from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.modes import NONDET, PART
 from bloomish.analysis.proofs.promises import covers
 from bloomish.analysis.proofs.proof import Gap, Proof, by, every
@@ -25,7 +25,7 @@ from bloomish.analysis.verdicts.evidence import FLAGGED, Evidence
 from bloomish.programs.log.interface import LOCAL_ORDER
 
 
-def declaring(inference: Inference, unit: Unit) -> list[ir.Guard]:
+def declaring(inference: Inference, unit: RuleNode) -> list[ir.Guard]:
     """Return the protocols that a rule belongs to."""
     if inference.known.contracts.gives(unit):
         return []  # a module does not answer for the rows that its user hands to it
@@ -33,7 +33,7 @@ def declaring(inference: Inference, unit: Unit) -> list[ir.Guard]:
     return [guard for guard in declared if covers(guard, unit.rule)]
 
 
-def guards(inference: Inference, unit: Unit) -> tuple[str, ...]:
+def guards(inference: Inference, unit: RuleNode) -> tuple[str, ...]:
     """Return the `by` texts of the protocols that a rule belongs to, such as "ballot order"."""
     return tuple(
         dict.fromkeys(chain.from_iterable(guard.by for guard in declaring(inference, unit)))
@@ -73,7 +73,7 @@ class Protocols:
         self._fed = self.system.downstream(self.promises)
         self._cuts: dict[frozenset[str], Evidence] = {}
 
-    def keeps_a_log(self, node: Node) -> bool:
+    def keeps_a_log(self, node: CollectionNode) -> bool:
         """Return whether a collection belongs to an embedded module that keeps a log."""
         rules = [unit.rule for unit in self.system.producers[node.id]]
         if not node.role:
@@ -104,7 +104,7 @@ class Protocols:
             if not any(use.node in free for unit in system.producers[id] for use in unit.uses)
         }
 
-    def findings(self, id: str) -> tuple[Finding, ...]:
+    def findings(self, id: str) -> tuple[OrderFinding, ...]:
         """Return the protocol-guarded points of order that affect a collection."""
         behind = self.promises.keys() & self.system.upstream([id], lambda _: True)
         declared = (

@@ -14,9 +14,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 
 from bloomish import ir
-from bloomish.analysis.findings import Finding, PointKind
-from bloomish.analysis.graph import System, Unit, Use
-from bloomish.analysis.inference import Inference
+from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
+from bloomish.analysis.findings import OrderFinding, PointKind
+from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.properties.dependencies import Level
 from bloomish.analysis.rules.refinements import disjoint
 from bloomish.analysis.verdicts.protocols import guards
@@ -27,12 +27,12 @@ ENTRIES = ("channel", "input")
 """Kinds of collections whose rows a node may reject."""
 
 
-def rejections(inference: Inference) -> Mapping[str, tuple[Finding, ...]]:
+def rejections(inference: Inference) -> Mapping[str, tuple[OrderFinding, ...]]:
     """Map each collection to the key races that may reject a row which feeds it.
 
     Races that a protocol guards are left out.
     """
-    found: dict[str, dict[Finding, None]] = {}
+    found: dict[str, dict[OrderFinding, None]] = {}
     for conclusion in inference.conclusions:
         races = [finding for finding in conclusion.findings if finding.kind in RACES]
         unit = conclusion.unit
@@ -42,7 +42,7 @@ def rejections(inference: Inference) -> Mapping[str, tuple[Finding, ...]]:
     return {collection: tuple(races) for collection, races in found.items()}
 
 
-def _may_conflict(inference: Inference, unit: Unit) -> bool:
+def _may_conflict(inference: Inference, unit: RuleNode) -> bool:
     """Return whether a rule may cause a key conflict.
 
     A rule with `<=` or `<+` can conflict with any row of the table.  A rule with `<+-` can conflict
@@ -63,7 +63,7 @@ def _may_conflict(inference: Inference, unit: Unit) -> bool:
     )
 
 
-def _missing(system: System, race: Unit) -> Iterable[str]:
+def _missing(system: AnalysisGraph, race: RuleNode) -> Iterable[str]:
     """Return the collections that miss a row if a rule with a key race makes a node reject it."""
     return system.downstream(
         reader.head
@@ -75,7 +75,7 @@ def _missing(system: System, race: Unit) -> Iterable[str]:
     )
 
 
-def _rejected(system: System, race: Unit) -> Iterator[tuple[Unit, Use]]:
+def _rejected(system: AnalysisGraph, race: RuleNode) -> Iterator[tuple[RuleNode, BodyAtom]]:
     """Yield each atom on a channel or input that feeds the rule `race` within one tick."""
     seen = {race.id}
     queue = [race]
@@ -94,7 +94,7 @@ def _rejected(system: System, race: Unit) -> Iterator[tuple[Unit, Use]]:
             queue += new
 
 
-def _may_share(first: Unit, use: Use, second: Unit, other: Use) -> bool:
+def _may_share(first: RuleNode, use: BodyAtom, second: RuleNode, other: BodyAtom) -> bool:
     """Return whether two rules may read the same row: no constant in a column tells them apart."""
     ours, theirs = _constants(first, use), _constants(second, other)
     return use.node == other.node and all(
@@ -102,7 +102,7 @@ def _may_share(first: Unit, use: Use, second: Unit, other: Use) -> bool:
     )
 
 
-def _constants(unit: Unit, use: Use) -> dict[int, ir.Const]:
+def _constants(unit: RuleNode, use: BodyAtom) -> dict[int, ir.Const]:
     """Return the constants that a rule wants in the columns of an atom."""
     equal = {}
     for condition in unit.conditions:

@@ -10,16 +10,16 @@ from collections.abc import Set
 from functools import cached_property
 
 from bloomish import ir
-from bloomish.analysis.graph import Node, System, Unit, Use
+from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, CollectionNode, RuleNode
 
 
 class Repetition:
     """Finds the collections whose rows are derived again after a crash."""
 
-    def __init__(self, system: System) -> None:
+    def __init__(self, system: AnalysisGraph) -> None:
         self.system = system
 
-    def repeats(self, unit: Unit) -> bool:
+    def repeats(self, unit: RuleNode) -> bool:
         """Return whether a rule derives its rows again after a crash, until there is an answer."""
         return self._is_repeated(unit, self.lasting)
 
@@ -47,19 +47,19 @@ class Repetition:
             return False
         return all(self._is_repeated(unit, lasting) for unit in units)
 
-    def _is_repeated(self, unit: Unit, lasting: Set[str]) -> bool:
+    def _is_repeated(self, unit: RuleNode, lasting: Set[str]) -> bool:
         """Return whether a rule derives its rows again and again, until there is an answer."""
         return all(
             use.node in lasting or self._only_prompts(use) for use in unit.positives
         ) and not self.stops_by_itself(unit)
 
-    def _only_prompts(self, use: Use) -> bool:
+    def _only_prompts(self, use: BodyAtom) -> bool:
         """Return whether an atom reads a timer without its number, so the rule fires repeatedly."""
         return self.system.nodes[use.node].kind == "periodic" and all(
             isinstance(argument, ir.Wild) for argument in use.atom.args
         )
 
-    def stops_by_itself(self, unit: Unit) -> bool:
+    def stops_by_itself(self, unit: RuleNode) -> bool:
         """Return whether a rule ends as soon as it has sent, without waiting for any answer.
 
         An example is `task(to, t) <~ tasks(t) & workers(to) &
@@ -79,7 +79,7 @@ class Repetition:
             for other in self.system.producers[use.node]
         )
 
-    def _ends(self, use: Use, change: Unit) -> bool:
+    def _ends(self, use: BodyAtom, change: RuleNode) -> bool:
         """Return whether the rule `change` can make an atom false.
 
         A positive atom becomes false if its row is deleted or replaced.  A negated atom becomes
@@ -107,6 +107,6 @@ class Repetition:
         )
 
 
-def is_durable(node: Node) -> bool:
+def is_durable(node: CollectionNode) -> bool:
     """Return whether a collection is a table on disk."""
     return node.kind == "table" and node.collection.durable

@@ -11,11 +11,11 @@ from dataclasses import dataclass, replace
 from functools import cache, cached_property
 
 from bloomish import ir
-from bloomish.analysis.findings import Finding, PointKind
-from bloomish.analysis.graph import System, Unit
-from bloomish.analysis.inference import Inference, infer
+from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
+from bloomish.analysis.findings import OrderFinding, PointKind
+from bloomish.analysis.mode_inference import Inference, infer_modes
 from bloomish.analysis.modes import CONST, DET, EVENT, FLUX, GROW, NONDET, PART, SEQ, Mode
-from bloomish.analysis.progress import counted
+from bloomish.analysis.progress import iterate_with_progress
 from bloomish.analysis.proofs.proof import Gap, every
 from bloomish.analysis.proofs.replicas import SKIPPED
 from bloomish.analysis.proofs.words import Judgement
@@ -81,7 +81,7 @@ class Guess:
     """The word that the inference expects for a collection, and the points of order behind it."""
 
     word: Word
-    findings: tuple[Finding, ...]
+    findings: tuple[OrderFinding, ...]
     blame: Blame
     rejected: bool = False
     """Whether the only problem is that a key conflict may reject rows that feed the collection."""
@@ -92,7 +92,7 @@ class Judge:
 
     def __init__(self, inference: Inference, evidence: Evidence, labelled: bool = True) -> None:
         self._labelled = labelled
-        self.system: System = inference.system
+        self.system: AnalysisGraph = inference.system
         self.evidence = evidence
         self.replicas = dict(evidence.replicas)
         self.unproved = Blame(inference)
@@ -102,7 +102,7 @@ class Judge:
         self.blame = Blame(self.inference)
         self.deliveries = Deliveries(self.inference)
         self.protocols = Protocols(self.inference, evidence)
-        self.points: dict[tuple[Finding, bool], Point] = {}
+        self.points: dict[tuple[OrderFinding, bool], Point] = {}
         self.after_logs = self.system.downstream(inference.known.lineage.logs)
         self.split = self.system.downstream(self._rules_for_some_nodes())
         """Collections that depend on log entries which only some of the replicas apply."""
@@ -111,8 +111,8 @@ class Judge:
         self._guards = cache(lambda unit: guards(self.inference, self.system.units[unit]))
 
     def report(self) -> Report:
-        sinks = [id for id in self.system.sinks if not self.system.is_of_a_wait(id)]
-        verdicts = tuple(map(self.verdict, counted("judging", sinks)))
+        sinks = [id for id in self.system.sinks if not self.system.is_inserted_for_wait(id)]
+        verdicts = tuple(map(self.verdict, iterate_with_progress("judging", sinks)))
         flagged = (verdict for verdict in verdicts if verdict.word == FLAGGED)
         report = Report(
             self.system.name,
@@ -179,8 +179,8 @@ class Judge:
         shared = frozenset(place.id for place in self.evidence.shared)
         if not shared:
             return None
-        cut = System(self.system.target, shared)
-        return Blame(infer(cut, whole=self.inference.known), self.system)
+        cut = AnalysisGraph(self.system.target, shared)
+        return Blame(infer_modes(cut, whole=self.inference.known), self.system)
 
     def _agreed(self) -> frozenset[str]:
         """Return the collections on which replicas agree, although runs may differ."""
@@ -209,7 +209,7 @@ class Judge:
                 "merged"
             )
             unit = self.system.producers[id][-1]
-            findings = (Finding(unit.id, PointKind.UNGUARDED_JOIN, "T5", why),)
+            findings = (OrderFinding(unit.id, PointKind.UNGUARDED_JOIN, "T5", why),)
         rejections = () if findings else blame.rejections.get(id, ())
         if findings := findings or rejections:
             guarded = all(self._guards(finding.unit) for finding in findings)
@@ -376,10 +376,10 @@ class Judge:
 
     # --------------------------------------------------------------- points
 
-    def _unit(self, finding: Finding) -> Unit:
+    def _unit(self, finding: OrderFinding) -> RuleNode:
         return self.system.units[finding.unit]
 
-    def _flag(self, finding: Finding, blame: Blame, id: str, is_open: bool) -> Flag:
+    def _flag(self, finding: OrderFinding, blame: Blame, id: str, is_open: bool) -> Flag:
         """Return a point with its path.  If `is_open`, no protocol counts as guarding the point."""
         key = finding, is_open and bool(self._guards(finding.unit))
         if key not in self.points:
@@ -392,7 +392,7 @@ class Judge:
         for number, finding in enumerate(self.deliveries.harmless(), 1):
             yield self._described(f"N{number}", finding, self.blame)
 
-    def _described(self, id: str, finding: Finding, blame: Blame) -> Point:
+    def _described(self, id: str, finding: OrderFinding, blame: Blame) -> Point:
         unit = self._unit(finding)
         origin = blame.origin(finding)
         is_within = finding.kind in RACES and self.evidence.follows_fifo_logs(unit.head)
@@ -447,7 +447,7 @@ def _renumbered(report: Report) -> Report:
     return replace(report.with_points(numbered), points=tuple(numbered.values()))
 
 
-def _inside(system: System, id: str) -> str:
+def _inside(system: AnalysisGraph, id: str) -> str:
     """Return the shipped protocol to which a collection is internal, or ""."""
     units = (*system.producers[id], *system.readers[id])
     protocols = [shipped_protocol(system, unit) for unit in units]
@@ -472,7 +472,7 @@ def _with_proofs(inference: Inference, evidence: Evidence) -> Inference:
         unit.head for unit in inference.system.units if unit.aggregates and len(unit.body) == 1
     }
     verbose = _is_explained(inference)
-    return infer(inference.system, verbose, inference.known, evidence.proved, doubted)
+    return infer_modes(inference.system, verbose, inference.known, evidence.proved, doubted)
 
 
 def _asks_where(condition: ir.Condition) -> bool:
@@ -481,6 +481,6 @@ def _asks_where(condition: ir.Condition) -> bool:
     return isinstance(test, ir.Binary) and ir.Here() in (test.left, test.right)
 
 
-def _other_tests(unit: Unit) -> tuple[ir.Expr, ...]:
+def _other_tests(unit: RuleNode) -> tuple[ir.Expr, ...]:
     """Return the tests of a rule that are the same at all replicas."""
     return tuple(condition.test for condition in unit.conditions if not _asks_where(condition))

@@ -5,9 +5,9 @@ from __future__ import annotations
 import click
 
 from bloomish.analysis import checking
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.checking import analyse
-from bloomish.analysis.graph import System
-from bloomish.analysis.inference import infer
+from bloomish.analysis.mode_inference import infer_modes
 from bloomish.analysis.questions.ask import Answers
 from bloomish.analysis.questions.ask import ask as answers_to
 from bloomish.analysis.questions.catalog import RELATIONS, Catalog
@@ -59,7 +59,7 @@ def _catalog(target: str) -> Catalog:
     loaded = load(target)
     if (parts := parts_of(loaded)) is None:
         return Catalog(*analyse(loaded))
-    inference = infer(System(checking.loaded(loaded).data))
+    inference = infer_modes(AnalysisGraph(checking.load_for_analysis(loaded).data))
     report = parts.empty if parts.others is None else analyse(parts.others)[1]
     return Catalog(inference, with_verdicts(report, parts.explained()))
 

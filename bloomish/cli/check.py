@@ -8,11 +8,11 @@ from pathlib import Path
 
 import click
 
-from bloomish.analysis.fingerprints import fingerprint
-from bloomish.analysis.loading import Checkable, loaded
+from bloomish.analysis.function_fingerprints import fingerprint
 from bloomish.analysis.logic.solver import solver_version
-from bloomish.analysis.remembered import remembered_data
+from bloomish.analysis.result_cache import cached_json
 from bloomish.analysis.services.lock_file import lock_file
+from bloomish.analysis.target_loading import Checkable, load_for_analysis
 from bloomish.cli.asked import Asked
 from bloomish.cli.options import TARGET, Number, coordinated
 from bloomish.cli.printing import print_warning
@@ -224,7 +224,7 @@ def _load(target: str) -> Target:
 
 def _print_warnings(target: Target) -> None:
     """Print the warnings about the classes of a target, for a report that leaves them out."""
-    for warning in loaded(target).all_diagnostics:
+    for warning in load_for_analysis(target).all_diagnostics:
         print_warning(f"{warning}\n{warning.how_to_ignore}")
 
 
@@ -243,7 +243,7 @@ def report_on(program: Checkable, asked: Asked) -> tuple[str, int]:
 
         return printed_report(program, asked)
 
-    source = loaded(program)
+    source = load_for_analysis(program)
     programs = [compiled_program for compiled_program, _ in source.programs]
     is_large = sum(len(compiled_program.rules) for compiled_program in programs) >= LARGE
     if asked.form not in FORMATS or not is_large or not (python := fingerprint(source.programs)):
@@ -256,7 +256,7 @@ def report_on(program: Checkable, asked: Asked) -> tuple[str, int]:
     comments = [*map(ignore_comments, programs)]
     setting = (Path.cwd(), solver_version(), tick_values(), known_warnings, comments, locks)
     question = repr((asked, python, setting, to_json(source.data)))
-    printed, status = remembered_data(question, find_out)
+    printed, status = cached_json(question, find_out)
     return printed, status
 
 

@@ -9,10 +9,10 @@ from pathlib import Path
 import click
 
 from bloomish import ir
-from bloomish.analysis.checking import deployed_of
+from bloomish.analysis.checking import as_deployment
+from bloomish.analysis.compiled_services import target_for_cluster, with_compiled_services
 from bloomish.analysis.coordinate import coordinate as insert
-from bloomish.analysis.load import missing_coordination
-from bloomish.analysis.replicated import replicated, target_of
+from bloomish.analysis.load import missing_coordination_warning
 from bloomish.analysis.report.plan import as_data, render
 from bloomish.cli.options import FORMAT, MECHANISM, SHARDS, TARGET, Number
 from bloomish.cli.printing import print_json, write_file
@@ -95,7 +95,7 @@ def coordinate(
         coordinated = tested(coordinated, loaded)
     only_plan = plan or form == "json"
     if only_plan or output is not None or coordinated.status:  # the plan is printed
-        original = target_of(loaded.spec, deployed_of(loaded, replicas))
+        original = target_for_cluster(loaded.spec, as_deployment(loaded, replicas))
         coordinated = replace(coordinated, before=with_races(coordinated.before, original))
     if form == "json":
         print_json(as_data(coordinated))
@@ -131,13 +131,13 @@ def _services(
     if only_plan or output is not None:
         print_plan(parts, form)
     if output is not None or not (only_plan or save_plan):
-        compiled = replicated(target)
+        compiled = with_compiled_services(target)
         data = compiled.cluster.deployment if compiled.cluster else compiled.programs[0].program
         if output is None:
             click.echo(printed(data), nl=False)
         else:
             _write(output, data)
-    if parts.others is not None and (missing := missing_coordination(parts.others)):
+    if parts.others is not None and (missing := missing_coordination_warning(parts.others)):
         click.echo(Message(Message.of(missing).headline, ALONE), err=True)
         return 1
     return 0

@@ -8,7 +8,7 @@ import sys
 from collections import Counter
 from collections.abc import Mapping
 
-from bloomish.analysis.library import is_inner
+from bloomish.analysis.shipped_programs import is_protocol_internal
 from bloomish.ir.errors import counted
 from bloomish.ir.text import row_text
 from bloomish.ir.visible import visible
@@ -63,7 +63,7 @@ class Output:
         self.violations = 0
         self.has_protocol = any(
             role.program.service
-            or (collection.kind == "channel" and is_inner(collection, role.program))
+            or (collection.kind == "channel" and is_protocol_internal(collection, role.program))
             for role in declared.roles
             for collection in role.program.collections
         )

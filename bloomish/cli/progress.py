@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import TracebackType
 
-from bloomish.analysis.progress import shown_by
+from bloomish.analysis.progress import reporting_progress_to
 from bloomish.cli.terminal import unfiltered
 from bloomish.ir.visible import visible
 from bloomish.runtime.evaluate.evaluators import chosen
@@ -79,5 +79,5 @@ class ProgressLine:
 @contextmanager
 def showing_progress(evaluator: str | None = "auto") -> Iterator[None]:
     """Show what analyses and searches within the `with` block report as their progress."""
-    with ProgressLine(evaluator) as line, shown_by(line):
+    with ProgressLine(evaluator) as line, reporting_progress_to(line):
         yield

@@ -22,7 +22,7 @@ from textwrap import indent
 
 import click
 
-from bloomish.analysis.remembered import PACKAGE
+from bloomish.analysis.result_cache import PACKAGE
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.node.reloading import FOLDER
 from bloomish.runtime.operate.cluster.cluster import require_of_a_run

@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish.analysis.fixes.tried import with_tried_fixes
-from bloomish.analysis.loading import Checkable, loaded
 from bloomish.analysis.report import full, json, sarif, service, text
 from bloomish.analysis.report.commands import Commands
 from bloomish.analysis.result import Report
 from bloomish.analysis.services.explanation import Explained
+from bloomish.analysis.target_loading import Checkable, load_for_analysis
 from bloomish.cli.asked import Asked
 from bloomish.cli.printing import json_text
 from bloomish.runtime.simulation.explain.targets import Parts, parts_of
@@ -43,10 +43,10 @@ def _verdicts(program: Checkable, asked: Asked) -> Report:
     explain = asked.explain or asked.form == "sarif"
     report, _ = quick_check(program, asked.replicas, explain, asked.explore)
     if asked.is_whole:
-        return with_tried_fixes(report, loaded(program).data)
+        return with_tried_fixes(report, load_for_analysis(program).data)
     if asked.why:
         ids = {cause.point.id for cause in full.selected(report, asked.why) if cause.point}
-        return with_tried_fixes(report, loaded(program).data, ids)
+        return with_tried_fixes(report, load_for_analysis(program).data, ids)
     return report
 
 

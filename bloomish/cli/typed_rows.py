@@ -10,7 +10,7 @@ import sys
 from collections.abc import AsyncIterator, Iterator, Sequence
 
 from bloomish import ir
-from bloomish.analysis.library import is_inner
+from bloomish.analysis.shipped_programs import is_protocol_internal
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluate.evaluator import Row
@@ -34,7 +34,7 @@ def inputs_of(declared: Roles) -> list[tuple[Role, ir.Collection]]:
         for collection in role.program.collections
         if collection.kind == "input"
         and not role.program.service
-        and not is_inner(collection, role.program)
+        and not is_protocol_internal(collection, role.program)
     ]
 
 

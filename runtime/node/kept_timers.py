@@ -18,7 +18,7 @@ from pathlib import Path
 
 from bloomish import ir
 from bloomish.analysis.coordination.kept import Kept
-from bloomish.analysis.load import guessed_rivals, with_kept
+from bloomish.analysis.load import guessed_rivals, load_with_stored_plan
 from bloomish.ir.json import stored_program
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.group.keeper import hosted_text
@@ -87,7 +87,7 @@ def _plans(newest: Target, file: ClusterFile) -> Iterator[TimerPlan]:
     rivals = guessed_rivals(file.spec)
     for size in range(1, len(rivals) + 1):
         for own_timers in combinations(sorted(rivals), size):
-            if target := with_kept(file.spec, Kept(own_timers=frozenset(own_timers))):
+            if target := load_with_stored_plan(file.spec, Kept(own_timers=frozenset(own_timers))):
                 remark = "; ".join(_remark(role, rivals[role]) for role in own_timers)
                 yield TimerPlan(target, frozenset(own_timers), remark)
 

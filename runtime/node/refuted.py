@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from bloomish.analysis.load import reasons, refusal
-from bloomish.analysis.remembered import file_for, remembered_data
+from bloomish.analysis.load import cannot_coordinate_error, refusals_text
+from bloomish.analysis.result_cache import cached_json, plan_cache_file
 from bloomish.analysis.shipped_plan import SPEC
 from bloomish.targets.load import Target, load
 
@@ -23,8 +23,10 @@ def unrefuted(target: Target) -> Target:
         from bloomish.runtime.simulation.explore.refusing import refusals_of
 
         refusals = refusals_of(target)
-        return reasons(refusals) if refusals else ""
+        return refusals_text(refusals) if refusals else ""
 
-    if found := remembered_data(f"refuted\n{file_for(load(spec.text), spec, 'paxos').name}", why):
-        raise refusal(spec, found)
+    if found := cached_json(
+        f"refuted\n{plan_cache_file(load(spec.text), spec, 'paxos').name}", why
+    ):
+        raise cannot_coordinate_error(spec, found)
     return target

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from bloomish import ir
-from bloomish.analysis.library import is_inner
+from bloomish.analysis.shipped_programs import is_protocol_internal
 from bloomish.programs.log.interface import INPUTS
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from bloomish.runtime.trace.trace import Columns, Replicas, Rows
@@ -95,7 +95,7 @@ def inner(members: Sequence[tuple[str, ir.Program]]) -> tuple[str, ...]:
     names = (
         name
         for program, collection in shown
-        if is_inner(collection, program)
+        if is_protocol_internal(collection, program)
         for name in (collection.name, collection.wire or collection.name)
     )
     return tuple(sorted({*names}))

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from bloomish import ir
 from bloomish.analysis.checking import analyse
 from bloomish.analysis.convergence.rest import Rest
-from bloomish.analysis.inference import Inference
+from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.result import Report
 from bloomish.ir.externals import Externals
 from bloomish.runtime.simulation.explore.checking import with_races

@@ -3,8 +3,8 @@
 It explains verdicts and decides none, so its tests need no proofs, and no solver.
 """
 
-from bloomish.analysis.graph import System
-from bloomish.analysis.inference import infer
+from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.mode_inference import infer_modes
 from bloomish.analysis.proofs.proof import by
 from bloomish.analysis.proofs.words import Judgement
 from bloomish.analysis.result import Report
@@ -30,5 +30,5 @@ class Credulous(Judge):
 
 
 def inferred(target) -> Report:
-    system = System(target)
-    return Credulous(infer(system, verbose=True), NoProofs(system, system.sizes)).report()
+    system = AnalysisGraph(target)
+    return Credulous(infer_modes(system, verbose=True), NoProofs(system, system.sizes)).report()

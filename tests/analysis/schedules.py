@@ -14,7 +14,7 @@ from itertools import takewhile
 from zlib import crc32
 
 from bloomish import ir
-from bloomish.analysis.inference import Inference
+from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.modes import CONST, DET, EVENT, FLUX, GROW, PART
 from bloomish.ir.externals import Externals
 from bloomish.lattices.operations import Operations

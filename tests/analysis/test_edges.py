@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from bloomish.analysis.checking import analyse, judge_of, loaded
+from bloomish.analysis.checking import analyse, load_for_analysis, make_judge
 from bloomish.analysis.result import Report
 from bloomish.notation.elaborate import Compiled
 from tests.analysis.inferred import inferred
@@ -112,7 +112,7 @@ def test_both_sides_of_what_is_proved(number: int) -> None:
     for rules, wanted in programs([*VERDICTS.values()][number]):
         made = compiled(COMMON + rules)
         assert isinstance(made, Compiled)
-        word = judge_of(loaded(made.program)).verdict("left").word
+        word = make_judge(load_for_analysis(made.program)).verdict("left").word
         assert word.replace("needs coordination", "flagged") == wanted, rules
 
 

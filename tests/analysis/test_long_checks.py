@@ -6,8 +6,8 @@ from dataclasses import replace
 import pytest
 
 from benchmarks.analysis import modules
-from bloomish.analysis import check, remembered
-from bloomish.analysis.progress import shown_by
+from bloomish.analysis import check, result_cache
+from bloomish.analysis.progress import reporting_progress_to
 from bloomish.cli import check as command
 from bloomish.cli import reports
 from bloomish.cli.asked import Asked
@@ -15,7 +15,7 @@ from bloomish.cli.asked import Asked
 
 def test_a_check_names_each_collection_that_it_judges():
     shown = []
-    with shown_by(shown.append):
+    with reporting_progress_to(shown.append):
         report = check(modules(13))
     count = len(report.verdicts)
     assert shown[-1] == f"judging {report.verdicts[-1].collection} ({count} of {count})"
@@ -34,11 +34,11 @@ def test_a_report_is_remembered_until_the_program_or_an_option_changes(monkeypat
 
 def test_the_cache_forgets_only_files_that_are_both_old_and_many(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-    monkeypatch.setattr(remembered, "KEPT", 5)
+    monkeypatch.setattr(result_cache, "KEPT", 5)
 
     def files_after(questions):
         for question in questions:
-            assert remembered.remembered_data(f"{question}", lambda: "answer") == "answer"
+            assert result_cache.cached_json(f"{question}", lambda: "answer") == "answer"
         return {*tmp_path.glob("*/*.json")}
 
     old = files_after(range(100))

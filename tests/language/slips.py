@@ -19,7 +19,7 @@ from itertools import combinations
 from pathlib import Path
 
 from bloomish import ProgramError
-from bloomish.analysis.loading import loaded
+from bloomish.analysis.target_loading import load_for_analysis
 from tests.pages import ROOT
 
 SERVICES = sorted((ROOT / "programs" / "services").glob("[a-z]*.py"))
@@ -244,7 +244,7 @@ def outcome(slip, folder):
     file.write_text(slip.source())
     try:
         with warnings.catch_warnings(action="ignore"):
-            return "warning" if loaded(file).all_diagnostics else "silent"
+            return "warning" if load_for_analysis(file).all_diagnostics else "silent"
     except ProgramError as error:
         assert error.code != "PYT16", f"the slip is not valid Python: {slip}"
         return "error"

@@ -9,7 +9,7 @@ import warnings
 import pytest
 
 from bloomish import ProgramError, ProgramWarning, check
-from bloomish.analysis.loading import loaded
+from bloomish.analysis.target_loading import load_for_analysis
 from bloomish.cli.main import run
 from bloomish.ir.diagnostics import Diagnostic
 from tests.language import slips
@@ -72,7 +72,7 @@ def app(tmp_path):
 def warnings_of(target):
     """Return the warnings about a target, and check that loading has issued the same ones."""
     with warnings.catch_warnings(record=True, action="always") as caught:
-        diagnostics = loaded(target).all_diagnostics
+        diagnostics = load_for_analysis(target).all_diagnostics
     issued = [warning.lineno for warning in caught if warning.category is ProgramWarning]
     assert sorted(issued) == [warning.span.line for warning in diagnostics]
     return diagnostics
@@ -217,7 +217,7 @@ def test_a_cluster_has_the_warnings_of_all_roles_and_modules(app):
 
 def test_a_method_with_the_name_of_its_operation_is_not_told_to_take_another(app):
     with pytest.raises(ProgramError, match="has no methods; write rules that read `write"):
-        loaded(app(SERVICE, "def write(self, user, text): pass"))
+        load_for_analysis(app(SERVICE, "def write(self, user, text): pass"))
 
 
 @pytest.mark.filterwarnings("ignore::bloomish.ProgramWarning")

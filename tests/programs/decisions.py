@@ -15,7 +15,7 @@ from pathlib import Path
 import bloomish.programs
 import tests.programs
 from bloomish import Claims, Cluster, Program, coordinate
-from bloomish.analysis.checking import loaded
+from bloomish.analysis.checking import load_for_analysis
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.deprecated import MODULES
 from bloomish.ir.service import is_source
@@ -85,7 +85,9 @@ def golden(file: Path = GOLDEN) -> dict[str, list[str]]:
 
 def _lines() -> Iterator[str]:
     for name, value in targets().items():
-        if not any(is_source(program) for program, _ in loaded(value).programs):  # it has classes
+        if not any(
+            is_source(program) for program, _ in load_for_analysis(value).programs
+        ):  # it has classes
             yield from (name, *decisions(coordinate(value)))
 
 

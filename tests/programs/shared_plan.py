@@ -6,8 +6,10 @@ python -m tests.programs.shared_plan
 import gzip
 
 from bloomish.analysis.load import load_coordinated
-from bloomish.analysis.shipped_plan import FILE, SPEC, shipped_text
+from bloomish.analysis.shipped_plan import FILE, SPEC, serialize_shipped_plan
 
 if __name__ == "__main__":
     target = load_coordinated(SPEC.text, SPEC)
-    FILE.write_bytes(gzip.compress(shipped_text((target.cluster, target.warnings)), mtime=0))
+    FILE.write_bytes(
+        gzip.compress(serialize_shipped_plan((target.cluster, target.warnings)), mtime=0)
+    )

@@ -14,7 +14,7 @@ from itertools import product
 import pytest
 
 from bloomish import ir, launch
-from bloomish.analysis.coordinate import deployed_of
+from bloomish.analysis.coordinate import as_deployment
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import by_decided_log, outcomes
@@ -72,7 +72,7 @@ def without_rules(deployed: CompiledCluster) -> set[str]:
 def test_no_channel_is_left_without_rules(application: Application) -> None:
     """Otherwise, the explorer and the simulator would invent rows for it, as for an input."""
     made = coordinated(application.target)
-    assert without_rules(made.deployed) <= without_rules(deployed_of(application.target))
+    assert without_rules(made.deployed) <= without_rules(as_deployment(application.target))
 
 
 def run(

@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from bloomish import coordinate
-from bloomish.analysis.shipped_plan import FILE, SPEC, shipped_text
+from bloomish.analysis.shipped_plan import FILE, SPEC, serialize_shipped_plan
 
 START = """
 import os, sys
@@ -25,7 +25,7 @@ assert not {"z3", "bloomish.analysis.coordinate"} & {*sys.modules}
 def test_the_shipped_plan_is_what_coordinate_finds():
     """One log serves four structures.  The others do without."""
     made = coordinate(SPEC.text)
-    is_current = gzip.decompress(FILE.read_bytes()) == shipped_text((made.deployed, ()))
+    is_current = gzip.decompress(FILE.read_bytes()) == serialize_shipped_plan((made.deployed, ()))
     assert is_current, "run: python -m tests.programs.shared_plan"
     (log,) = made.plan.insertions
     ordered = {"map", "lock", "queue", "limiter"}

@@ -163,7 +163,9 @@ def test_a_store_keeps_its_log_through_a_change_of_the_rules(release, tmp_path, 
 @pytest.mark.slow
 def test_a_store_keeps_coordination_that_no_plan_has(tmp_path, monkeypatch, caplog):
     """This release plays one that can no longer plan the log."""
-    monkeypatch.setattr("bloomish.runtime.node.replica.kept_plans.with_kept", lambda *_: None)
+    monkeypatch.setattr(
+        "bloomish.runtime.node.replica.kept_plans.load_with_stored_plan", lambda *_: None
+    )
     folder = unpacked(HERE / "0.1.0-format3", "one_desk-killed", tmp_path)
     writes = json.loads((folder / "writes.json").read_text())
     asyncio.run(open_and_write(SCENARIOS["one_desk"], folder, **writes))

@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import TypedDict
 
 from bloomish import ir
-from bloomish.analysis.ghosts import ghosts
+from bloomish.analysis.ghost_collections import ghost_names
 from bloomish.ir.order import order_key
 from bloomish.ir.text import value_text
 from bloomish.runtime.simulation.story.play import Played, play, shown_rows
@@ -124,7 +124,7 @@ def _heard(played: Played, cluster: SimulatedCluster) -> dict[str, list[Message]
     channels = {
         one.wire or one.name: one
         for member, one in cluster.collections("channel")
-        if one.name not in ghosts(member.program)
+        if one.name not in ghost_names(member.program)
     }
 
     def hear(node: str, sender: str, id: str, rows: Rows, time: float, lost: bool) -> None:
@@ -161,7 +161,7 @@ def _with_names(channel: ir.Collection, row: Sequence[object]) -> str:
 def _shown(program: ir.Program) -> Iterator[ir.Collection]:
     """Yield the invariants, tables and outputs, without ghosts and those of embedded programs."""
     for one in program.collections:
-        hidden = "." in one.name or (one.name in ghosts(program) and one.kind != "invariant")
+        hidden = "." in one.name or (one.name in ghost_names(program) and one.kind != "invariant")
         if one.kind in SHOWN and not hidden:
             yield one
 

@@ -20,6 +20,7 @@ from itertools import combinations
 
 import networkx as nx
 
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.commit.effects import Effects
 from bloomish.analysis.coordination.commit.fan_out import fan_outs, goes_to_several
 from bloomish.analysis.coordination.cut import is_private
@@ -27,7 +28,6 @@ from bloomish.analysis.coordination.ladder import Ladder
 from bloomish.analysis.coordination.splice import label_of
 from bloomish.analysis.coordination.ways.terms import SEVERAL, exclude
 from bloomish.analysis.coordination.ways.visits import Visit
-from bloomish.analysis.graph import System
 from bloomish.analysis.result import Point
 
 Place = tuple[str, str]
@@ -253,7 +253,7 @@ class Transactions:
             return False
         return self.may_refuse(cause) and all(map(self._changes_state, sent))
 
-    def why_not_together(self, system: System) -> str:
+    def why_not_together(self, system: AnalysisGraph) -> str:
         """Return why the rules of `system` cannot send a transaction in one piece, or ""."""
         for group in self.groups:
             if not group.is_transaction:
@@ -292,7 +292,7 @@ class Transactions:
         system = self.system
         if point.role not in claim.roles:
             return False
-        heads = {unit.head for unit in system.stated(point.role, point.rule)}
+        heads = {unit.head for unit in system.units_of_rule(point.role, point.rule)}
         return any(
             nx.has_path(system.digraph, arriving, head)
             for arriving in (*claim.channels, *(node for _, node in claim.home))
@@ -302,10 +302,10 @@ class Transactions:
 
     def sends(self, point: Point) -> bool:
         """Return whether a point is a rule that sends a transaction's messages."""
-        units = self.system.stated(point.role, point.rule)
+        units = self.system.units_of_rule(point.role, point.rule)
         return any(unit.head in self.claim.channels for unit in units)
 
-    def entries(self, system: System) -> set[Place]:
+    def entries(self, system: AnalysisGraph) -> set[Place]:
         """Return the *entries*: the places at which the messages of transactions arrive."""
         claim = self.claim
         return {
@@ -316,7 +316,7 @@ class Transactions:
             if use.node == channel and unit.role in claim.roles
         } | claim.home
 
-    def at_home(self, system: System, entries: Collection[Place]) -> frozenset[Place]:
+    def at_home(self, system: AnalysisGraph, entries: Collection[Place]) -> frozenset[Place]:
         """Return the entries whose rows become transactions at the node that they reach.
 
         These are the entries in `claim.home`, and the entries whose rows a node forwards without

@@ -21,6 +21,7 @@ from dataclasses import dataclass, replace
 import networkx as nx
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination import prices
 from bloomish.analysis.coordination.commit.claims import Place, Transactions
 from bloomish.analysis.coordination.commit.effects import Effects
@@ -57,8 +58,7 @@ from bloomish.analysis.coordination.splice import (
 from bloomish.analysis.coordination.template import filled, insert
 from bloomish.analysis.coordination.templates import commit as templates
 from bloomish.analysis.coordination.templates.common import Nodes
-from bloomish.analysis.graph import System
-from bloomish.analysis.inference import Inference, infer
+from bloomish.analysis.mode_inference import Inference, infer_modes
 from bloomish.analysis.result import Point
 from bloomish.analysis.verdicts.verdict import judged
 from bloomish.checks.ephemeral import is_volatile
@@ -92,7 +92,7 @@ def insert_transactions(
     uncut = ""
     for role in dict.fromkeys(point.role for point in forced):
         rules = dict.fromkeys(point.rule for point in forced if point.role == role)
-        goals = [unit for rule in rules for unit in system.stated(role, rule)]
+        goals = [unit for rule in rules for unit in system.units_of_rule(role, rule)]
         cut = placement(inference, role, goals)
         entries |= {(role, node) for node in cut.entries}
         uncut = uncut or cut.uncut
@@ -102,7 +102,7 @@ def insert_transactions(
             why = by_a_timer(system.nodes[uncut].collection.name, "voted on")
         return _refused(before, points, why)
     before = with_one_trigger(before, system, transactions.claim.channels)
-    system = system if before is original else System(before.deployment)
+    system = system if before is original else AnalysisGraph(before.deployment)
     if why := transactions.why_not_together(system):
         return _refused(original, points, why)
     while True:  # repeat until no rule reads both committed and uncommitted rows
@@ -118,7 +118,7 @@ def insert_transactions(
         for role in work.participants:
             if why := votes_on_its_own_effect(role_of(deployed, role).program, work.path):
                 return _refused(original, points, why)
-        after = infer(System(deployed.deployment))
+        after = infer_modes(AnalysisGraph(deployed.deployment))
         left = judged(after) if proved else judged(after).races
         still = still_open(after, work.participants, left.unguarded)
         more = {(role, node) for role, node in still if node in system.nodes} - entries
@@ -143,7 +143,7 @@ class _Work:
     """One deployment with transactions inserted, whose parts are the rows of `entries`."""
 
     before: CompiledCluster
-    system: System
+    system: AnalysisGraph
     entries: Sequence[Place]
     home: frozenset[Place]
     """The triggers that are submitted by their receiver, not by their sender."""

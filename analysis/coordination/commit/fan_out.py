@@ -13,12 +13,12 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.meeting import sources
 from bloomish.analysis.coordination.splice import replace_rules
 from bloomish.analysis.coordination.template import unused_variables, with_value
 from bloomish.analysis.coordination.ways.matching import Collections, Match
 from bloomish.analysis.coordination.ways.terms import ORIGIN, Term
-from bloomish.analysis.graph import System
 from bloomish.analysis.properties.unfolding import Unfolding
 from bloomish.checks.ephemeral import ephemeral_collections
 from bloomish.ir.binding import is_positive
@@ -64,7 +64,7 @@ def fan_outs(role: str, program: ir.Program, wires: Collection[str]) -> Iterator
 
 
 def with_one_trigger(
-    deployed: CompiledCluster, system: System, channels: Collection[str]
+    deployed: CompiledCluster, system: AnalysisGraph, channels: Collection[str]
 ) -> CompiledCluster:
     """Write out the views between an arrival and the rules that send its parts on `channels`.
 
@@ -79,7 +79,7 @@ def with_one_trigger(
         whole = system.nodes.keys() - events
         groups = [*fan_outs(name, role.program, wires)]
         roots = [
-            sources(system, system.stated(name, fan_out.messages[0].rule.name)[0])
+            sources(system, system.units_of_rule(name, fan_out.messages[0].rule.name)[0])
             for fan_out in groups
         ]
         for group, root in zip(groups, roots, strict=True):
@@ -87,7 +87,7 @@ def with_one_trigger(
                 continue
             for message in group.messages:
                 rule = message.rule
-                (unit,) = system.stated(name, rule.name)
+                (unit,) = system.units_of_rule(name, rule.name)
                 negated = {use.node for use in unit.negatives}
                 if (forms := unfolding.alternatives(unit, whole | negated)) != (unit,):
                     span = replace(rule.span, text="")
@@ -123,12 +123,12 @@ def _trigger(program: ir.Program, rule: ir.Rule, ephemeral: Collection[str]) -> 
     return next(iter(events or changing), None)
 
 
-def goes_to_several(system: System, fan_out: FanOut) -> bool:
+def goes_to_several(system: AnalysisGraph, fan_out: FanOut) -> bool:
     """Return whether the messages of one trigger are broadcast, or may go to different nodes."""
     known = Collections(system)
     addresses = set()
     for message in fan_out.messages:
-        (unit,) = system.stated(fan_out.role, message.rule.name)
+        (unit,) = system.units_of_rule(fan_out.role, message.rule.name)
         trigger = next(use for use in unit.positives if use.atom == message.trigger)
         row = [Term("column", place) for place in range(len(message.trigger.args))]
         addresses.add(Match(known, unit, trigger, row, ORIGIN, {}).head()[0])

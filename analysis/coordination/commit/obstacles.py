@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Set
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.commit.claims import Place
 from bloomish.analysis.coordination.commit.fan_out import FanOut, fan_outs, goes_to_several
-from bloomish.analysis.graph import System
 from bloomish.checks.strata import components
 from bloomish.ir.walk import atoms_of
 
 
-def loses_order(system: System, entries: Iterable[Place]) -> str:
+def loses_order(system: AnalysisGraph, entries: Iterable[Place]) -> str:
     """If an entry is a FIFO channel, return why it cannot carry transactions; otherwise ""."""
     for _, node in entries:
         if (channel := system.nodes[node].collection).fifo:
@@ -23,7 +23,7 @@ def loses_order(system: System, entries: Iterable[Place]) -> str:
     return ""
 
 
-def splits_a_transaction(system: System, wires: Set[str], home: Iterable[Place]) -> str:
+def splits_a_transaction(system: AnalysisGraph, wires: Set[str], home: Iterable[Place]) -> str:
     """Describe a message that would belong to two transactions, or return "".
 
     The message would be a part of its sender's transaction, and also start one at its receiver.
@@ -51,7 +51,7 @@ def splits_a_transaction(system: System, wires: Set[str], home: Iterable[Place])
 
 
 def sends_from_old_rows(
-    system: System, sending: Iterable[FanOut], home: Set[Place], entries: Iterable[Place]
+    system: AnalysisGraph, sending: Iterable[FanOut], home: Set[Place], entries: Iterable[Place]
 ) -> str:
     """Describe a message built from rows that another transaction may change before the commit.
 

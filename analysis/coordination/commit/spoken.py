@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination import prices
 from bloomish.analysis.coordination.bundles import (
     ONE_VOICE,
@@ -24,8 +25,7 @@ from bloomish.analysis.coordination.plan import Inserted, Insertion
 from bloomish.analysis.coordination.splice import embed, free_path, replace_rules, role_of
 from bloomish.analysis.coordination.template import filled, insert
 from bloomish.analysis.coordination.templates import bundles as templates
-from bloomish.analysis.graph import System
-from bloomish.analysis.inference import Inference
+from bloomish.analysis.mode_inference import Inference
 from bloomish.checks.behind_logs import behind_logs
 from bloomish.notation.cluster import CompiledCluster
 
@@ -54,7 +54,7 @@ def _spoken(
 ) -> Inserted:
     """Let a role hand the transactions that its log causes to the first node of `keeper`."""
     program = role_of(before, speaker).program
-    system = System(before.deployment)
+    system = AnalysisGraph(before.deployment)
     commit = [module.path for module in program.modules if module.source == SUBMITTER][-1]
     logs = [*behind_logs(program)]
     if len(logs) != 1:

@@ -11,12 +11,12 @@ from dataclasses import dataclass
 from itertools import permutations
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import reachable_from
 from bloomish.analysis.coordination.commit.claims import Group, Transactions
 from bloomish.analysis.coordination.plan import Insertion
 from bloomish.analysis.coordination.ways.terms import exclude
 from bloomish.analysis.coordination.ways.visits import Touch, Visit
 from bloomish.analysis.coordination.ways.ways import Ways
-from bloomish.analysis.graph import reach
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,7 +123,7 @@ def _relayed_parts(transactions: Transactions, group: Group) -> Iterator[TornTra
         return [onward for onward in visit.effects if not onward.is_reply]
 
     for part in group.parts:
-        for onward in reach(passed_on(part), passed_on):
+        for onward in reachable_from(passed_on(part), passed_on):
             if onward.sender and transactions.may_refuse(onward):
                 why = (
                     f"{part.role} only passes {part.arrival} on, and {onward.role} may refuse "

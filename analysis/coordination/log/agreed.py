@@ -15,14 +15,14 @@ from dataclasses import dataclass, replace
 from itertools import chain, count
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
 from bloomish.analysis.coordination.log.behind import rules_behind
 from bloomish.analysis.coordination.log.senders import FOR_SOME, Entry
 from bloomish.analysis.coordination.meeting import sources
 from bloomish.analysis.coordination.splice import replace_rules, role_of, with_function
 from bloomish.analysis.coordination.template import columns_of, filled, insert, unused_variables
 from bloomish.analysis.coordination.templates import log as templates
-from bloomish.analysis.graph import System, Unit
-from bloomish.analysis.inference import Inference
+from bloomish.analysis.mode_inference import Inference
 from bloomish.ir import transform
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import mentions
@@ -78,7 +78,7 @@ def agreement(inference: Inference, role: str, entries: Sequence[str]) -> Agreem
     return Agreement(tuple(names), prefix, beat, apart)
 
 
-def polls(system: System, unit: Unit) -> bool:
+def polls(system: AnalysisGraph, unit: RuleNode) -> bool:
     """Return whether a rule polls: it derives a one-tick row that later triggers the rule again.
 
     Behind a log this would deadlock.  The log would wait until that row is gone, and the row would
@@ -94,7 +94,7 @@ def polls(system: System, unit: Unit) -> bool:
     return False
 
 
-def _acts_alone(inference: Inference, timed: Sequence[Unit]) -> bool:
+def _acts_alone(inference: Inference, timed: Sequence[RuleNode]) -> bool:
     """Return whether the time may change a table, an output or a send without any message."""
     system = inference.system
     queue = [*timed]

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from bloomish.analysis.graph import MONITORS, STAGED, System, Unit
-from bloomish.analysis.inference import Inference
+from bloomish.analysis.analysis_graph import MONITORS, STAGED, AnalysisGraph, RuleNode
+from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.modes import SEQ
 from bloomish.analysis.properties.contracts import within
 
 
-def rules_behind(system: System, role: str, commands: Iterable[str]) -> list[Unit]:
+def rules_behind(system: AnalysisGraph, role: str, commands: Iterable[str]) -> list[RuleNode]:
     """Return the rules of a role that determine the effects of the collections `commands`.
 
     Checks and the rules of embedded protocols are left out.
@@ -22,7 +22,7 @@ def rules_behind(system: System, role: str, commands: Iterable[str]) -> list[Uni
         if unit.role == role and system.nodes[unit.head].kind not in MONITORS
         if not any(within(unit.rule.head, scope) for scope in scopes)
     }
-    found: dict[int, Unit] = {}
+    found: dict[int, RuleNode] = {}
     queue = list(commands)
     for node in queue:
         for unit in system.readers[node]:
@@ -48,7 +48,7 @@ def tables_of_the_log(inference: Inference, role: str) -> set[str]:
     }
 
 
-def goes_on(after: Inference, role: str) -> list[Unit]:
+def goes_on(after: Inference, role: str) -> list[RuleNode]:
     """Return the rules by which a command may still change a role's state in later ticks."""
     system = after.system
     units = {unit.id: unit for unit in effects(after, role)}
@@ -61,7 +61,7 @@ def goes_on(after: Inference, role: str) -> list[Unit]:
     ]
 
 
-def takes_ticks(after: Inference, unit: Unit) -> bool:
+def takes_ticks(after: Inference, unit: RuleNode) -> bool:
     """Return whether a rule can delay a command's effects beyond the next tick.
 
     A rule that the command triggers directly, and that writes a table, causes no such delay.
@@ -70,7 +70,7 @@ def takes_ticks(after: Inference, unit: Unit) -> bool:
     return unit.op in STAGED and not at_once
 
 
-def effects(after: Inference, role: str) -> list[Unit]:
+def effects(after: Inference, role: str) -> list[RuleNode]:
     """Return the rules of a role through which a command may take effect.
 
     Handing a row to an embedded protocol is not an effect that a later command could see.  A
@@ -89,7 +89,7 @@ def effects(after: Inference, role: str) -> list[Unit]:
     ]
 
 
-def _at_first(after: Inference, unit: Unit) -> bool:
+def _at_first(after: Inference, unit: RuleNode) -> bool:
     """Return whether a rule fills a table once, at the start, from constants.
 
     The tables that the rule negates must never lose a row, except when a snapshot of the log

@@ -11,9 +11,9 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import MONITORS, BodyAtom, RuleNode
 from bloomish.analysis.coordination.log.row_keys import Key, of_row
-from bloomish.analysis.graph import MONITORS, Unit, Use
-from bloomish.analysis.inference import Inference
+from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.modes import CONST, SEQ
 from bloomish.analysis.proofs.casts import is_unchanged
 from bloomish.analysis.properties.contracts import within
@@ -127,15 +127,15 @@ class Effects:
                         self.kinds[unit.head] = kinds
                         again = True
 
-    def _passes_on(self, unit: Unit) -> bool:
+    def _passes_on(self, unit: RuleNode) -> bool:
         node = self.system.nodes[unit.head]
         return unit.op == "<=" and not node.persisted and node.id not in self.boxes
 
-    def causes(self, unit: Unit) -> frozenset[str]:
+    def causes(self, unit: RuleNode) -> frozenset[str]:
         """Return the kinds of commands that trigger a rule."""
         return NONE.union(*(self.kinds.get(use.node, NONE) for use in unit.positives))
 
-    def _counts(self, unit: Unit) -> bool:
+    def _counts(self, unit: RuleNode) -> bool:
         """Return whether a rule helps to determine the effects of the commands in `shared`."""
         node = self.system.nodes[unit.head]
         if unit.role != self.role or node.kind in MONITORS:
@@ -157,7 +157,7 @@ class Effects:
         # matter because the keys of no command cover them.
         return SEQ in modes or unit.head in self.kinds
 
-    def _deciding(self, units: Sequence[Unit]) -> list[Unit]:
+    def _deciding(self, units: Sequence[RuleNode]) -> list[RuleNode]:
         """Return `units` without the rules that fill a view which none of `units` reads.
 
         The rules of such a view stay if it has a key, because a key conflict would make the tick
@@ -193,11 +193,11 @@ class Effects:
                     again |= kept < known
                     self.items[unit.head] = kept
 
-    def rows(self, unit: Unit) -> list[Use]:
+    def rows(self, unit: RuleNode) -> list[BodyAtom]:
         """Return the atoms that match rows of commands."""
         return [use for use in unit.positives if use.node in self.kinds]
 
-    def state(self, unit: Unit) -> list[tuple[str, Sequence[ir.HeadArg]]]:
+    def state(self, unit: RuleNode) -> list[tuple[str, Sequence[ir.HeadArg]]]:
         """Return `(collection, arguments)` for each table or view that a rule reads or changes."""
         sides: list[tuple[str, Sequence[ir.HeadArg]]] = [
             (use.node, use.atom.args)
@@ -208,17 +208,17 @@ class Effects:
             sides.append((unit.head, unit.rule.args))
         return sides
 
-    def leaves(self, unit: Unit) -> bool:
+    def leaves(self, unit: RuleNode) -> bool:
         """Return whether a rule's rows leave the node as messages or results."""
         if unit.op == "<~" or unit.head in self.boxes:
             return True
         return self.system.nodes[unit.head].kind == "output" and not self.system.is_live(unit.head)
 
-    def follows(self, unit: Unit, arg: ir.HeadArg) -> bool:
+    def follows(self, unit: RuleNode, arg: ir.HeadArg) -> bool:
         """Return whether a value in a rule follows from the command alone."""
         return not isinstance(arg, ir.Aggregate) and self.caused(unit, Key((arg,))) is not None
 
-    def is_exact(self, unit: Unit, node: str, args: Sequence[ir.HeadArg], place: int) -> bool:
+    def is_exact(self, unit: RuleNode, node: str, args: Sequence[ir.HeadArg], place: int) -> bool:
         """Return whether a column stores an argument unchanged.
 
         A conversion may merge values: two ints may become one float.
@@ -232,11 +232,11 @@ class Effects:
     def _checker(self) -> RuleChecker:
         return RuleChecker(self.system.program(self.role))
 
-    def keeps(self, unit: Unit, node: str, args: Sequence[ir.HeadArg], place: int) -> bool:
+    def keeps(self, unit: RuleNode, node: str, args: Sequence[ir.HeadArg], place: int) -> bool:
         """Return whether a column stores, unchanged, a value that follows from the command."""
         return self.follows(unit, args[place]) and self.is_exact(unit, node, args, place)
 
-    def caused(self, unit: Unit, key: Key) -> tuple[str, Key] | None:
+    def caused(self, unit: RuleNode, key: Key) -> tuple[str, Key] | None:
         """Rewrite `key` in terms of the columns of the command row that triggers the rule.
 
         Return that row's collection and the new key, or None if the key needs other rows.

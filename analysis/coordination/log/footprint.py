@@ -24,11 +24,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import BodyAtom, RuleNode
 from bloomish.analysis.coordination.log.behind import goes_on
 from bloomish.analysis.coordination.log.effects import Effects, roots_of
 from bloomish.analysis.coordination.log.row_keys import Key, column, has_a_value, in_terms_of
-from bloomish.analysis.graph import Unit, Use
-from bloomish.analysis.inference import Inference
+from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.modes import SEQ
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.ir.walk import variables_of
@@ -122,10 +122,10 @@ class _Keys:
                 self._need(root.node, Key(tuple(map(column, places))))
         return {label: frozenset(keys) for label, keys in self.found.items()}
 
-    def _fail(self, unit: Unit) -> Unknown:
+    def _fail(self, unit: RuleNode) -> Unknown:
         return Unknown(self.effects.causes(unit) or self.effects.shared)
 
-    def _allow(self, unit: Unit) -> None:
+    def _allow(self, unit: RuleNode) -> None:
         """Raise `Unknown` if a rule keeps commands from sharing a tick.
 
         Otherwise note the candidate key columns of its tables.
@@ -202,7 +202,7 @@ class _Keys:
                     self.places[node] &= places
 
     def _common(
-        self, unit: Unit, sides: Sequence[tuple[str, Sequence[ir.HeadArg]]]
+        self, unit: RuleNode, sides: Sequence[tuple[str, Sequence[ir.HeadArg]]]
     ) -> set[ir.HeadArg]:
         """Return the variables that every atom and the head have in a candidate key column."""
         shared = [{args[place] for place in self.places[node]} for node, args in sides]
@@ -212,7 +212,7 @@ class _Keys:
 
     # ------------------------------------------------------------- keys of the commands
 
-    def _keep_apart(self, unit: Unit) -> None:
+    def _keep_apart(self, unit: RuleNode) -> None:
         """Add the keys that keep the rows of two commands apart in a rule."""
         for node, args in self.effects.state(unit):
             self._demand(unit, [args[place] for place in sorted(self.places[node])])
@@ -228,7 +228,7 @@ class _Keys:
             self._need(use.node, Key(tuple(column(place) for place in common)))
         # `index` numbers the whole group.
         if any(aggregate.name == "index" for _, aggregate in unit.aggregates):
-            group = (unit.rule.args[place] for place in unit.group)
+            group = (unit.rule.args[place] for place in unit.group_by_columns)
             self._demand(unit, [arg for arg in group if self.effects.follows(unit, arg)])
         key = self._merged_by(unit.head)
         if unit.aggregates or self.effects.leaves(unit) or key is not None:
@@ -244,18 +244,18 @@ class _Keys:
             return None
         return head.keys
 
-    def _is_joined(self, arg: ir.Expr, other: Use) -> bool:
+    def _is_joined(self, arg: ir.Expr, other: BodyAtom) -> bool:
         return isinstance(arg, ir.Var) and any(
             other.atom.args[place] == arg for place in self.effects.items[other.node]
         )
 
-    def _demand(self, unit: Unit, values: Sequence[ir.HeadArg]) -> None:
+    def _demand(self, unit: RuleNode, values: Sequence[ir.HeadArg]) -> None:
         """Add `values`, from a rule, as a key of the commands that trigger this rule."""
         self._demand_key(
             unit, Key(tuple(arg for arg in values if not isinstance(arg, ir.Aggregate)))
         )
 
-    def _demand_key(self, unit: Unit, key: Key) -> None:
+    def _demand_key(self, unit: RuleNode, key: Key) -> None:
         found = self.effects.caused(unit, key) if key.values else None
         if found is None:
             raise self._fail(unit)

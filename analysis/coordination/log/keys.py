@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.log.shard import spread
-from bloomish.analysis.graph import System
 
 Places = Mapping[str, int]
 """Maps the name of a collection to the index of its key column."""
@@ -26,7 +26,7 @@ class Shard:
 
 
 def key_of(
-    system: System, role: str, entries: Sequence[str], written: str, gate: Sequence[str]
+    system: AnalysisGraph, role: str, entries: Sequence[str], written: str, gate: Sequence[str]
 ) -> Shard:
     """Return the columns by which the log of these entries can be sharded.
 

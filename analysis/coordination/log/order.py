@@ -28,6 +28,7 @@ from functools import partial
 import networkx as nx
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import SOURCES, AnalysisGraph, RuleNode
 from bloomish.analysis.coordination import prices
 from bloomish.analysis.coordination.bundles import with_slots
 from bloomish.analysis.coordination.copies import REPLICAS, Copies, Layout
@@ -90,8 +91,7 @@ from bloomish.analysis.coordination.templates import log as templates
 from bloomish.analysis.coordination.templates.common import Nodes
 from bloomish.analysis.coordination.ways.ways import Logs
 from bloomish.analysis.findings import PointKind
-from bloomish.analysis.graph import SOURCES, System, Unit
-from bloomish.analysis.inference import Inference, infer
+from bloomish.analysis.mode_inference import Inference, infer_modes
 from bloomish.analysis.modes import PART
 from bloomish.analysis.result import Point, Report
 from bloomish.analysis.verdicts.evidence import FLAGGED
@@ -175,7 +175,7 @@ def insert_order(
 
 def by_role(
     inference: Inference, points: Sequence[Point]
-) -> dict[str, tuple[list[Point], list[Unit]]]:
+) -> dict[str, tuple[list[Point], list[RuleNode]]]:
     """Group points by the role that needs a log, with the rules that need an order.
 
     The order is not always needed at the flagged rule.  If a clock decides what is sent, the
@@ -183,9 +183,9 @@ def by_role(
     join needs it.
     """
     system = inference.system
-    found: dict[str, tuple[list[Point], list[Unit]]] = {}
+    found: dict[str, tuple[list[Point], list[RuleNode]]] = {}
     for point in points:
-        units = system.stated(point.role, point.rule)
+        units = system.units_of_rule(point.role, point.rule)
         if point.kind == PointKind.CLOCK.value:
             sent = {unit.head for unit in units if unit.op == "<~"}
             units = [reader for node in sent for reader in system.readers[node]] or units
@@ -199,7 +199,7 @@ def by_role(
     return found
 
 
-def _joins(inference: Inference, unit: Unit) -> list[Unit]:
+def _joins(inference: Inference, unit: RuleNode) -> list[RuleNode]:
     """Return the rules that need an order so that `unit` misses no row.
 
     These are the joins in other roles that feed `unit` and may miss rows.  If there are none, the
@@ -225,7 +225,7 @@ def _joins(inference: Inference, unit: Unit) -> list[Unit]:
     return elsewhere or [unit]
 
 
-def _breaks_a_join(system: System, role: str, entries: Sequence[str]) -> str:
+def _breaks_a_join(system: AnalysisGraph, role: str, entries: Sequence[str]) -> str:
     """Return why a log for these entries would keep some rule from ever firing, or ""."""
     for unit in system.units:
         if unit.role != role:
@@ -250,8 +250,8 @@ class _Trial:
     unguarded: tuple[Point, ...]
     is_flagged: bool
     """Whether the role lacks a proof, whatever the value of `LogOptions.proved`."""
-    going_on: Sequence[Unit]
-    restless: Unit | None
+    going_on: Sequence[RuleNode]
+    restless: RuleNode | None
     """A rule that may never stop changing the state, so that the log cannot wait for it."""
     waits: bool
     sketch: CompiledCluster
@@ -269,7 +269,7 @@ class _Ordering:
     inference: Inference
     role: str
     points: Sequence[Point]
-    goals: Sequence[Unit]
+    goals: Sequence[RuleNode]
     options: LogOptions
     beside: Set[str]
 
@@ -376,16 +376,16 @@ class _Ordering:
         paths = self._paths(log, options.shards if may_split else 1)
         tried = log_for(1, "contract") if log.outbox else log
         deployed, _ = self._carried_out(self.before.sketch, tried, entries, agreed, key, paths)
-        after = infer(System(deployed.deployment))
+        after = infer_modes(AnalysisGraph(deployed.deployment))
         names = (ordered_name(paths[0], system.nodes[entry].collection.name) for entry in entries)
         rules = going_on(after, role, (after.system.id(role, name) for name in names))
         if wait:
             deployed = waiting(deployed, after, rules, role, paths, ORIGIN)
-            after = infer(System(deployed.deployment))
+            after = infer_modes(AnalysisGraph(deployed.deployment))
         report = judged(after)
         if any(point.kind == PointKind.FORGOTTEN.value for point in self._mine(report)):
             kept = _keep_state(deployed, after, role, paths, key)
-            report = judged(infer(System(kept.deployment)))
+            report = judged(infer_modes(AnalysisGraph(kept.deployment)))
         unguarded = self._mine(report if options.proved else report.races)
         flagged = bool(self._mine(report))
         restless = endless(after, rules)
@@ -657,7 +657,7 @@ def _shared_gate(points: Sequence[Point]) -> tuple[str, ...]:
 
 
 def _into_queues(
-    deployed: CompiledCluster, system: System, role: str, entries: Sequence[str]
+    deployed: CompiledCluster, system: AnalysisGraph, role: str, entries: Sequence[str]
 ) -> CompiledCluster:
     """Remove the keys of the channels that lead into the queues of a role.
 
@@ -772,7 +772,7 @@ def _keep_state(
 
 
 def with_unproved_tables(
-    deployed: CompiledCluster, system: System, report: Report
+    deployed: CompiledCluster, system: AnalysisGraph, report: Report
 ) -> CompiledCluster:
     """Tell each log which tables in its snapshots are not proved to be equal at all replicas."""
     doubted = {

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from bloomish.analysis.analysis_graph import RuleNode
 from bloomish.analysis.coordination.cut import by_a_timer, is_private
 from bloomish.analysis.coordination.log.agreed import polls
 from bloomish.analysis.coordination.log.behind import goes_on
 from bloomish.analysis.coordination.log.settle import endless
 from bloomish.analysis.coordination.plan import Refusal
-from bloomish.analysis.graph import Unit
-from bloomish.analysis.inference import Inference
+from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.modes import CONST
 from bloomish.analysis.result import Point
 
@@ -18,7 +18,7 @@ from bloomish.analysis.result import Point
 def refused(
     point: Point,
     inference: Inference,
-    goals: Sequence[Unit],
+    goals: Sequence[RuleNode],
     uncut: str = "",
     left: str = "",
 ) -> Refusal:
@@ -45,7 +45,9 @@ def never_rests(rule: str) -> str:
     )
 
 
-def _why(point: Point, inference: Inference, goals: Sequence[Unit], uncut: str, left: str) -> str:
+def _why(
+    point: Point, inference: Inference, goals: Sequence[RuleNode], uncut: str, left: str
+) -> str:
     node = inference.system.nodes.get(uncut)
     logs = inference.known.lineage.logs
     if node is not None and node.kind == "periodic":
@@ -88,7 +90,7 @@ def _asks_the_clock(inference: Inference, point: Point) -> str:
     """
     system = inference.system
     lineage = inference.known.lineage
-    queue = system.stated(point.role, point.rule)
+    queue = system.units_of_rule(point.role, point.rule)
     seen = set[str]()
     for unit in queue:
         clocks = lineage.clocks(unit)
@@ -103,7 +105,7 @@ def _asks_the_clock(inference: Inference, point: Point) -> str:
     return ""
 
 
-def _unprompted_writer(inference: Inference, goals: Iterable[Unit]) -> Unit | None:
+def _unprompted_writer(inference: Inference, goals: Iterable[RuleNode]) -> RuleNode | None:
     """Return a rule that changes a table without any message, or None.
 
     Only the tables on which the `goals` depend are considered.

@@ -11,19 +11,19 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import RuleNode
 from bloomish.analysis.coordination.log.behind import effects, goes_on, rules_behind, takes_ticks
 from bloomish.analysis.coordination.splice import role_of, with_role
 from bloomish.analysis.coordination.template import filled, insert
 from bloomish.analysis.coordination.templates import log as templates
-from bloomish.analysis.graph import Unit
-from bloomish.analysis.inference import Inference
 from bloomish.analysis.logic.clauses import PICKING
+from bloomish.analysis.mode_inference import Inference
 from bloomish.ir.walk import atoms_of, conjuncts
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program
 
 
-def going_on(after: Inference, role: str, commands: Iterable[str]) -> list[Unit]:
+def going_on(after: Inference, role: str, commands: Iterable[str]) -> list[RuleNode]:
     """Return the rules for which a log waits, because they may change the state in a later tick.
 
     `commands` are the collections with the rows that the log delivers.  A command's own changes of
@@ -35,7 +35,7 @@ def going_on(after: Inference, role: str, commands: Iterable[str]) -> list[Unit]
     staged = {unit.id: unit for unit in behind if takes_ticks(after, unit)}
     later = {unit.id for unit in effects(after, role)}
 
-    def is_done_at_once(unit: Unit) -> bool:
+    def is_done_at_once(unit: RuleNode) -> bool:
         if unit.id in later or not system.nodes[unit.head].persisted:
             return False
         reached = system.downstream([unit.head])
@@ -45,7 +45,7 @@ def going_on(after: Inference, role: str, commands: Iterable[str]) -> list[Unit]
     return [staged[id] for id in sorted(staged) if not is_done_at_once(staged[id])]
 
 
-def endless(after: Inference, rules: Iterable[Unit]) -> Unit | None:
+def endless(after: Inference, rules: Iterable[RuleNode]) -> RuleNode | None:
     """Return one of these rules that may change the state again and again without any message.
 
     A log that waited for such a rule would never deliver again.  A cycle of rules is assumed to end
@@ -56,7 +56,7 @@ def endless(after: Inference, rules: Iterable[Unit]) -> Unit | None:
     for unit in rules:
         if _flickers(after, unit):
             return unit
-        if not any(system.recursive(unit, use) for use in unit.positives):
+        if not any(system.is_recursive_use(unit, use) for use in unit.positives):
             continue
         # The rule passes on a one-tick row.  It is endless only if no other literal can stop it.
         if after.known.lineage.is_prompted(unit):
@@ -68,7 +68,7 @@ def endless(after: Inference, rules: Iterable[Unit]) -> Unit | None:
     return None
 
 
-def _flickers(after: Inference, unit: Unit) -> bool:
+def _flickers(after: Inference, unit: RuleNode) -> bool:
     """Return whether a rule puts back the missing rows of a table that each tick empties."""
     misses = any(use.node == unit.head for use in unit.negatives)
     if not misses or unit.op == "<-" or after.known.lineage.is_prompted(unit):
@@ -104,7 +104,7 @@ def _is_worked_off(after: Inference, node: str) -> bool:
     return False
 
 
-def _is_bounded(unit: Unit, arg: ir.HeadArg) -> bool:
+def _is_bounded(unit: RuleNode, arg: ir.HeadArg) -> bool:
     """Return whether a rule only moves a value, or counts it towards a limit."""
     match arg:
         case ir.Var() | ir.Const():
@@ -137,7 +137,7 @@ def _limit(test: ir.Expr, number: ir.Var, above: bool) -> ir.Expr | None:
 def waiting(
     deployed: CompiledCluster,
     after: Inference,
-    rules: Sequence[Unit],
+    rules: Sequence[RuleNode],
     role: str,
     paths: Sequence[str],
     origin: str,
@@ -151,7 +151,7 @@ def waiting(
 def _waiting(
     deployed: CompiledCluster,
     after: Inference,
-    rules: Sequence[Unit],
+    rules: Sequence[RuleNode],
     role: str,
     path: str,
     origin: str,

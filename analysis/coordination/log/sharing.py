@@ -8,7 +8,7 @@ from bloomish import ir
 from bloomish.analysis.coordination.log.effects import COMMAND
 from bloomish.analysis.coordination.log.footprint import keys_of_commands
 from bloomish.analysis.coordination.log.row_keys import with_plain_names
-from bloomish.analysis.inference import Inference
+from bloomish.analysis.mode_inference import Inference
 
 
 def sharing(

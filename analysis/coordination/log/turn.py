@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.bundles import (
     insert_speech,
     insert_voice,
@@ -21,8 +22,7 @@ from bloomish.analysis.coordination.log.order import LogOptions, Ordered, by_rol
 from bloomish.analysis.coordination.plan import Inserted
 from bloomish.analysis.coordination.splice import without_unused_channels
 from bloomish.analysis.coordination.ways.ways import Logs
-from bloomish.analysis.graph import System
-from bloomish.analysis.inference import Inference, infer
+from bloomish.analysis.mode_inference import Inference, infer_modes
 from bloomish.analysis.result import Point
 from bloomish.notation.cluster import CompiledCluster
 
@@ -185,7 +185,7 @@ class _Turns:
             replace(done.real, deployed=changed.deployed), change(done.sketch).deployed
         )
         self._unordered = change(unordered).deployed
-        self._inference = infer(System(self._unordered.deployment))
+        self._inference = infer_modes(AnalysisGraph(self._unordered.deployment))
         if order():
             now = self.done.real
             insertions = (*now.insertions, *changed.insertions)

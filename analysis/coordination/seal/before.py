@@ -9,11 +9,13 @@ came in time.
 from __future__ import annotations
 
 from bloomish import ir
-from bloomish.analysis.graph import System, Unit, Use
+from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
 from bloomish.analysis.properties.lineage import Lineage
 
 
-def asks_what_came_before(system: System, lineage: Lineage, unit: Unit) -> tuple[Use, Unit] | None:
+def asks_what_came_before(
+    system: AnalysisGraph, lineage: Lineage, unit: RuleNode
+) -> tuple[BodyAtom, RuleNode] | None:
     """Return a negated atom of `unit`, and a second rule that could never fire after a seal.
 
     The second rule joins the first rule's result with a row that had to be missing for that result.
@@ -22,7 +24,7 @@ def asks_what_came_before(system: System, lineage: Lineage, unit: Unit) -> tuple
     """
     readers = [
         judged_unit
-        for judged_unit in system.judged
+        for judged_unit in system.judged_rules
         if system.nodes[judged_unit.head].kind != "invariant"
     ]
     for absent in unit.negatives:
@@ -37,7 +39,9 @@ def asks_what_came_before(system: System, lineage: Lineage, unit: Unit) -> tuple
     return None
 
 
-def _joined(lineage: Lineage, unit: Unit, absent: Use, result: Use, present: Use) -> bool:
+def _joined(
+    lineage: Lineage, unit: RuleNode, absent: BodyAtom, result: BodyAtom, present: BodyAtom
+) -> bool:
     """Return whether two atoms join a rule's result with the row that the rule negates."""
     accepted = lineage.trace(result.node, unit.head)
     came = lineage.trace(present.node, absent.node)

@@ -14,8 +14,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Set
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.seal.streams import End, Stream, TooFine, WaitingRule
-from bloomish.analysis.graph import System
 from bloomish.analysis.properties.contracts import Contracts
 
 WHOLE = ir.Column("all", ir.Plain("bool"))
@@ -29,7 +29,7 @@ def is_whole(columns: tuple[ir.Column, ...]) -> bool:
 
 
 def partition(
-    system: System,
+    system: AnalysisGraph,
     contracts: Contracts,
     streams: Mapping[str, Stream],
     questions: Iterable[WaitingRule],
@@ -69,13 +69,13 @@ def partition(
             _check_sealed(system, contracts, stream, end)
 
 
-def _is_single_row(system: System, stream: Stream) -> bool:
+def _is_single_row(system: AnalysisGraph, stream: Stream) -> bool:
     """Return whether a stream is divided by all its columns, so that each part is one row."""
     declared = system.nodes[stream.node]
     return len(stream.part) == len(declared.columns) - (declared.kind == "channel")
 
 
-def _prefer_declared(system: System, stream: Stream) -> None:
+def _prefer_declared(system: AnalysisGraph, stream: Stream) -> None:
     """If the program itself declares the parts of a stream, use those parts.
 
     A program with an input "the day has ended" needs no second one for the end of each hour.
@@ -135,13 +135,13 @@ def ending_columns(stream: Stream, end: End) -> tuple[ir.Column, ...]:
     return tuple(ir.Column(known[at].name, known[at].type) for at in stream.part)
 
 
-def _sealed_by(system: System, contracts: Contracts, rows: str) -> frozenset[str]:
+def _sealed_by(system: AnalysisGraph, contracts: Contracts, rows: str) -> frozenset[str]:
     """Return the columns that name a part of a collection that is already sealed."""
     columns = system.nodes[contracts.by_rows[rows].complete].columns
     return frozenset() if is_whole(columns) else frozenset(column.name for column in columns)
 
 
-def _check_sealed(system: System, contracts: Contracts, stream: Stream, end: End) -> None:
+def _check_sealed(system: AnalysisGraph, contracts: Contracts, stream: Stream, end: End) -> None:
     """Raise TooFine if a stream is derived from rows that are sealed in smaller parts."""
     for rows in end.sealed:
         names = _sealed_by(system, contracts, rows)

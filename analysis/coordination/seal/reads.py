@@ -10,9 +10,9 @@ from __future__ import annotations
 
 import networkx as nx
 
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.seal.streams import Survey, Unsealable
-from bloomish.analysis.graph import System
-from bloomish.analysis.inference import Inference
+from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.result import Point
 
 
@@ -44,7 +44,7 @@ def would_wait_for_ever(inference: Inference, point: Point) -> bool:
     )
 
 
-def _sources(system: System, node: str) -> set[str]:
+def _sources(system: AnalysisGraph, node: str) -> set[str]:
     """Return the kinds of the collections that feed a collection, without crossing a channel."""
     queue = [node]
     for id in queue:

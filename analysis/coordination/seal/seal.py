@@ -17,6 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence, Set
 
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.plan import Inserted, Refusal
 from bloomish.analysis.coordination.seal.partitions import partition
 from bloomish.analysis.coordination.seal.plan import insertions
@@ -28,8 +29,7 @@ from bloomish.analysis.coordination.seal.streams import (
     Unsealable,
     WaitingRule,
 )
-from bloomish.analysis.graph import System
-from bloomish.analysis.inference import Inference, infer
+from bloomish.analysis.mode_inference import Inference, infer_modes
 from bloomish.analysis.result import Point, Report
 from bloomish.notation.cluster import CompiledCluster
 
@@ -117,7 +117,7 @@ def _still_flagged(
     deployed: CompiledCluster, questions: Iterable[WaitingRule]
 ) -> Iterator[Refusal]:
     """Yield a refusal for each question that depends on the schedule even with its seal."""
-    conclusions = infer(System(deployed.deployment)).conclusions
+    conclusions = infer_modes(AnalysisGraph(deployed.deployment)).conclusions
     flagged = {
         (conclusion.unit.role, conclusion.unit.rule.name): conclusion.findings
         for conclusion in conclusions

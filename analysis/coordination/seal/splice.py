@@ -17,6 +17,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import BodyAtom, RuleNode
 from bloomish.analysis.coordination.seal.partitions import WHOLE, ending_columns, is_whole
 from bloomish.analysis.coordination.seal.streams import End, Stream, Survey, WaitingRule
 from bloomish.analysis.coordination.splice import (
@@ -31,7 +32,6 @@ from bloomish.analysis.coordination.splice import (
 from bloomish.analysis.coordination.template import filled, insert, with_value
 from bloomish.analysis.coordination.templates import seal as templates
 from bloomish.analysis.coordination.templates.common import Kept, Nodes
-from bloomish.analysis.graph import Unit, Use
 from bloomish.ir.embedding import Columns, free_names, merged
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program
@@ -357,7 +357,7 @@ class Splice:
                 if use.node not in self.streams and (role, use.node) not in self.kept:
                     self._keep_rows(role, use)
 
-    def _keep_rows(self, role: str, use: Use) -> None:
+    def _keep_rows(self, role: str, use: BodyAtom) -> None:
         last = use.atom.collection.rpartition(".")[2]
         name = f"{self.path}.{last}"
         number = 1
@@ -394,7 +394,7 @@ class Splice:
                 changed[rule.name] = (replace(new, origin=ORIGIN, span=span),)
         self.deployed = replace_rules(self.deployed, role, changed)
 
-    def _rules_with_all_rows(self, node: str) -> Iterator[Unit]:
+    def _rules_with_all_rows(self, node: str) -> Iterator[RuleNode]:
         """Yield the rules that need all rows of a stream: questions, and rules that feed them."""
         for question in self.questions:
             if node in question.streams:

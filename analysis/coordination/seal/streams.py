@@ -19,10 +19,10 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import BodyAtom, RuleNode
 from bloomish.analysis.coordination.seal.before import asks_what_came_before
 from bloomish.analysis.findings import CHOOSING, PointKind
-from bloomish.analysis.graph import Unit, Use
-from bloomish.analysis.inference import Conclusion, Inference
+from bloomish.analysis.mode_inference import Conclusion, Inference
 from bloomish.analysis.modes import CERTAIN, CONST, EVENT, LASTING, NONDET, PART
 from bloomish.analysis.properties.support import Leaf, Walk
 from bloomish.analysis.result import Point
@@ -80,7 +80,7 @@ class End:
     copied: tuple[tuple[str, int, int], ...] = ()
     """For each column that is copied from one of `channels`: the channel, the column's index there,
     and its index in the stream."""
-    rules: tuple[Unit, ...] = ()
+    rules: tuple[RuleNode, ...] = ()
     """The rules between the inputs and the stream."""
 
     @property
@@ -96,7 +96,7 @@ class Stream:
     node: str
     """The stream's name in the analyser's graph."""
     ends: tuple[End, ...]
-    senders: tuple[Unit, ...] = ()
+    senders: tuple[RuleNode, ...] = ()
     part: tuple[int, ...] = ()
     """The columns that divide the stream into parts; empty if it ends as a whole."""
     is_cycle: bool = False
@@ -109,15 +109,15 @@ class WaitingRule:
     """A rule that needs all rows of its streams."""
 
     point: Point
-    unit: Unit
+    unit: RuleNode
     streams: dict[str, dict[int, ir.Expr]] = field(default_factory=dict)
     """Maps each stream to the columns whose values the rule knows: from the index of the column to
     the variable that holds its value."""
     sealed: dict[str, dict[int, ir.Expr]] = field(default_factory=dict)
     """Like `streams`, for collections that a module has sealed already."""
-    rules: dict[int, Unit] = field(default_factory=dict)
+    rules: dict[int, RuleNode] = field(default_factory=dict)
     """The rules between the streams and the question."""
-    passing: tuple[Use, ...] = ()
+    passing: tuple[BodyAtom, ...] = ()
     """The atoms whose rows must be stored, because they would be gone when the seal comes."""
 
 
@@ -155,9 +155,12 @@ class Survey:
 
         Raise Unsealable if no seal can settle the point.
         """
-        unit = self.system.stated(point.role, point.rule)[0]
+        unit = self.system.units_of_rule(point.role, point.rule)[0]
         if point.kind not in KINDS:
-            joined = point.kind == PointKind.UNGUARDED_JOIN.value and self.system.shrinking(unit)
+            joined = (
+                point.kind == PointKind.UNGUARDED_JOIN.value
+                and self.system.shrinking_table_read_by(unit)
+            )
             raise Unsealable(OTHERS[PointKind.DELETE_RACE.value if joined else point.kind])
         if unit.op not in ("<=", "<+", "<~"):
             raise Unsealable(
@@ -167,7 +170,7 @@ class Survey:
             raise Unsealable("it depends on a clock, and a seal does not change that")
         question = WaitingRule(point, unit)
         occurrences: dict[str, list[Leaf]] = {}
-        asking: list[Use] = []
+        asking: list[BodyAtom] = []
         for use in unit.uses:
             self._beneath(question, use, occurrences, asking)
         if not occurrences:
@@ -188,9 +191,9 @@ class Survey:
     def _beneath(
         self,
         question: WaitingRule,
-        use: Use,
+        use: BodyAtom,
         occurrences: dict[str, list[Leaf]],
-        asking: list[Use],
+        asking: list[BodyAtom],
     ) -> None:
         """Record the streams that the atom `use` depends on, in `occurrences`.
 
@@ -220,7 +223,7 @@ class Survey:
     def _is_sealed(self, node: str) -> bool:
         return node in self.contracts.by_rows
 
-    def _askers(self, asking: list[Use]) -> frozenset[ir.Expr] | None:
+    def _askers(self, asking: list[BodyAtom]) -> frozenset[ir.Expr] | None:
         """Return the variables that the `asking` atoms bind, or None if they all read constants.
 
         An asking atom is one that triggers the question, such as a request.
@@ -265,7 +268,9 @@ class Survey:
                 f"{self.name(node)} is sealed per {per}, and this rule needs larger parts", missing
             )
 
-    def _passing(self, unit: Unit, question: WaitingRule, asking: list[Use]) -> Iterator[Use]:
+    def _passing(
+        self, unit: RuleNode, question: WaitingRule, asking: list[BodyAtom]
+    ) -> Iterator[BodyAtom]:
         """Yield the atoms in `asking` whose rows are gone by the time the stream is sealed."""
         for use in asking:
             mode = self.modes[use.node]
@@ -280,7 +285,7 @@ class Survey:
         for between in question.rules.values():
             self._check_readers(unit, question, between)
 
-    def _check_readers(self, unit: Unit, question: WaitingRule, between: Unit) -> None:
+    def _check_readers(self, unit: RuleNode, question: WaitingRule, between: RuleNode) -> None:
         """Raise Unsealable if the question must keep a view that another rule reads as an event."""
         if self.system.nodes[between.head].persisted or self.modes[between.head] is not EVENT:
             return
@@ -347,7 +352,7 @@ class Survey:
         others = (other for other in end.channels if other != node)
         return replace(end, inputs=(), channels=(*others, *end.inputs), columns=())
 
-    def _end(self, unit: Unit, behind: tuple[str, ...]) -> End:
+    def _end(self, unit: RuleNode, behind: tuple[str, ...]) -> End:
         """Return the condition under which one sending rule has sent its last row."""
         name = self.name(unit.head)
         where = f"{unit.role} cannot say when it has sent its last `{name}`"
@@ -399,7 +404,7 @@ class Survey:
         )
 
     def _copied_columns(
-        self, unit: Unit, leaves: list[Leaf]
+        self, unit: RuleNode, leaves: list[Leaf]
     ) -> Iterator[tuple[int, list[tuple[str, int]]]]:
         """Yield the columns that a rule copies from every one of its sources.
 

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import SOURCES, AnalysisGraph, BodyAtom, RuleNode
 from bloomish.analysis.coordination.ways.terms import TRUE, Kind, Term, Test, only_node
-from bloomish.analysis.graph import SOURCES, System, Unit, Use
 from bloomish.analysis.logic.clauses import PICKING
 from bloomish.analysis.properties.dependencies import Dependencies, Level
 from bloomish.checks.ephemeral import ephemeral_collections, is_volatile
@@ -22,7 +22,7 @@ UNEQUAL = frozenset("<>")
 class Collections:
     """What is known of the collections of a deployment before any row is followed."""
 
-    def __init__(self, system: System) -> None:
+    def __init__(self, system: AnalysisGraph) -> None:
         self.system = system
         self.dependencies = Dependencies(system)
         sources = [id for id, node in system.nodes.items() if node.kind in SOURCES]
@@ -60,8 +60,8 @@ class Match:
     def __init__(
         self,
         known: Collections,
-        unit: Unit,
-        trigger: Use,
+        unit: RuleNode,
+        trigger: BodyAtom,
         row: Sequence[Term],
         here: Term,
         events: Mapping[str, Sequence[Term]],
@@ -91,7 +91,7 @@ class Match:
         """Return the row that the rule derives."""
         return tuple(map(self._head_term, self._unit.rule.args))
 
-    def columns(self, use: Use) -> dict[int, Term]:
+    def columns(self, use: BodyAtom) -> dict[int, Term]:
         """Return the columns of an atom whose terms are known."""
         terms = enumerate(map(self._term, use.atom.args))
         return {place: term for place, term in terms if term is not None}
@@ -166,14 +166,14 @@ class Match:
                 for place in self._determined(use, given) - given.keys():
                     self._bind(use.atom.args[place], self._looked_up(use, place, given))
 
-    def _determined(self, use: Use, given: dict[int, Term]) -> frozenset[int]:
+    def _determined(self, use: BodyAtom, given: dict[int, Term]) -> frozenset[int]:
         system = self._known.system
         declared = system.nodes[use.node].collection
         if declared.kind == "roster":
             return frozenset([0] if system.sizes.get(declared.role) == 1 else [])
         return self._known.dependencies.determined(use.node, given, Level.TICK)
 
-    def _looked_up(self, use: Use, place: int, given: dict[int, Term]) -> Term:
+    def _looked_up(self, use: BodyAtom, place: int, given: dict[int, Term]) -> Term:
         """Return the term of a column that the `given` columns determine."""
         declared = self._known.system.nodes[use.node].collection
         if declared.kind == "roster" and place == 0:
@@ -227,7 +227,9 @@ class Match:
             return picked
         # An aggregate has one value for each group.
         rule = self._unit.rule
-        group = {name for place in self._unit.group for name in variables_of(rule.args[place])}
+        group = {
+            name for place in self._unit.group_by_columns for name in variables_of(rule.args[place])
+        }
         literals: list[ir.Literal] = [*(use.atom for use in self._others), *self._unit.conditions]
         used = variables_of(argument).union(*map(variables_of, literals))
         names = sorted(used & self._values.keys())

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Literal as OneOf
 
+from bloomish.analysis.analysis_graph import RuleNode, reachable_from
 from bloomish.analysis.coordination.ways.terms import Term, Test
-from bloomish.analysis.graph import Unit, reach
 
 How = OneOf["merge", "fill", "replace", "delete", "decide", "answer", "signed answer"]
 """What a row does with a table.
@@ -29,7 +29,7 @@ class Touch:
     table: str
     how: How
     columns: tuple[tuple[int, Term], ...]
-    unit: Unit = field(compare=False)
+    unit: RuleNode = field(compare=False)
     tests: frozenset[Test] = frozenset()
 
     @property
@@ -65,7 +65,7 @@ class Visit:
     arrival: str
     at: Term
     row: tuple[Term, ...]
-    sender: Unit | None = None
+    sender: RuleNode | None = None
     """The rule that has sent the row.  The first visit of a way has none."""
     causes: list[Visit] = field(default_factory=list)
     """The visits in which that rule sends the row."""
@@ -100,7 +100,7 @@ class Visit:
 
     def earlier(self) -> list[Visit]:
         """Return all visits that lead to this one."""
-        return reach(self.causes, lambda visit: visit.causes)
+        return reachable_from(self.causes, lambda visit: visit.causes)
 
     def node_of(self, touch: Touch) -> Term:
         """Return the node that makes a touch.  A test on `here` may single it out among several."""

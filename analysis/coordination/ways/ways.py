@@ -22,6 +22,7 @@ from itertools import combinations
 from typing import NamedTuple
 
 from bloomish import ir
+from bloomish.analysis.analysis_graph import SOURCES, AnalysisGraph, BodyAtom, RuleNode
 from bloomish.analysis.coordination.ways.matching import Collections, Match
 from bloomish.analysis.coordination.ways.terms import (
     ANY_NODE,
@@ -33,7 +34,6 @@ from bloomish.analysis.coordination.ways.terms import (
     only_node,
 )
 from bloomish.analysis.coordination.ways.visits import How, Touch, Visit
-from bloomish.analysis.graph import SOURCES, System, Unit, Use
 from bloomish.analysis.proofs.promises import covers
 from bloomish.analysis.properties.dependencies import Level
 from bloomish.analysis.verdicts.repetition import Repetition
@@ -66,8 +66,8 @@ class _Row:
 class _Step(NamedTuple):
     """A rule whose atom `use` reads a row.  The row has already `passed` some rules at its node."""
 
-    unit: Unit
-    use: Use
+    unit: RuleNode
+    use: BodyAtom
     row: _Row
     passed: frozenset[int] = frozenset()
 
@@ -75,7 +75,7 @@ class _Step(NamedTuple):
 class Ways:
     """All visits of all input rows.  Replicas behind one of the `logs` count as one node."""
 
-    def __init__(self, system: System, logs: Logs | None = None) -> None:
+    def __init__(self, system: AnalysisGraph, logs: Logs | None = None) -> None:
         self.system = system
         self._logs = logs or {}
         self.known = Collections(system)
@@ -166,14 +166,14 @@ class Ways:
         units = self.system.readers[collection]
         return [*dict.fromkeys(unit.role for unit in units if not self._is_protocol(unit))]
 
-    def _is_protocol(self, unit: Unit) -> bool:
+    def _is_protocol(self, unit: RuleNode) -> bool:
         return any(covers(guard, unit.rule) for guard in self.system.program(unit.role).guards)
 
     def _address(self, role: str, arrival: str, at: Term) -> Term:
         is_one = self.system.sizes[role] == 1 or arrival in self._logs.get(role, ())
         return only_node(role) if is_one else at
 
-    def _send(self, run: list[Visit], cause: Visit, unit: Unit, message: _Row) -> None:
+    def _send(self, run: list[Visit], cause: Visit, unit: RuleNode, message: _Row) -> None:
         """Add the visits of a message to the run of its input row."""
         if sum(visit.arrival == unit.head for visit in cause.way) >= LAPS:
             return
@@ -215,7 +215,7 @@ class Ways:
                 visit.causes.append(cause)
                 cause.effects.append(visit)
 
-    def _is_repeated(self, cause: Visit, unit: Unit, message: _Row) -> bool:
+    def _is_repeated(self, cause: Visit, unit: RuleNode, message: _Row) -> bool:
         """Return whether a lost message is sent again.
 
         A timer that sends a total and resets it repeats nothing.  Nor does a node that acts only on
@@ -227,7 +227,7 @@ class Ways:
         ends = (touch for touch in cause.writes() if touch.table in read)
         return cause.is_repeated and not any(self._ends(touch, unit) for touch in ends)
 
-    def _ends(self, write: Touch, sender: Unit) -> bool:
+    def _ends(self, write: Touch, sender: RuleNode) -> bool:
         """Return whether a write may keep a rule from sending the same row again."""
         if write.how in ("replace", "delete"):
             return True
@@ -235,12 +235,12 @@ class Ways:
 
     # ------------------------------------------------------------------ within a node
 
-    def _follow(self, visit: Visit) -> Iterator[tuple[Unit, _Row]]:
+    def _follow(self, visit: Visit) -> Iterator[tuple[RuleNode, _Row]]:
         """Note what a row does at its node.  Yield the messages that it sends, with their rules."""
         first = _Row(visit.arrival, visit.row, visit.tests)
         rows = {visit.arrival: [first]}
         steps = [_Step(unit, use, first) for unit, use in self._triggered(visit, first)]
-        triggers: dict[tuple[int, str], Use] = {}
+        triggers: dict[tuple[int, str], BodyAtom] = {}
         seen: set[tuple[int, _Row]] = set()
         counts = Counter[int]()  # how many forms each rule has derived
         while steps:
@@ -278,10 +278,10 @@ class Ways:
                 steps += (_Step(*reader, derived, passed | {unit.id}) for reader in onward)
         visit.touches = [*dict.fromkeys(visit.touches)]
 
-    def _has_events(self, unit: Unit, rows: Collection[str]) -> bool:
+    def _has_events(self, unit: RuleNode, rows: Collection[str]) -> bool:
         return all(use.node in rows for use in unit.positives if use.node in self.known.events)
 
-    def _triggered(self, visit: Visit, row: _Row) -> Iterator[tuple[Unit, Use]]:
+    def _triggered(self, visit: Visit, row: _Row) -> Iterator[tuple[RuleNode, BodyAtom]]:
         """Yield the atoms that read a row.  A stored row triggers no rule that needs an event."""
         for unit in self.system.readers[row.collection]:
             if unit.role != visit.role or self._is_protocol(unit):
@@ -290,7 +290,12 @@ class Ways:
                 yield from ((unit, use) for use in unit.positives if use.node == row.collection)
 
     def _derived(
-        self, visit: Visit, unit: Unit, trigger: Use, row: _Row, rows: Mapping[str, Sequence[_Row]]
+        self,
+        visit: Visit,
+        unit: RuleNode,
+        trigger: BodyAtom,
+        row: _Row,
+        rows: Mapping[str, Sequence[_Row]],
     ) -> _Row:
         """Return the row that a rule derives.  `rows` has the events of this visit so far."""
         events = {id: forms[0].terms for id, forms in rows.items() if len(forms) == 1}
@@ -310,7 +315,7 @@ class Ways:
         keys = self.system.nodes[table].keys
         return tuple((place, term) for place, term in columns.items() if place in keys or not keys)
 
-    def _note(self, visit: Visit, unit: Unit, row: _Row) -> None:
+    def _note(self, visit: Visit, unit: RuleNode, row: _Row) -> None:
         """Record the touches of a rule that derives `row`."""
         visit.rules.add(unit.rule.name)
         head = self.system.nodes[unit.head]
@@ -329,7 +334,7 @@ class Ways:
         reads = sorted(row.reads, key=repr)
         visit.touches += (Touch(table, how, key, unit, row.tests) for table, key in reads)
 
-    def _kind_of_write(self, unit: Unit) -> How:
+    def _kind_of_write(self, unit: RuleNode) -> How:
         if unit.op in ("<-", "<+-"):
             return "delete" if unit.op == "<-" else "replace"
         head = self.system.nodes[unit.head]
@@ -342,11 +347,11 @@ def _form(visit: Visit) -> tuple[object, ...]:
     return visit.at, visit.row, visit.tests, visit.is_repeated, visit.is_for_all, visit.is_for_some
 
 
-def _is_signed(sender: Unit) -> bool:
+def _is_signed(sender: RuleNode) -> bool:
     return any(mentions(argument, ir.Here) for argument in sender.rule.args[1:])
 
 
-def _without_terms(unit: Unit, columns: int) -> tuple[Term, ...]:
+def _without_terms(unit: RuleNode, columns: int) -> tuple[Term, ...]:
     """Return a row of a rule of which nothing is known."""
     return tuple(Term("some", (unit.id, place)) for place in range(columns))
 

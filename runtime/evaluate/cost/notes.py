@@ -8,8 +8,8 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.cost_note import CostNote, likely_first
-from bloomish.analysis.library import in_library
-from bloomish.analysis.loading import Loaded
+from bloomish.analysis.shipped_programs import is_library_file
+from bloomish.analysis.target_loading import LoadedTarget
 from bloomish.checks.ephemeral import SOURCES, ephemeral_collections
 from bloomish.ir.binding import is_positive
 from bloomish.ir.externals import Externals
@@ -136,12 +136,12 @@ OTHERS = {
 _SEARCHES = ("test", "comparison", "range")
 
 
-def cost_notes(source: Loaded) -> tuple[CostNote, ...]:
+def cost_notes(source: LoadedTarget) -> tuple[CostNote, ...]:
     """Return the notes on the roles of a target, the likely ones first.
 
     Beside a role of the user, the roles that come from the library get none.
     """
-    own = [pair for pair in source.programs if not in_library(pair[0].span.file)]
+    own = [pair for pair in source.programs if not is_library_file(pair[0].span.file)]
     found: list[CostNote] = []
     for program, externals in own or source.programs:
         found += notes_on(program, externals or find_externals(program))
@@ -176,7 +176,7 @@ def _is_own(rule: ir.Rule, program: ir.Program, inserted: set[str]) -> bool:
     if rule.origin.startswith("coordination") or not inserted.isdisjoint(names):
         return False
     is_example = rule.span.file == program.span.file and not rule.span.protocols
-    return is_example or not in_library(rule.span.file)
+    return is_example or not is_library_file(rule.span.file)
 
 
 def _alone(program: ir.Program, rules: Sequence[ir.Rule], tables: Tables) -> ir.Program:

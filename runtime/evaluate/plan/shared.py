@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.remembered import remembered_object
+from bloomish.analysis.result_cache import cached_object
 from bloomish.checks.waking import waking_events
 from bloomish.ir.externals import Externals
 from bloomish.ir.once import once_per_key
@@ -91,5 +91,5 @@ class SharedPlans:
             made, callbacks = plan(program, externals, self._rosters)
             return made, callbacks.recipes, waking_events(program)
 
-        made, recipes, waking = remembered_object(question, anew) if question else anew()
+        made, recipes, waking = cached_object(question, anew) if question else anew()
         return _Shared(made, ReadPlan(made), recipes, waking)

@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Any, NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.remembered import remembered_object
+from bloomish.analysis.result_cache import cached_object
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.json import stored_program, stored_text
@@ -85,7 +85,7 @@ def portable_name(version: Version) -> str:
 
 def keeper_of(hosted: Version) -> Version:
     """Return the program with which the members of a group host a program."""
-    program = remembered_object("the keeper of a group", _keeper)
+    program = cached_object("the keeper of a group", _keeper)
     functions = {function.name: find_external(function) for function in program.functions}
     functions |= {_PREFIX + name: function for name, function in hosted.externals.functions.items()}
     carried = (

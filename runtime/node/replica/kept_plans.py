@@ -22,7 +22,7 @@ from pathlib import Path
 
 from bloomish import ir
 from bloomish.analysis.coordination.kept import Kept
-from bloomish.analysis.load import load_target, with_kept
+from bloomish.analysis.load import load_target, load_with_stored_plan
 from bloomish.ir.pipes import PIPES
 from bloomish.ir.walk import atoms_of, walk
 from bloomish.programs.log.interface import FOUNDERS, LOCAL_ORDER
@@ -113,7 +113,9 @@ def planned_like(
         for program in load(file.spec.text).programs
         for module in program.program.modules
     }
-    target = with_kept(file.spec, kept) if modules.isdisjoint(kept.logs.values()) else None
+    target = (
+        load_with_stored_plan(file.spec, kept) if modules.isdisjoint(kept.logs.values()) else None
+    )
     if target is None:
         return None
     role = roles(target, tuple(file.nodes)).of(name)

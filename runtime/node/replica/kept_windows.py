@@ -14,7 +14,7 @@ import logging
 from dataclasses import replace
 from pathlib import Path
 
-from bloomish.analysis.load import with_earlier_windows, without_waiting_lookups
+from bloomish.analysis.load import load_with_legacy_windows, without_waiting_lookups
 from bloomish.checks.watermarks import watermarks
 from bloomish.ir.waits import inserted_paths
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -45,7 +45,7 @@ def with_kept_windows(newest: Version, file: ClusterFile, name: str, data: Path 
         return newest
     for load_earlier, remark in (
         (without_waiting_lookups, KEPT_LOOKUPS),
-        (with_earlier_windows, KEPT),
+        (load_with_legacy_windows, KEPT),
     ):
         if (target := load_earlier(file.spec)) is None:
             continue

@@ -25,7 +25,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Literal
 
-from bloomish.analysis.load import CannotBeCoordinated, load_target, missing_coordination
+from bloomish.analysis.load import CannotBeCoordinated, load_target, missing_coordination_warning
 from bloomish.deprecated.files import DirectoryFile
 from bloomish.deprecated.running import former_launch
 from bloomish.files import destination
@@ -216,7 +216,7 @@ class RunningCluster:
         self.members[name] = Member(name, place)
 
     async def _report_missing_coordination(self) -> None:
-        if missing := await asyncio.to_thread(missing_coordination, self.roles.target):
+        if missing := await asyncio.to_thread(missing_coordination_warning, self.roles.target):
             self._settings.report(missing)
 
     def _start_trace(self) -> None:

@@ -7,9 +7,9 @@ from dataclasses import replace
 from functools import cache
 from typing import TYPE_CHECKING
 
-from bloomish.analysis.load import load_target, planned, runnable
-from bloomish.analysis.remembered import file_for, remembered, remembered_data
-from bloomish.analysis.replicated import target_of
+from bloomish.analysis.compiled_services import target_for_cluster
+from bloomish.analysis.load import coordinate_or_raise, deployment_and_warnings, load_target
+from bloomish.analysis.result_cache import cached_json, cached_plan, plan_cache_file
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.runtime.simulation.coordinated.batch import Batch, has_waits
 from bloomish.runtime.simulation.coordinated.original import Original, Promise
@@ -33,16 +33,16 @@ def load_judged(spec: TargetSpec, nodes: Sequence[str] = (), several: int = 1) -
     plain = load(spec.text) if spec.coordinate else None
     if plain is None or any(compiled.program.service for compiled in plain.programs):
         return cluster_of_target(load_target(spec), nodes, several)
-    found = cache(lambda: runnable(plain, spec))
-    file = file_for(plain, spec, "paxos")
-    after, _ = remembered(file, lambda: planned(found(), spec))
-    verdicts = remembered_data(f"verdicts\n{file.name}", lambda: verdicts_of(found()))
+    found = cache(lambda: coordinate_or_raise(plain, spec))
+    file = plan_cache_file(plain, spec, "paxos")
+    after, _ = cached_plan(file, lambda: deployment_and_warnings(found(), spec))
+    verdicts = cached_json(f"verdicts\n{file.name}", lambda: verdicts_of(found()))
     return judged(plain, after, verdicts, spec, nodes)
 
 
 def coordinated_and_judged(target: Checkable, spec: TargetSpec) -> SimulatedCluster:
     """Like `load_judged`, but for a cluster or a program that is already in memory."""
-    found = runnable(target, spec)
+    found = coordinate_or_raise(target, spec)
     return judged(target, found.deployed, verdicts_of(found), spec)
 
 
@@ -67,17 +67,17 @@ def judged(
     nodes: Sequence[str] = (),
 ) -> SimulatedCluster:
     """Return the nodes of a deployment that claims to be the coordinated form of a target."""
-    from bloomish.analysis.checking import deployed_of  # late: the prover is slow to import
+    from bloomish.analysis.checking import as_deployment  # late: the prover is slow to import
 
-    cluster = cluster_of_target(target_of(spec, after), nodes)
+    cluster = cluster_of_target(target_for_cluster(spec, after), nodes)
     if any(member.program.service for member in cluster.members):
         return cluster
     promises: dict[str, dict[str, Promise]] = {}
     for role, name, word, per_node in verdicts:
         promises.setdefault(role, {})[name] = Promise(word, per_node)
-    before = deployed_of(original)
+    before = as_deployment(original)
     was_printed = any(has_waits(role.program) for role in before.deployment.roles)
     if not was_printed and any(has_waits(member.program) for member in cluster.members):
         return replace(cluster, batch=Batch(before, after, promises))
-    plain = cluster_of_target(target_of(spec, before), nodes)
+    plain = cluster_of_target(target_for_cluster(spec, before), nodes)
     return replace(cluster, original=Original(before, after, promises), plain=plain)

@@ -10,8 +10,8 @@ from functools import cache, cached_property, partial
 from itertools import chain, islice
 
 from bloomish import ir
-from bloomish.analysis.fingerprints import fingerprint
-from bloomish.analysis.progress import counted
+from bloomish.analysis.function_fingerprints import fingerprint
+from bloomish.analysis.progress import iterate_with_progress
 from bloomish.analysis.services.bounds import asked_for
 from bloomish.analysis.services.causes import cause_of
 from bloomish.analysis.services.compiler.scans import lost_ties
@@ -96,12 +96,12 @@ class Explainer:
             return _with_wrong_results(split, written)
         found = {name: self._plain(operation) for name, operation in written.operations.items()}
         names = [name for name in self._ordered() if not written.operations[name].ordered]
-        for name in counted("classing", names):
+        for name in iterate_with_progress("classing", names):
             # Decide first, outside the budget, so that a cached plan does not change what the
             # budget pays for.
             decision(self.prover, name)
         budget = self._budget(EXAMPLE_STEPS)
-        for done, name in enumerate(counted("explaining", names)):
+        for done, name in enumerate(iterate_with_progress("explaining", names)):
             share = partial(budget.share, len(names) - done)
             found[name] = self._with_stamp(found[name]) or self._with_obstacle(found[name], share)
         warnings = (
@@ -119,13 +119,13 @@ class Explainer:
         budget = self._budget(EXAMPLE_STEPS)
         names = [name for name in self._ordered() if only is None or name in only]
         stamped = [name for name in names if self._with_stamp(found[name])]
-        for done, name in enumerate(counted("explaining", stamped)):
+        for done, name in enumerate(iterate_with_progress("explaining", stamped)):
             share = partial(budget.share, len(stamped) - done)
             found[name] = self._with_obstacle(replace(found[name], rule=None), share)
         budget = self._budget(FIX_STEPS)
-        for done, name in enumerate(counted("seeking a fix for", names)):
+        for done, name in enumerate(iterate_with_progress("seeking a fix for", names)):
             found[name] = self._with_fixes(found[name], partial(budget.share, len(names) - done))
-        for name in counted(
+        for name in iterate_with_progress(
             "trying again for", [name for name in names if found[name].advice == UNFINISHED]
         ):
             if budget.steps > 0:  # the other searches have left some steps

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from bloomish import ir
-from bloomish.analysis.checking import Checkable, loaded
+from bloomish.analysis.checking import Checkable, load_for_analysis
 from bloomish.analysis.result import Report
 from bloomish.analysis.services.explanation import Explained
 from bloomish.checks.impure import impure_warnings
@@ -62,7 +62,7 @@ def _warnings(service: Compiled) -> tuple[str, ...]:
 
 def parts_of(target: Checkable) -> Parts | None:
     """Return the parts of a target; None if it has no service."""
-    found = loaded(target)
+    found = load_for_analysis(target)
     if not any(is_source(program) for program, _ in found.programs):
         return None
     programs = [

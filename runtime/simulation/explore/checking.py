@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from bloomish import ir
-from bloomish.analysis.checking import Checkable, deployed_of, loaded
+from bloomish.analysis.checking import Checkable, as_deployment, load_for_analysis
 from bloomish.analysis.checking import check as infer
 from bloomish.analysis.fixes.tried import with_tried_fixes
 from bloomish.analysis.report.service import with_verdicts
@@ -22,8 +22,8 @@ from bloomish.analysis.result import (
     Flag,
     Harm,
     Hop,
-    Reading,
     Report,
+    RunDescription,
     Schedule,
     Verdict,
     Word,
@@ -139,14 +139,14 @@ def check_with_races(
 ) -> tuple[Report, list[Race]]:
     """Return the report on a target without services, and its races as data."""
     report, races = quick_check(target, replicas, explain, explore)
-    return with_tried_fixes(report, loaded(target).data), races
+    return with_tried_fixes(report, load_for_analysis(target).data), races
 
 
 def quick_check(
     target: Checkable, replicas: int | Mapping[str, int], explain: bool, explore: bool = True
 ) -> tuple[Report, list[Race]]:
     """Return what `check_with_races` does, but without trying any fix."""
-    source = loaded(target)
+    source = load_for_analysis(target)
     report = infer(target, replicas, explain)
     report = replace(report, costs=cost_notes(source))
     endless = [text for program, _ in source.programs for text in endless_warnings(program)]
@@ -557,14 +557,14 @@ def _target(target: Checkable) -> Target | None:
     if isinstance(target, (str, Path)):
         target = load(str(target))
     if not isinstance(target, Target):
-        found = loaded(target)
+        found = load_for_analysis(target)
         for program, externals in found.programs:
             if externals is None and (program.functions or program.lattices):
                 return None
         programs = tuple(
             Compiled(program, externals or Externals()) for program, externals in found.programs
         )
-        cluster = deployed_of(target) if isinstance(found.data, ir.Deployment) else None
+        cluster = as_deployment(target) if isinstance(found.data, ir.Deployment) else None
         target = Target(TargetSpec(found.data.name), programs, cluster)
     runs = target.cluster is not None or (
         len(target.programs) == 1 and target.programs[0].program.notation != "dedalus"
@@ -573,7 +573,9 @@ def _target(target: Checkable) -> Target | None:
 
 
 def _as_text(race: Race, point: str = "") -> Counterexample:
-    found = replace(_two_schedules(race.witness), reading=race.readings.get(point, Reading()))
+    found = replace(
+        _two_schedules(race.witness), reading=race.readings.get(point, RunDescription())
+    )
     return replace(found, collection=race.collection, shares_an_id=race.shares_an_id)
 
 

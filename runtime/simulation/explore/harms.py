@@ -17,7 +17,15 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.analysis.coordination.intent import line_text, written
 from bloomish.analysis.findings import CHOOSING, PointKind
-from bloomish.analysis.result import HARMS, Counterexample, Fix, Harm, Point, Reading, Schedule
+from bloomish.analysis.result import (
+    HARMS,
+    Counterexample,
+    Fix,
+    Harm,
+    Point,
+    RunDescription,
+    Schedule,
+)
 from bloomish.checks.ephemeral import is_ephemeral
 from bloomish.ir.order import order_key
 from bloomish.runtime.simulation.explore import sightings
@@ -496,23 +504,23 @@ class HarmSearch:
             sighting.kind, sighting.subject, self._span(found), evidence, ids, self._fix(found)
         )
 
-    def _reading(self, found: Found, run: Replayed, shown: WitnessSchedule) -> Reading:
+    def _reading(self, found: Found, run: Replayed, shown: WitnessSchedule) -> RunDescription:
         """Return what the run of a harm says about its point of order."""
         if not found.points:
-            return Reading()
+            return RunDescription()
         point = found.points[0]
         heads = [*heads_of(found.points[0], self._search.whole)]
         if found.sighting.kind == "lost message":
-            return Reading(point.why)
+            return RunDescription(point.why)
         if found.sighting.kind == "copies differ":
             own = [head for head in heads if head[0] in dict(found.sighting.places)]
             is_of_order = own and PointKind(point.kind) not in (PointKind.CLOCK, *CHOOSING)
-            return Reading(borne_out(point, own, [run]) if is_of_order else "")
+            return RunDescription(borne_out(point, own, [run]) if is_of_order else "")
         is_of_two = found.sighting.kind in ("broken invariant", "interference")
         # A queue only keeps rows from sharing a tick.
         if is_of_two and all(len(tick.taken) < 2 for tick in shown.ticks):
-            return Reading(leaves="a mere queue at each node still allows this run")
-        return Reading()
+            return RunDescription(leaves="a mere queue at each node still allows this run")
+        return RunDescription()
 
     def _span(self, found: Found) -> ir.Span:
         """Return the rule that is to blame, or else the rule of the collection that is wrong."""

@@ -18,7 +18,7 @@ from itertools import chain, repeat
 from typing import Any, NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.graph import frames
+from bloomish.analysis.analysis_graph import frame_persisted_collections
 from bloomish.checks.ephemeral import (
     ephemeral_collections,
     has_standing_sends,
@@ -531,7 +531,7 @@ def _row_of_key(key: Any) -> Any:
 
 def _as_tables(program: ir.Program) -> ir.Program:
     """Return the program with a table for each scratch whose rows a rule keeps, as in Dedalus."""
-    kept = frames(program)
+    kept = frame_persisted_collections(program)
     return replace(
         program,
         collections=tuple(

@@ -16,7 +16,7 @@ from itertools import chain, islice
 
 from bloomish import ir
 from bloomish.analysis.findings import PointKind
-from bloomish.analysis.result import Point, Reading, Verdict
+from bloomish.analysis.result import Point, RunDescription, Verdict
 from bloomish.ir.order import order_key
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.runtime.simulation.explore.failures import Failures
@@ -113,7 +113,7 @@ class Race:
     """Whether a message is lost, or a node crashes."""
     shares_an_id: bool = False
     """Whether the race needs two different requests with one id."""
-    readings: Mapping[str, Reading] = field(default_factory=dict, compare=False)
+    readings: Mapping[str, RunDescription] = field(default_factory=dict, compare=False)
     """What the runs say about each of the `points`.  The key "" is for the collection."""
 
     @property

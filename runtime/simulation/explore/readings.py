@@ -12,7 +12,7 @@ from typing import Literal, NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.findings import CHOOSING, PointKind
-from bloomish.analysis.result import Point, Reading
+from bloomish.analysis.result import Point, RunDescription
 from bloomish.analysis.rules.body import STAMPED
 from bloomish.analysis.rules.head import LAST_WINS, REJECTING
 from bloomish.ir.order import Key, order_key
@@ -113,7 +113,7 @@ def _left_by_a_log(first: str, second: str, is_of_one_sender: bool) -> str:
     return f"a log still lets {rows} come first{hint}"
 
 
-def reading(found: Contrast, point: Point | None = None, why: str = "") -> Reading:
+def reading(found: Contrast, point: Point | None = None, why: str = "") -> RunDescription:
     """Return the explanation of a race.  `why` is what the heads of the point's rule bear out."""
     kind = PointKind(point.kind) if point else None
     of_rows = found.order or found.sharing or found.repeat
@@ -130,11 +130,15 @@ def reading(found: Contrast, point: Point | None = None, why: str = "") -> Readi
         why = why if found.order or found.sharing else ""
     if is_timeout:
         why = why or found.timer or "the runs differ in what comes before a timeout"
-        return Reading(why, "timeout", "a timeout may still expire before a late message comes")
+        return RunDescription(
+            why, "timeout", "a timeout may still expire before a late message comes"
+        )
     if of_rows and of_rows == found.repeat:
-        return Reading(why or of_rows, "repeat", "a row that is sent again may still count again")
+        return RunDescription(
+            why or of_rows, "repeat", "a row that is sent again may still count again"
+        )
     leaves = "the times in the rows still differ from run to run" if found.time else found.leaves
-    return Reading(why or of_rows, leaves=leaves)
+    return RunDescription(why or of_rows, leaves=leaves)
 
 
 def borne_out(

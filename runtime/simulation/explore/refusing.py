@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from bloomish.analysis.checking import Checkable, check, loaded
+from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.checking import Checkable, check, load_for_analysis
+from bloomish.analysis.compiled_services import target_for_cluster
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.plan import Refusal
-from bloomish.analysis.graph import System
-from bloomish.analysis.replicated import target_of
 from bloomish.analysis.result import Report
 from bloomish.ir.text import row_text
 from bloomish.ir.waits import reclaimed_tables
@@ -38,7 +38,7 @@ def tested(coordinated: Coordinated, original: Checkable) -> Coordinated:
     """Return a result of `coordinate`, with a refusal for each verdict that runs contradict."""
     if not coordinated.runs:
         return coordinated
-    result = target_of(TargetSpec(coordinated.plan.name), coordinated.deployed)
+    result = target_for_cluster(TargetSpec(coordinated.plan.name), coordinated.deployed)
     after, refusals = _refusals(
         coordinated.after, result if coordinated.plan.insertions else original
     )
@@ -65,7 +65,7 @@ def _refusals(report: Report, result: Checkable) -> tuple[Report, tuple[Refusal,
             for verdict in refuted
         )
     # What only lacks a proof runs with a warning.  But nobody can take back a final row.
-    system = System(loaded(result).data)
+    system = AnalysisGraph(load_for_analysis(result).data)
     flagged = (verdict for verdict in report.verdicts if verdict.word == FLAGGED)
     final = [verdict for verdict in flagged if system.is_final_view(verdict.collection)]
     wrong = _wrong_rows(result) if final and isinstance(result, Target) else {}

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from bloomish import ir
-from bloomish.analysis.library import is_shipped
+from bloomish.analysis.shipped_programs import is_shipped
 from bloomish.ir.scalars import BY_CLASS, beside
 from bloomish.ir.walk import atoms_of, walk
 from bloomish.runtime.simulation.world.stated import stated

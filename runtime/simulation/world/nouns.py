@@ -12,7 +12,7 @@ from dataclasses import replace
 from functools import cached_property
 
 from bloomish import ir
-from bloomish.analysis.library import is_shipped
+from bloomish.analysis.shipped_programs import is_shipped
 from bloomish.ir.walk import atoms_of, mentions, variables_of, walk
 from bloomish.runtime.simulation.world.constants import (
     BESIDE,

@@ -8,9 +8,9 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 
 from bloomish import ir
+from bloomish.analysis.compiled_services import with_compiled_services
 from bloomish.analysis.coordination.plan import LogKind
 from bloomish.analysis.load import load_target
-from bloomish.analysis.replicated import replicated
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.once import once_per_program
@@ -224,7 +224,7 @@ def cluster_of_target(
     `nodes` has their names or their number, for a program without a cluster.  By default, such a
     program runs on `several` nodes if it has a roster, else on one.
     """
-    target = replicated(target)
+    target = with_compiled_services(target)
     if target.cluster is None and len(target.programs) == 1:
         (compiled,) = target.programs
         program = compiled.program

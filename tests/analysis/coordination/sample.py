@@ -10,11 +10,11 @@ from zlib import crc32
 import pytest
 
 from bloomish import ir
-from bloomish.analysis.checking import deployed_of
+from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.checking import as_deployment
+from bloomish.analysis.compiled_services import target_for_cluster
 from bloomish.analysis.coordination.ladder import Ladder
 from bloomish.analysis.coordination.splice import role_of, with_role
-from bloomish.analysis.graph import System
-from bloomish.analysis.replicated import target_of
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
@@ -52,8 +52,8 @@ def simulated(deployed):
 
 def as_copies(target, nodes=1):
     """Return a cluster that asks for a log wherever a row reaches two nodes, or a role has one."""
-    deployed = deployed_of(target, nodes)
-    system = System(deployed.deployment)
+    deployed = as_deployment(target, nodes)
+    system = AnalysisGraph(deployed.deployment)
     ways = Ladder(system).ways
     for role in deployed.deployment.roles:
         tables = tuple(
@@ -64,7 +64,7 @@ def as_copies(target, nodes=1):
         )
         program = replace(role.program, intents=(ir.Intent("copies", tables),))
         deployed = with_role(deployed, role.name, program, deployed.externals[role.name])
-    return target_of(TargetSpec(deployed.deployment.name), deployed)
+    return target_for_cluster(TargetSpec(deployed.deployment.name), deployed)
 
 
 def settling(made):

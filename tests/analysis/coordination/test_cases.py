@@ -10,7 +10,8 @@ from functools import cached_property
 import pytest
 
 from bloomish import coordinate, ir
-from bloomish.analysis.coordinate import Coordinated, deployed_of
+from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.coordinate import Coordinated, as_deployment
 from bloomish.analysis.coordination.commit.claims import Transactions
 from bloomish.analysis.coordination.commit.effects import Effects
 from bloomish.analysis.coordination.commit.vote import Voting
@@ -20,8 +21,7 @@ from bloomish.analysis.coordination.log.shard import key_columns
 from bloomish.analysis.coordination.log.sharing import sharing
 from bloomish.analysis.coordination.meeting import never_together
 from bloomish.analysis.coordination.splice import role_of
-from bloomish.analysis.graph import System
-from bloomish.analysis.inference import infer
+from bloomish.analysis.mode_inference import infer_modes
 from bloomish.ir.text import Writer
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World
@@ -39,7 +39,7 @@ class Answers:
 
     def __init__(self, case: Case) -> None:
         self.cluster, self.options = case.cluster(), {"log": "contract", **case.options}
-        self.before = deployed_of(self.cluster)
+        self.before = as_deployment(self.cluster)
         self.role = self.before.deployment.roles[0]
         self.program = self.role.program
         self.channels = [c for c in self.program.collections if c.kind == "channel"]
@@ -56,7 +56,7 @@ class Answers:
 
     def transaction(self) -> str:
         """Return the channels whose messages belong together, and the triggers that do."""
-        claim = Transactions(Ladder(System(self.before.deployment))).claim
+        claim = Transactions(Ladder(AnalysisGraph(self.before.deployment))).claim
         home = sorted(f"{node} at home" for _, node in claim.home)
         return listed([*sorted(claim.channels), *home])
 
@@ -83,14 +83,16 @@ class Answers:
 
     def rows(self) -> str:
         """Return the rows per operation of each collection that a rule derives."""
-        system = System(self.before.deployment)
+        system = AnalysisGraph(self.before.deployment)
         rates, heads = Rates(system), dict.fromkeys(rule.head for rule in self.program.rules)
         return listed(f"{head} {rates.of(system.id(self.role.name, head)):g}" for head in heads)
 
     def cut(self, rule: str) -> str:
         """Return what must be ordered for a rule, or the source that cannot be."""
-        system = System(self.before.deployment)
-        cut = placement(infer(system), self.role.name, system.stated(self.role.name, rule))
+        system = AnalysisGraph(self.before.deployment)
+        cut = placement(
+            infer_modes(system), self.role.name, system.units_of_rule(self.role.name, rule)
+        )
         return f"not at {cut.uncut}" if cut.uncut else listed(cut.entries)
 
     def split(self, *entries: str) -> str:
@@ -100,8 +102,8 @@ class Answers:
 
     def chance(self, rule: str) -> str:
         """Return the messages that a rule joins, if a log would keep them apart."""
-        system = System(self.before.deployment)
-        return listed(never_together(system, *system.stated(self.role.name, rule)))
+        system = AnalysisGraph(self.before.deployment)
+        return listed(never_together(system, *system.units_of_rule(self.role.name, rule)))
 
     # ------------------------------------------------------------------ the plan
 
@@ -198,7 +200,9 @@ class Answers:
     def keys(self) -> str:
         """Return the keys of each kind of command; the others are applied alone."""
         path = "order" if self.has(self.role.name, "order.deliver") == "yes" else "turn"
-        _, rules = sharing(infer(System(self.made.deployed.deployment)), self.role.name, [path])
+        _, rules = sharing(
+            infer_modes(AnalysisGraph(self.made.deployed.deployment)), self.role.name, [path]
+        )
         found: list[str] = []
         for rule in rules:
             assert isinstance(rule.args[1], ir.TupleExpr)

@@ -25,10 +25,10 @@ from bloomish import (
     table,
     variables,
 )
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.commit.effects import Effects
 from bloomish.analysis.coordination.commit.fan_out import fan_outs, goes_to_several
 from bloomish.analysis.coordination.splice import role_of
-from bloomish.analysis.graph import System
 from bloomish.notation.program import compile
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import by_decided_log, outcomes
@@ -409,9 +409,11 @@ def test_the_messages_of_a_transaction_are_those_that_one_event_prompts() -> Non
         credit(node, number - value) <~ fees(node, value) & move(_, node, number)
 
     program = compile(Teller).program
-    (found,) = fan_outs(*System(program).roles, program, [c.wire for c in program.collections])
+    (found,) = fan_outs(
+        *AnalysisGraph(program).roles, program, [c.wire for c in program.collections]
+    )
     assert (found.trigger, len(found.messages)) == ("move", 2)
-    assert goes_to_several(System(program), found)
+    assert goes_to_several(AnalysisGraph(program), found)
 
 
 def test_an_address_may_have_another_name() -> None:
@@ -425,6 +427,6 @@ def test_an_address_may_have_another_name() -> None:
         Counting.add(value, "x", 1) <~ twice(node, old) & (value == old)
 
     program = compile(Forwarding).program
-    found = fan_outs(*System(program).roles, program, [c.wire for c in program.collections])
-    several = {one.trigger: goes_to_several(System(program), one) for one in found}
+    found = fan_outs(*AnalysisGraph(program).roles, program, [c.wire for c in program.collections])
+    several = {one.trigger: goes_to_several(AnalysisGraph(program), one) for one in found}
     assert several == {"once": False, "twice": True}

@@ -8,15 +8,15 @@ from typing import Any
 import pytest
 
 from bloomish import coordinate
-from bloomish.analysis.checking import loaded
+from bloomish.analysis.checking import load_for_analysis
 from bloomish.analysis.coordination.plan import Refusal
-from bloomish.analysis.findings import Finding, Origin
+from bloomish.analysis.findings import OrderFinding, RetractionOrigin
 from bloomish.analysis.result import Fix
 from bloomish.ir.service import is_source
 from tests.analysis.coordination.sample import sampled
 from tests.programs.decisions import decisions, golden, target, targets
 
-TEXTS = {Finding: "why", Origin: "why", Fix: "text", Refusal: "why"}
+TEXTS = {OrderFinding: "why", RetractionOrigin: "why", Fix: "text", Refusal: "why"}
 GOLDEN = golden()
 CLUSTERS = [n for n in GOLDEN if n.startswith("programs.") and n.partition(":")[2].islower()]
 """The names of the shipped clusters."""
@@ -46,7 +46,11 @@ def test_every_program_gets_the_coordination_that_it_had(name: str, seen: dict[t
 
 @pytest.mark.campaign
 def test_the_golden_file_has_all_programs() -> None:
-    services = {n for n, v in targets().items() if any(is_source(p) for p, _ in loaded(v).programs)}
+    services = {
+        n
+        for n, v in targets().items()
+        if any(is_source(p) for p, _ in load_for_analysis(v).programs)
+    }
     assert GOLDEN.keys() == targets().keys() - services
 
 

@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 
 from bloomish import Cluster, coordinate
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.convergence.local_inputs import local_inputs
-from bloomish.analysis.coordinate import deployed_of
-from bloomish.analysis.graph import System
+from bloomish.analysis.coordinate import as_deployment
 from bloomish.analysis.report.plan import as_data, render
 from bloomish.analysis.result import Counterexample
 from bloomish.cli.main import run
@@ -51,14 +51,14 @@ def cluster(text: str) -> Cluster:
 
 
 def warnings(deployment) -> list[str]:
-    system = System(deployment)
+    system = AnalysisGraph(deployment)
     return list(local_inputs(system, system.sizes))
 
 
 @pytest.mark.parametrize("log", ["contract", "paxos"])
 def test_inputs_that_stay_at_their_node_are_named_also_behind_a_log(log):
     made = coordinate(cluster(LOCAL), log=log)
-    (before,) = warnings(deployed_of(cluster(LOCAL)).deployment)
+    (before,) = warnings(as_deployment(cluster(LOCAL)).deployment)
     assert "the replicas of server hold different rows in value: put changes only" in before
     assert "`Service`" in before
     assert as_data(made)["warnings"] == [before] and before in render(made)
@@ -69,7 +69,7 @@ VARYING = LOCAL.replace(":\n", ':\n    assume("varies", value)\n', 1)
 
 @pytest.mark.parametrize("text", [SENT, FORWARDED, CLIENTS, LOCAL.replace(" * 3", ""), VARYING])
 def test_inputs_that_reach_other_nodes_get_no_warning(text):
-    assert not warnings(deployed_of(cluster(text)).deployment)
+    assert not warnings(as_deployment(cluster(text)).deployment)
     assert not warnings(coordinate(cluster(text), log="contract").deployed.deployment)
 
 

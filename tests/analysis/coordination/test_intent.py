@@ -6,10 +6,10 @@ import pytest
 from click.testing import CliRunner
 
 from bloomish import BloomishError, coordinate
-from bloomish.analysis.checking import deployed_of
+from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.checking import as_deployment
 from bloomish.analysis.coordination.commit.claims import Transactions
 from bloomish.analysis.coordination.ladder import Ladder
-from bloomish.analysis.graph import System
 from bloomish.analysis.report.plan import render
 from bloomish.cli.coordinate import coordinate as command
 from bloomish.cli.show import printed
@@ -35,7 +35,7 @@ def client(*rules):
 
 
 def ladder(text):
-    return Ladder(System(deployed_of(cluster(text)).deployment))
+    return Ladder(AnalysisGraph(as_deployment(cluster(text)).deployment))
 
 
 def plan(text, **options):
@@ -185,7 +185,7 @@ def test_a_line_that_changes_no_plan_changes_no_version():
 
 def test_the_lines_survive_printing(tmp_path):
     text = BANK + '    assume("varies", value)\n' + client(*TRANSFER, 'assume("together", a, b)')
-    before = deployed_of(cluster(text)).deployment
+    before = as_deployment(cluster(text)).deployment
     (tmp_path / "printed_lines.py").write_text(printed(before))
     after = load(str(tmp_path / "printed_lines.py")).cluster.deployment
     assert [one.program.intents for one in after.roles] == [r.program.intents for r in before.roles]

@@ -43,12 +43,12 @@ from bloomish import (
     use,
     variables,
 )
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.cut import placement
 from bloomish.analysis.coordination.log.shard import key_columns
 from bloomish.analysis.coordination.splice import free_path, role_of
-from bloomish.analysis.graph import System
-from bloomish.analysis.inference import infer
+from bloomish.analysis.mode_inference import infer_modes
 from bloomish.analysis.report.plan import render as rendered
 from bloomish.analysis.report.text import render
 from bloomish.cli.main import run
@@ -356,7 +356,7 @@ def test_the_cut_is_at_what_arrives_and_counts_its_rows() -> None:
         Register.write(replica, here, key, value) <~ asked(key, value) & replicas(replica)
 
     for sender, asked in ((ToAll, 1), (Asking, 2)):
-        inference = infer(System(cluster(sender).cluster.deployment))
+        inference = infer_modes(AnalysisGraph(cluster(sender).cluster.deployment))
         units = [u for u in inference.system.units if u.rule.name == "register_1"]
         cut = placement(inference, "replica", units)
         assert cut.entries == ("Register.write",)

@@ -3,9 +3,9 @@
 import pytest
 
 from bloomish import coordinate, simulate
-from bloomish.analysis.checking import deployed_of
+from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.checking import as_deployment
 from bloomish.analysis.coordination.ladder import Ladder
-from bloomish.analysis.graph import System
 from bloomish.analysis.report.plan import render
 from bloomish.targets.load import load
 
@@ -110,7 +110,7 @@ GUESSES = {
 
 @pytest.mark.parametrize(("changes", "guess"), GUESSES.values(), ids=GUESSES)
 def test_which_tables_have_rivals(changes, guess, written):
-    system = System(deployed_of(load(written(changes))).deployment)
+    system = AnalysisGraph(as_deployment(load(written(changes))).deployment)
     table = Ladder(system).copies({}).tables["dispatcher.duty"]
     assert (table.rivalry and table.guess) == guess
 

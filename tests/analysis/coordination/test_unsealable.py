@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from bloomish.analysis.coordinate import deployed_of
+from bloomish.analysis.coordinate import as_deployment
 from bloomish.analysis.coordination.attempt import Analysed, analysed
 from bloomish.analysis.coordination.seal.seal import insert_seals
 from bloomish.analysis.coordination.seal.streams import Survey, Unsealable
@@ -20,7 +20,7 @@ def cluster(question: str, sent: str) -> Analysed:
         f"  server:\n    seen(k, v) <= a(_, k, v)\n    {question}\n"
         f"  client:\n    a(x, k, v) <~ {sent} & servers(x)\n"
     )
-    return analysed(deployed_of(Case("", text, {}).cluster()))
+    return analysed(as_deployment(Case("", text, {}).cluster()))
 
 
 @pytest.mark.parametrize(

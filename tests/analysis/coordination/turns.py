@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 
 from bloomish import ir
 from bloomish.analysis.checking import Checkable
-from bloomish.analysis.coordinate import coordinate, deployed_of
+from bloomish.analysis.coordinate import as_deployment, coordinate
 from bloomish.analysis.coordination.splice import label_of, role_of
 from bloomish.ir.externals import Externals
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
@@ -63,7 +63,7 @@ def ordered(target: Checkable) -> list[Ordered]:
     if any(verdict.word == "needs coordination" for verdict in made.after.verdicts):
         return []
     deployed = made.deployed
-    before = deployed_of(target, 2)
+    before = as_deployment(target, 2)
     rosters = {role.name: (NODE,) for role in deployed.deployment.roles}
     found = []
     for role in deployed.deployment.roles:

@@ -21,7 +21,7 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.analysis.checking import loaded
+from bloomish.analysis.checking import load_for_analysis
 from bloomish.analysis.fixes.edits import apply
 from bloomish.analysis.fixes.promises import ONLY_A_PROMISE
 from bloomish.analysis.result import Fix
@@ -213,7 +213,7 @@ def test_each_point_has_a_fix_and_a_fixed_program_ends_as_the_original_can(
 
 
 def _try(program: type[Program], fix: Fix) -> None:
-    before = cast(ir.Program, loaded(program).data)
+    before = cast(ir.Program, load_for_analysis(program).data)
     after = cast(ir.Program, apply(before, fix.edits))
     old = {collection.name: len(collection.columns) for collection in before.collections}
     same = {one.name for one in after.collections if old.get(one.name) == len(one.columns)}

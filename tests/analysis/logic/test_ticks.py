@@ -10,7 +10,7 @@ from functools import cache
 
 import pytest
 
-from bloomish.analysis.graph import System
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.logic.clauses import Encoder
 from bloomish.analysis.logic.expressions import Scope
 from bloomish.analysis.logic.formulas import FALSE, and_, equal, forall
@@ -64,7 +64,7 @@ def exactly(question, place, relation, rows):
 def answers(program, externals, seed):
     """Yield what the solver says to real ticks, and to a real state as one that origins allow."""
     real = real_ticks(program, externals, random.Random(seed))
-    normal = WithForms(System(program), {program.name: 2})
+    normal = WithForms(AnalysisGraph(program), {program.name: 2})
     role = normal.roles[program.name]
     places = [
         place

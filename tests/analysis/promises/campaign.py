@@ -5,8 +5,8 @@ import warnings
 from typing import NamedTuple
 
 from bloomish.analysis import check
-from bloomish.analysis.coordinate import coordinate, deployed_of
-from bloomish.analysis.replicated import target_of
+from bloomish.analysis.compiled_services import target_for_cluster
+from bloomish.analysis.coordinate import as_deployment, coordinate
 from bloomish.ir.errors import ProgramError
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.targets.spec import TargetSpec
@@ -26,7 +26,7 @@ def outcome(trial, seed):
     try:
         with warnings.catch_warnings(action="error", category=DeprecationWarning):
             exec(trial.text, names)
-            deployed = deployed_of(names["cluster"])
+            deployed = as_deployment(names["cluster"])
         if trial.log:
             made = coordinate(names["cluster"], log=trial.log, shards=trial.shards)
             deployed, report = made.deployed, made.after
@@ -44,7 +44,7 @@ def outcome(trial, seed):
     )
     if not verdicts:
         return Outcome("flagged")
-    cluster = cluster_of_target(target_of(TargetSpec("generated"), deployed))
+    cluster = cluster_of_target(target_for_cluster(TargetSpec("generated"), deployed))
     logging.disable(logging.CRITICAL)
     try:
         why = contradiction(cluster, verdicts, seed, trial.workloads)

@@ -10,8 +10,8 @@ import sys
 from unittest.mock import patch
 
 from bloomish.analysis import check
-from bloomish.analysis.coordinate import deployed_of
-from bloomish.analysis.replicated import target_of
+from bloomish.analysis.compiled_services import target_for_cluster
+from bloomish.analysis.coordinate import as_deployment
 from bloomish.ir import limits
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.simulation.explore.checking import with_races
@@ -24,7 +24,7 @@ from tests.analysis.proofs.oracle import World, contradiction
 def target(program, externals, size):
     """Return a generated program as a target, on the nodes that the oracle runs."""
     single = Target(TargetSpec(program.name), (Compiled(program, externals),), None)
-    return target_of(single.spec, deployed_of(single, size))
+    return target_for_cluster(single.spec, as_deployment(single, size))
 
 
 def differs(world, name, seed):

@@ -2,9 +2,9 @@
 
 from bloomish import check as with_runs
 from bloomish.analysis import check
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.findings import PointKind
-from bloomish.analysis.graph import System
-from bloomish.analysis.inference import infer
+from bloomish.analysis.mode_inference import infer_modes
 from bloomish.analysis.modes import EVENT
 from bloomish.analysis.report import sarif
 from bloomish.analysis.report.text import render
@@ -64,7 +64,7 @@ def test_proofs_reach_through_any_number_of_collections_and_each_is_asked_for_on
         asked.append(id)
         return Proved(EVENT, frozenset({"new0"})) if id.startswith("new") else None
 
-    found = infer(System(made.program), prove=prove)
+    found = infer_modes(AnalysisGraph(made.program), prove=prove)
     assert [one.unit.head for one in found.conclusions if one.findings] == ["left"]
     assert asked == [*(f"new{n}" for n in range(1, 13)), "left"]
 
@@ -92,8 +92,10 @@ def test_each_kind_of_point_has_a_rule_in_sarif():
 
 
 def test_the_prover_has_the_edges_of_the_graph():
-    system = System(near(GOSSIP).program)
+    system = AnalysisGraph(near(GOSSIP).program)
     (role,) = Evidence(system, system.sizes).prover.normal.roles.values()
     edges = {(read.id, place.id) for place in role.places.values() for read in place.reads()}
     assert edges == {(use.node, unit.head) for unit in system.units for use in unit.uses}
-    assert system.written is system and role.places["tell"].senders == [role.places["tell~"]]
+    assert system.graph_as_written is system and role.places["tell"].senders == [
+        role.places["tell~"]
+    ]

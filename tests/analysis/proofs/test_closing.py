@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from bloomish import coordinate
-from bloomish.analysis.graph import System
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.proofs import closing
 from bloomish.analysis.proofs.kernel import Fact
 from bloomish.analysis.proofs.prover import Prover
@@ -48,7 +48,7 @@ def is_proved(edit):
     old, _, new = edit.partition(" => ")
     assert old in RULES
     made = compiled(START + RULES.replace(old, new))
-    prover = Prover(System(made.program), {"Near": 1})
+    prover = Prover(AnalysisGraph(made.program), {"Near": 1})
     return made, concludes(prover, Fact.KEEPS(prover.place("Near", "sold")), closing.closed)
 
 

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from bloomish import check, coordinate
-from bloomish.analysis.load import load_target, missing_coordination
+from bloomish.analysis.load import load_target, missing_coordination_warning
 from bloomish.analysis.proofs import kernel
 from bloomish.cli.main import run
 from bloomish.targets.spec import TargetSpec
@@ -68,7 +68,9 @@ def test_stored_rows_get_such_a_log_too(written):
 def test_a_proved_program_gets_nothing_and_runs_without_a_warning(written, capsys):
     target = written(LOOKS_UNSAFE)
     assert not check(target).status
-    assert not any(missing_coordination(load_target(TargetSpec(target, c))) for c in (False, True))
+    assert not any(
+        missing_coordination_warning(load_target(TargetSpec(target, c))) for c in (False, True)
+    )
     assert run(["coordinate", target, "--format", "json"]) == 0
     plan = json.loads(capsys.readouterr().out)
     assert not (plan["needless"] or plan["insertions"] or plan["not_proved"])
@@ -92,7 +94,7 @@ def test_all_three_commands_say_what_is_not_proved_behind_a_log(written, capsys,
     assert run(["check", target, "--coordinate", *forced, "--no-explore"]) == 1
     for _planned_and_remembered in range(2):
         loaded = load_target(TargetSpec(target, True, "paxos"))
-        assert "these are not proved: total" in missing_coordination(loaded)
+        assert "these are not proved: total" in missing_coordination_warning(loaded)
 
 
 TIED = """
@@ -119,17 +121,17 @@ def test_a_plan_names_only_collections_of_the_user_as_not_proved(tmp_path, capsy
     assert run(["coordinate", f"{target}:cluster", "--plan"]) == 1
     said = capsys.readouterr().out
     assert "\ntop: not proved" in said and said.endswith("2 now (2 not proved)\n")
-    warning = missing_coordination(load_target(TargetSpec(f"{target}:cluster", True)))
+    warning = missing_coordination_warning(load_target(TargetSpec(f"{target}:cluster", True)))
     assert "these are not proved: scores, top\n" in warning and "\norder." not in said
 
 
 @pytest.mark.parametrize("name", ["user_names", "state.counter"])
 def test_a_second_start_needs_no_solver(name, request):
     target = load_target(TargetSpec(f"bloomish.programs.{name}"))
-    warning = missing_coordination(target)
+    warning = missing_coordination_warning(target)
     assert bool(warning) == (name == "user_names")
     request.getfixturevalue("no_solver")
-    assert missing_coordination(target) == warning
+    assert missing_coordination_warning(target) == warning
 
 
 def test_a_remembered_plan_needs_no_solver(written, request):
@@ -138,7 +140,7 @@ def test_a_remembered_plan_needs_no_solver(written, request):
     request.getfixturevalue("no_solver")
     again = load_target(spec)
     assert again.cluster.deployment == first.cluster.deployment
-    assert not missing_coordination(again)
+    assert not missing_coordination_warning(again)
 
 
 @pytest.mark.slow

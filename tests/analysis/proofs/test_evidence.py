@@ -10,7 +10,7 @@ import pytest
 
 from bloomish import check, coordinate
 from bloomish.analysis import check as prove
-from bloomish.analysis.graph import System
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.logic import solver
 from bloomish.analysis.proofs.kernel import Fact
 from bloomish.analysis.proofs.prover import Prover
@@ -294,7 +294,7 @@ def test_a_tie_of_ranks_stops_no_node_if_only_arrivals_change_the_rows(body, goe
         best(k, max_(v)) <= puts(k, v); late(k, v) <+ put(k, v)
         fleeting(k) <= stop(k); fleeting(k) <- fleeting(k)
         ranks = scratch(place=Key(int), k=int); ranks(index(v), k) <= {body}"""
-    prover = Prover(System(near(rules).program), {"Near": 1})
+    prover = Prover(AnalysisGraph(near(rules).program), {"Near": 1})
     assert bool(prover.prove(Fact.GOES_ON(prover.place("Near", "ranks")))) == goes_on
 
 

@@ -6,7 +6,7 @@ from threading import Event
 
 import pytest
 
-from bloomish.analysis.graph import System
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.logic import watch
 from bloomish.analysis.logic.values import Unsupported
 from bloomish.analysis.proofs import facts
@@ -31,7 +31,7 @@ def concludes(prover, claim, step, *hints, find=None):
 
 
 def prover_of(rules):
-    prover = Prover(System(near(rules).program), {"Near": 1})
+    prover = Prover(AnalysisGraph(near(rules).program), {"Near": 1})
     return prover, prover.place("Near", "left")
 
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from bloomish import Key, Max, Program, _, ir, max_, notin, scratch, table, variables
-from bloomish.analysis.graph import System
+from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.properties.unfolding import Unfolding
 from bloomish.notation.program import compile
 from bloomish.readers.dedalus import read_dedalus_text
@@ -52,7 +52,7 @@ class Views(Program):
 
 def unfolded(program: ir.Program) -> ir.Program:
     """Return a program whose rules have no views, except where `random()` would differ."""
-    system = System(program)
+    system = AnalysisGraph(program)
     unfolding = Unfolding(system)
     rules = []
     for unit in system.units:

@@ -6,8 +6,8 @@ import time
 import pytest
 
 from bloomish import Program, check, compile, function, input, output, variables
-from bloomish.analysis.loading import loaded
 from bloomish.analysis.report.fields import height
+from bloomish.analysis.target_loading import load_for_analysis
 from bloomish.cli.main import run
 from bloomish.runtime.evaluate.cost.notes import cost_notes, notes_on
 from bloomish.runtime.evaluate.evaluators import make_evaluator
@@ -257,7 +257,7 @@ def test_the_metric_names_the_line_whose_function_takes_the_time():
 
 @pytest.mark.slow
 def test_rules_of_the_library_get_no_note():
-    assert not cost_notes(loaded("bloomish.programs.multipaxos"))
+    assert not cost_notes(load_for_analysis("bloomish.programs.multipaxos"))
     text = "from bloomish.programs.garbage import *\nclass Mine(Node): pass"
     assert not check(loaded_class(text, "Mine"), explore=False).costs
 

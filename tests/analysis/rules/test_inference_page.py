@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from bloomish.analysis.checking import analyse, loaded
-from bloomish.analysis.graph import System
-from bloomish.analysis.inference import infer
-from bloomish.analysis.modes import label_of
+from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.checking import analyse, load_for_analysis
+from bloomish.analysis.mode_inference import infer_modes
+from bloomish.analysis.modes import mode_label
 from bloomish.analysis.rules import REFINEMENTS, TRANSFER
 from tests import inference_page
 from tests.inference_page import SHOP, InferenceRule, examples, label
@@ -42,10 +42,10 @@ def test_every_rule_has_an_example_that_it_decides(rule: InferenceRule, tmp_path
         + "\n"
     )
     report = analyse(f"{program}:Example", explain=True)[1]
-    inference = infer(System(loaded(f"{program}:Example").data))
-    modes = {c.unit.rule.span.text.strip(): label_of(c.mode.word) for c in inference.conclusions}
+    inference = infer_modes(AnalysisGraph(load_for_analysis(f"{program}:Example").data))
+    modes = {c.unit.rule.span.text.strip(): mode_label(c.mode.word) for c in inference.conclusions}
     if label(rule) == "T15":  # only the report has proofs
-        modes = {one.text.strip(): label_of(one.mode) for one in report.derivations}
+        modes = {one.text.strip(): mode_label(one.mode) for one in report.derivations}
     got = [(line, modes.get(MODE.sub("", line).strip(), "not found")) for line in lines]
     assert [(line, mode) for line, mode in got if MODE.search(line)] == wanted
     steps = {

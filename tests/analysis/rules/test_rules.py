@@ -40,7 +40,7 @@ from bloomish import (
     tick_number,
     variables,
 )
-from bloomish.analysis.checking import analyse, judge_of, loaded
+from bloomish.analysis.checking import analyse, load_for_analysis, make_judge
 from bloomish.analysis.findings import PointKind
 from bloomish.analysis.result import Report
 from bloomish.analysis.rules import REFINEMENTS, TRANSFER
@@ -63,7 +63,7 @@ def mode(program: type[Program], collection: str) -> str:
 
 def word(program: type[Program], collection: str) -> str:
     """Return the verdict on a collection, which only a proof makes green."""
-    return judge_of(loaded(program)).verdict(collection).word
+    return make_judge(load_for_analysis(program)).verdict(collection).word
 
 
 def kinds(program: type[Program]) -> list[str]:

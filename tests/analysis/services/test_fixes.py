@@ -17,7 +17,7 @@ from bloomish import (
     timer,
     variables,
 )
-from bloomish.analysis.progress import shown_by
+from bloomish.analysis.progress import reporting_progress_to
 from bloomish.analysis.services.fixes import Fixes
 from bloomish.analysis.services.plan import plan_of
 from bloomish.cli.asked import Asked
@@ -77,7 +77,7 @@ def test_fixes_are_sought_only_for_the_operation_that_is_asked_about(monkeypatch
 
 def test_the_search_shows_its_progress():
     shown = []
-    with shown_by(shown.append):
+    with reporting_progress_to(shown.append):
         report()
     assert {"explaining star (1 of 2)", "seeking a fix for add_up (2 of 2)"} <= {*shown}
 

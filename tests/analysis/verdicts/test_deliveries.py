@@ -31,7 +31,7 @@ from bloomish import (
     use,
     variables,
 )  # fmt: skip
-from bloomish.analysis.coordinate import deployed_of
+from bloomish.analysis.coordinate import as_deployment
 from bloomish.notation.program import compile as compile_program
 from bloomish.programs.log.ordering import Sequenced
 from bloomish.runtime.simulation.explore.explorer import explore
@@ -665,7 +665,7 @@ def test_sending_from_the_table_settles_it_too() -> None:
 
 def ends_with_a_crash(program: type[Program]) -> set[object]:
     """Return what the durable tables may hold in the end if a node crashes once."""
-    deployed = deployed_of(program, nodes=2)
+    deployed = as_deployment(program, nodes=2)
     cluster = cluster_of_target(Target(TargetSpec("deliveries"), (), deployed), ())
     first, second = cluster.nodes
     data = deployed.deployment.roles[0].program

@@ -16,8 +16,8 @@ from hypothesis import event, given, settings
 from hypothesis import strategies as st
 
 from bloomish import ir
-from bloomish.analysis.graph import System
-from bloomish.analysis.inference import Inference, infer
+from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.mode_inference import Inference, infer_modes
 from bloomish.analysis.modes import NONDET, SEQ
 from bloomish.ir.externals import Externals
 from bloomish.runtime.evaluate.evaluator import Row
@@ -39,7 +39,7 @@ def verify(
     nodes: Sequence[str] = (NODE,),
 ) -> str:
     """Fail if a schedule breaks a promise.  Return "kept", or that a tick fails, as flagged."""
-    inference = infer(System(program))
+    inference = infer_modes(AnalysisGraph(program))
     externals, rosters = externals or Externals(), rosters or ROSTERS
     rng = random.Random(seed)
     ordered = list(partitions(rows))
@@ -63,11 +63,13 @@ def verify(
     return "kept"
 
 
-def _goes_around(system: System) -> bool:
+def _goes_around(system: AnalysisGraph) -> bool:
     """Return whether a row may go from tick to tick for ever, or meet itself and stand still."""
     return any(
-        unit.op == "<+" and not system.nodes[unit.head].persisted and system.recursive(unit, use)
-        for unit in system.judged
+        unit.op == "<+"
+        and not system.nodes[unit.head].persisted
+        and system.is_recursive_use(unit, use)
+        for unit in system.judged_rules
         for use in unit.positives
     )
 
@@ -96,7 +98,7 @@ def _is_known_to_fail(inference: Inference, done: Run) -> bool:
 
 def from_outside(program: ir.Program, given: list[tuple[str, Row]]) -> list[tuple[str, Row]]:
     """Return up to three rows that clients may send, at most one per key."""
-    external = System(program).external
+    external = AnalysisGraph(program).external
     declared = {c.name: c for c in program.collections}
     found: dict[tuple[str, Row], tuple[str, Row]] = {}
     for name, row in given:
@@ -113,7 +115,7 @@ def mutant_keeps_its_promises(
     seed: int, nodes: Sequence[str], kinds: Sequence[Change] = ()
 ) -> None:
     program = mutant(seed, kinds)
-    rows = arrivals(program, System(program).external, random.Random(seed), nodes)
+    rows = arrivals(program, AnalysisGraph(program).external, random.Random(seed), nodes)
     event(verify(program, rows, seed, schedules=SCHEDULES // len(nodes), nodes=nodes))
 
 
@@ -159,7 +161,7 @@ def test_the_micro_programs_themselves(seed: int) -> None:
     from tests.programs.micro.expected import EXPECTED
 
     program = EXPECTED[seed % len(EXPECTED)].program.ir
-    rows = arrivals(program, System(program).external, random.Random(seed))
+    rows = arrivals(program, AnalysisGraph(program).external, random.Random(seed))
     verify(program, rows, seed)
 
 

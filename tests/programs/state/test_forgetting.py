@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from bloomish.analysis.coordinate import deployed_of
-from bloomish.analysis.replicated import target_of
+from bloomish.analysis.compiled_services import target_for_cluster
+from bloomish.analysis.coordinate import as_deployment
 from bloomish.programs import state
 from bloomish.programs.book.lib.changed import changed
 from bloomish.runtime.client.errors import NodeUnavailable
@@ -39,8 +39,8 @@ pytestmark = pytest.mark.parametrize("kind", ["set", "latest"])
 
 @cache
 def cluster(kind: str) -> SimulatedCluster:
-    program = deployed_of(changed(state.__file__, MEMBERS, of=kind), 1)
-    return cluster_of_target(target_of(TargetSpec(kind), program))
+    program = as_deployment(changed(state.__file__, MEMBERS, of=kind), 1)
+    return cluster_of_target(target_for_cluster(TargetSpec(kind), program))
 
 
 async def put(kind: str, node: Any, key: object, there: bool = True) -> None:

@@ -8,7 +8,7 @@ from datetime import date
 import pexpect
 import pytest
 
-from bloomish.analysis.load import missing_coordination
+from bloomish.analysis.load import missing_coordination_warning
 from bloomish.cli.typed_rows import hints, typed_row
 from bloomish.ir.errors import BloomishError
 from bloomish.targets.load import load
@@ -77,7 +77,7 @@ def test_a_run_names_its_inputs_and_the_option(shop):
 
 @pytest.mark.slow
 def test_a_run_does_not_warn_of_the_inner_tables_of_a_protocol():
-    warning = missing_coordination(load("benchmarks.programs.consensus"))
+    warning = missing_coordination_warning(load("benchmarks.programs.consensus"))
     assert "replica." not in warning
 
 

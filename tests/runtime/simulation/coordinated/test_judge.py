@@ -246,7 +246,9 @@ def spoiled(monkeypatch, tmp_path):
     made = coordinated("shards")
     wrong = type(made)(made.plan, planted.all_commands_share_a_tick(made.deployed), made.before,
                        made.after)
-    monkeypatch.setattr("bloomish.analysis.coordinate.coordinated_as", lambda *_, **__: wrong)
+    monkeypatch.setattr(
+        "bloomish.analysis.coordinate.coordinate_deployment", lambda *_, **__: wrong
+    )
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
 
 

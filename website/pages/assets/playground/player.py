@@ -26,7 +26,7 @@ from bloomish.targets.spec import TargetSpec
 from website.playing.scene import Scene, picture, play_text, scene
 
 if TYPE_CHECKING:
-    from bloomish.analysis.inference import Inference
+    from bloomish.analysis.mode_inference import Inference
     from bloomish.analysis.result import Report
 
 PROGRAMS = Path(bloomish.programs.__path__[0])
@@ -75,14 +75,14 @@ def judge(asked: Mapping[str, Any]) -> dict[str, Any]:
     Otherwise it is the rule that makes the failed collection depend on the order, if there is one.
     """
     # Late, because it takes a second to load.
-    from bloomish.analysis.checking import analyse, loaded
+    from bloomish.analysis.checking import analyse, load_for_analysis
     from bloomish.analysis.fixes.tried import with_tried_fixes
     from bloomish.analysis.report.text import render
 
     texts, original = _texts(asked["texts"]), _texts(asked["original"])
     target = _target(asked["target"], texts)
     inference, report = analyse(target)
-    report = with_tried_fixes(report, loaded(target).data)
+    report = with_tried_fixes(report, load_for_analysis(target).data)
     failed = set(asked["failed"])
     changed = False
     if failed and texts != original:

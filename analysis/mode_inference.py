@@ -11,24 +11,24 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Iterable, Sequence
 from dataclasses import dataclass
 
-from bloomish.analysis.findings import Finding, Origin, Step
-from bloomish.analysis.graph import System, Unit
-from bloomish.analysis.modes import CONST, DET, EVENT, FLUX, GROW, NONDET, SEQ, Mode, worst
-from bloomish.analysis.progress import counted
+from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
+from bloomish.analysis.findings import DerivationStep, OrderFinding, RetractionOrigin
+from bloomish.analysis.mode_read_tracking import ModesRead, ReadTrackingModes
+from bloomish.analysis.modes import CONST, DET, EVENT, FLUX, GROW, NONDET, SEQ, Mode, worst_mode
+from bloomish.analysis.progress import iterate_with_progress
 from bloomish.analysis.rules import REFINEMENTS, TRANSFER
 from bloomish.analysis.rules.case import Case, Known, Proved
-from bloomish.analysis.watched import Read, Watched
 
 
 @dataclass(frozen=True, slots=True)
 class Conclusion:
     """What the inference says about one rule."""
 
-    unit: Unit
+    unit: RuleNode
     mode: Mode
-    findings: tuple[Finding, ...]
-    origins: tuple[Origin, ...]
-    steps: tuple[Step, ...]
+    findings: tuple[OrderFinding, ...]
+    origins: tuple[RetractionOrigin, ...]
+    steps: tuple[DerivationStep, ...]
     settled: bool = False
     """Whether the rule reads only complete or growing collections (see `r14_contract`)."""
     trusted: bool = False
@@ -39,14 +39,14 @@ class Conclusion:
 class Inference:
     """The modes of all collections, and the conclusions that led to them."""
 
-    system: System
+    system: AnalysisGraph
     known: Known
     modes: dict[str, Mode]
     conclusions: tuple[Conclusion, ...]
 
 
-def infer(
-    system: System,
+def infer_modes(
+    system: AnalysisGraph,
     verbose: bool = False,
     whole: Known | None = None,
     prove: Callable[[str], Proved | None] | None = None,
@@ -61,8 +61,8 @@ def infer(
     proof.
     """
     known = Known(system, whole)
-    modes = Watched({id: base(known, id) for id in system.nodes})
-    evaluation = Evaluation(known, modes)
+    modes = ReadTrackingModes({id: initial_mode(known, id) for id in system.nodes})
+    evaluation = ModeSolver(known, modes)
     first_case: dict[int, Case] = {}
     logs = known.lineage.logs
     position = {id: number for number, id in enumerate(system.nodes)}
@@ -75,22 +75,24 @@ def infer(
             for producer in system.producers[id]
             if not _fills_a_log(producer, logs)
         ]
-        flagged = evaluation.settle(units)
+        flagged = evaluation.run_to_fixpoint(units)
         unasked = ids
         while prove is not None:
             blamed = {case.unit.head for case in flagged.values()}
             asked = [id for id in unasked if id in blamed or (id in doubted and modes[id] is FLUX)]
-            proved = {id: found for id in counted("proving", asked) if (found := prove(id))}
+            proved = {
+                id: found for id in iterate_with_progress("proving", asked) if (found := prove(id))
+            }
             if not proved:
                 break
             known.proved |= proved
-            modes.update({id: base(known, id) for id in ids})
-            evaluation.forget(units)
-            flagged = evaluation.settle(units)
+            modes.update({id: initial_mode(known, id) for id in ids})
+            evaluation.invalidate(units)
+            flagged = evaluation.run_to_fixpoint(units)
             unasked = [id for id in unasked if id not in asked]
         first_case |= flagged
     conclusions = []
-    for unit in system.judged:
+    for unit in system.judged_rules:
         case = evaluation(unit, verbose)
         if case.mode is NONDET and not case.findings and unit.id in first_case:
             # In a cycle, every rule ends up reading a Nondet collection, which hides the cause. So
@@ -112,7 +114,7 @@ def infer(
     return Inference(system, known, dict(modes), tuple(conclusions))
 
 
-def _union(system: System, id: str, before: Mode, new: Mode) -> Mode:
+def _mode_after_union(system: AnalysisGraph, id: str, before: Mode, new: Mode) -> Mode:
     """Return the mode of the collection `id` after adding a rule that derives rows of mode `new`.
 
     An output of events may be filled both by rules that follow a log and by rules that need no
@@ -123,10 +125,10 @@ def _union(system: System, id: str, before: Mode, new: Mode) -> Mode:
     if {before, new} == {SEQ, EVENT} and node.kind == "output" and id not in system.views:
         if not (system.readers[id] or node.plain_values or node.lattices):
             return SEQ
-    return worst((before, new))
+    return worst_mode((before, new))
 
 
-def _fills_a_log(unit: Unit, logs: frozenset[str]) -> bool:
+def _fills_a_log(unit: RuleNode, logs: frozenset[str]) -> bool:
     """Return whether a rule inserts into a decided log.
 
     The log's protocol guarantees its order.
@@ -134,31 +136,31 @@ def _fills_a_log(unit: Unit, logs: frozenset[str]) -> bool:
     return unit.head in logs and unit.op not in ("<-", "<+-")
 
 
-class Evaluation:
+class ModeSolver:
     """Evaluates the rules of a program.
 
     A rule is evaluated again only if a mode that it has read has changed.
     """
 
-    def __init__(self, known: Known, modes: Watched) -> None:
+    def __init__(self, known: Known, modes: ReadTrackingModes) -> None:
         self._known = known
         self._modes = modes
         self._watched = (modes, known.cell_modes)
-        self._done: dict[int, tuple[Case, list[Read]]] = {}
+        self._done: dict[int, tuple[Case, list[ModesRead]]] = {}
 
-    def __call__(self, unit: Unit, verbose: bool = False) -> Case:
+    def __call__(self, unit: RuleNode, verbose: bool = False) -> Case:
         """Return the evaluation of a rule; a verbose one has all steps."""
         if not verbose and unit.id in self._done:
             case, read = self._done[unit.id]
-            if all(map(Watched.still, self._watched, read)):
+            if all(map(ReadTrackingModes.are_unchanged, self._watched, read)):
                 return case
         for modes in self._watched:
-            modes.take_read()
-        case = evaluate(self._known, unit, self._modes, verbose)
-        self._done[unit.id] = case, [modes.take_read() for modes in self._watched]
+            modes.take_reads()
+        case = apply_inference_rules(self._known, unit, self._modes, verbose)
+        self._done[unit.id] = case, [modes.take_reads() for modes in self._watched]
         return case
 
-    def settle(self, units: Sequence[Unit]) -> dict[int, Case]:
+    def run_to_fixpoint(self, units: Sequence[RuleNode]) -> dict[int, Case]:
         """Evaluate the rules of one component until no mode gets worse.
 
         Return the first evaluation of each rule that had a point of order.
@@ -180,19 +182,21 @@ class Evaluation:
                     cell_modes.pop(unit.head, None)
                 if case.findings:
                     flagged.setdefault(unit.id, case)
-                union = _union(system, unit.head, modes[unit.head], case.mode)
+                union = _mode_after_union(system, unit.head, modes[unit.head], case.mode)
                 if union is not modes[unit.head]:
                     modes[unit.head] = union
                     again = is_cycle
         return flagged
 
-    def forget(self, units: Iterable[Unit]) -> None:
+    def invalidate(self, units: Iterable[RuleNode]) -> None:
         """Let these rules be evaluated again, because more is known about their heads."""
         for unit in units:
             self._done.pop(unit.id, None)
 
 
-def evaluate(known: Known, unit: Unit, modes: Watched, verbose: bool) -> Case:
+def apply_inference_rules(
+    known: Known, unit: RuleNode, modes: ReadTrackingModes, verbose: bool
+) -> Case:
     """Apply all inference rules to one rule of the program."""
     case = Case(known, unit, modes, verbose)
     promised = known.contracts.mode(unit, modes)
@@ -206,7 +210,7 @@ def evaluate(known: Known, unit: Unit, modes: Watched, verbose: bool) -> Case:
     return case
 
 
-def base(known: Known, id: str) -> Mode:
+def initial_mode(known: Known, id: str) -> Mode:
     """Return the mode of a collection before any rule: it follows from its kind and its facts."""
     system = known.system
     node = system.nodes[id]
@@ -221,7 +225,7 @@ def base(known: Known, id: str) -> Mode:
         if facts.at is None and node.kind in ("table", "const"):
             continue
         if node.persisted:
-            mode = worst((mode, CONST if facts.at in (None, 1) else GROW))
+            mode = worst_mode((mode, CONST if facts.at in (None, 1) else GROW))
         else:
             mode = DET  # the facts are there in one tick only
     return mode

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.remembered import remembered_object
+from bloomish.analysis.result_cache import cached_object
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.json import to_json
@@ -18,7 +18,7 @@ from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
 
 
-def replicated(target: Target) -> Target:
+def with_compiled_services(target: Target) -> Target:
     """Return a target in which each service is compiled to the program that its replicas run.
 
     A partitioned service becomes a role for each of its groups.
@@ -37,13 +37,13 @@ def replicated(target: Target) -> Target:
         (only,) = target.programs
         name = only.program.name.lower()
         if only.program.service is not None and only.program.service.partition is None:
-            return replace(target, programs=tuple(_runnable(only, name).values()))
+            return replace(target, programs=tuple(_programs_by_role(only, name).values()))
         deployment = ir.Deployment("cluster", (ir.Role(name, only.program),))
         externals = {name: only.externals}
     roles = []
     python = {}
     for role in deployment.roles:
-        runnable_roles = _runnable(Compiled(role.program, externals[role.name]), role.name)
+        runnable_roles = _programs_by_role(Compiled(role.program, externals[role.name]), role.name)
         for name, compiled in runnable_roles.items():
             if name in python:
                 raise BloomishError(
@@ -52,10 +52,12 @@ def replicated(target: Target) -> Target:
                 )
             roles.append(replace(role, name=name, program=compiled.program))
             python[name] = compiled.externals
-    return target_of(target.spec, CompiledCluster(replace(deployment, roles=tuple(roles)), python))
+    return target_for_cluster(
+        target.spec, CompiledCluster(replace(deployment, roles=tuple(roles)), python)
+    )
 
 
-def _runnable(service: Compiled, role: str) -> dict[str, Compiled]:
+def _programs_by_role(service: Compiled, role: str) -> dict[str, Compiled]:
     """Map each role to the program that it runs, compiling `service` if it is a service.
 
     Only a partitioned service gives more than one role.
@@ -78,7 +80,7 @@ def _runnable(service: Compiled, role: str) -> dict[str, Compiled]:
 
     classes = f"{sorted(plan.free)} {sorted(plan.escrow)}"
     question = f"service {role} {classes} {tick_values()}\n{to_json(service.program)}"
-    programs = remembered_object(question, compiled)
+    programs = cached_object(question, compiled)
     return {name: _with_functions(program, service.externals) for name, program in programs.items()}
 
 
@@ -92,7 +94,7 @@ def _with_functions(program: ir.Program, own: Externals) -> Compiled:
     return Compiled(program, Externals({**added, **own.functions}, own.lattices))
 
 
-def target_of(spec: TargetSpec, cluster: CompiledCluster) -> Target:
+def target_for_cluster(spec: TargetSpec, cluster: CompiledCluster) -> Target:
     """Return the target that runs a cluster."""
     programs = {
         role.program.name: Compiled(role.program, cluster.externals[role.name])

@@ -22,15 +22,15 @@ def without_ghosts(target: ir.Program | ir.Deployment) -> ir.Program | ir.Deploy
     programs = (
         [target] if isinstance(target, ir.Program) else [role.program for role in target.roles]
     )
-    if not any(map(ghosts, programs)):
+    if not any(map(ghost_names, programs)):
         return target
     wires = {
         collection.wire or collection.name
         for program in programs
         for collection in program.collections
-        if collection.kind == "channel" and collection.name in ghosts(program)
+        if collection.kind == "channel" and collection.name in ghost_names(program)
     }
-    bare = [_without(program, wires) for program in programs]
+    bare = [_program_without_ghosts(program, wires) for program in programs]
     if any(
         _can_conflict(collection)
         for program, rest in zip(programs, bare, strict=True)
@@ -45,7 +45,7 @@ def without_ghosts(target: ir.Program | ir.Deployment) -> ir.Program | ir.Deploy
     return replace(target, roles=tuple(roles))
 
 
-def ghosts(program: ir.Program) -> set[str]:
+def ghost_names(program: ir.Program) -> set[str]:
     """Return the collections that a program names in `ghost(...)`."""
     return {
         assumption.collection for assumption in program.assumptions if assumption.kind == "ghost"
@@ -59,19 +59,19 @@ def _can_conflict(collection: ir.Collection) -> bool:
     return any(keys + merging) and not all(map(or_, keys, merging))
 
 
-def _without(program: ir.Program, wires: set[str]) -> ir.Program:
+def _program_without_ghosts(program: ir.Program, wires: set[str]) -> ir.Program:
     """Return a program without its ghosts.
 
     A channel that is a ghost at any role is a ghost at all roles.
     """
-    hidden = ghosts(program) | {
+    hidden = ghost_names(program) | {
         collection.name
         for collection in program.collections
         if collection.kind == "channel" and (collection.wire or collection.name) in wires
     }
     rules = tuple(rule for rule in program.rules if rule.head not in hidden)
     for rule in rules:
-        if read := sorted(_read_by(rule) & hidden):
+        if read := sorted(_collections_read_by(rule) & hidden):
             raise BloomishError(
                 f"{rule.span.file}:{rule.span.line}: `{rule.head}` reads the ghost `{read[0]}`",
                 cure=f"name `{rule.head}` in `ghost(...)`, too, or take `{read[0]}` out of it",
@@ -96,7 +96,7 @@ def _without(program: ir.Program, wires: set[str]) -> ir.Program:
     )
 
 
-def _read_by(rule: ir.Rule) -> set[str]:
+def _collections_read_by(rule: ir.Rule) -> set[str]:
     sizes = (part.of for part in walk(rule) if isinstance(part, ir.Size))
     atoms = (part.collection for part in rule.body if isinstance(part, ir.Atom))
     return {*atoms, *(name for name in sizes if isinstance(name, str))}

@@ -21,7 +21,7 @@ Checkable = Any
 
 
 @dataclass(frozen=True, slots=True)
-class Loaded:
+class LoadedTarget:
     """A program or deployment to analyse, and the warnings from reading it.
 
     `programs` pairs each program with its Python functions. These are None if only data is known;
@@ -40,35 +40,41 @@ class Loaded:
         return tuple(dict.fromkeys(chain(*self.diagnostics.values())))
 
 
-def loaded(target: Checkable) -> Loaded:
+def load_for_analysis(target: Checkable) -> LoadedTarget:
     """Load a target of any kind: data, a class, a cluster, or its name."""
     if isinstance(target, ir.Program):
-        return Loaded(target, ((target, None),))
+        return LoadedTarget(target, ((target, None),))
     if isinstance(target, ir.Deployment):
-        return Loaded(target, tuple((role.program, None) for role in target.roles))
+        return LoadedTarget(target, tuple((role.program, None) for role in target.roles))
     if isinstance(target, (str, Path)):
         target = load(str(target))
     if isinstance(target, Target):
         if target.cluster is not None:
-            return replace(_roles(target.cluster, target.warnings), diagnostics=target.diagnostics)
+            return replace(
+                _load_cluster_roles(target.cluster, target.warnings), diagnostics=target.diagnostics
+            )
         programs = tuple((program.program, program.externals) for program in target.programs)
-        return Loaded(target.programs[0].program, programs, target.warnings, target.diagnostics)
+        return LoadedTarget(
+            target.programs[0].program, programs, target.warnings, target.diagnostics
+        )
     if isinstance(target, type):
         compiled = compile_program(target)
         pair = (compiled.program, compiled.externals)
-        return Loaded(compiled.program, (pair,), diagnostics=warnings_by_program([target]))
+        return LoadedTarget(compiled.program, (pair,), diagnostics=warnings_by_program([target]))
     roles = target.roles.values() if isinstance(target, Cluster) else ()
     diagnostics = warnings_by_program(role.program for role in roles)
-    return replace(_roles(target.compile()), diagnostics=diagnostics)
+    return replace(_load_cluster_roles(target.compile()), diagnostics=diagnostics)
 
 
-def _roles(cluster: CompiledCluster, warnings: tuple[str, ...] = ()) -> Loaded:
+def _load_cluster_roles(cluster: CompiledCluster, warnings: tuple[str, ...] = ()) -> LoadedTarget:
     roles = cluster.deployment.roles
     pairs = tuple((role.program, cluster.externals[role.name]) for role in roles)
-    return Loaded(cluster.deployment, pairs, (*warnings, *filter(None, map(_forgets, roles))))
+    return LoadedTarget(
+        cluster.deployment, pairs, (*warnings, *filter(None, map(_failover_loss_warning, roles)))
+    )
 
 
-def _forgets(role: ir.Role) -> str:
+def _failover_loss_warning(role: ir.Role) -> str:
     """Return a warning if a replicated role has tables of the user that a failover empties."""
     program = role.program
     derived = {rule.head for rule in program.rules}

@@ -4,11 +4,11 @@ from textwrap import dedent
 
 import pytest
 
-from bloomish.analysis.fingerprints import fingerprint
-from bloomish.analysis.loading import loaded
+from bloomish.analysis.function_fingerprints import fingerprint
 from bloomish.analysis.services import prover
 from bloomish.analysis.services.plan import decision
 from bloomish.analysis.services.prover import PairQuestion
+from bloomish.analysis.target_loading import load_for_analysis
 from bloomish.cli import reports
 from bloomish.cli.asked import Asked
 from bloomish.cli.check import report_on
@@ -31,7 +31,7 @@ class P(Program):
 def printed(tmp_path, before, result):
     file = tmp_path / "app.py"
     file.write_text(PROGRAM.format(before=dedent(before), result=result))
-    return fingerprint(loaded(str(file)).programs)
+    return fingerprint(load_for_analysis(str(file)).programs)
 
 
 @pytest.mark.parametrize(

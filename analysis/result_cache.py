@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from bloomish.analysis.coordination.plan import LogKind
 
 T = TypeVar("T")
-Planned = tuple[CompiledCluster, tuple[str, ...]]
+PlannedDeployment = tuple[CompiledCluster, tuple[str, ...]]
 """A coordinated deployment, and the warnings about it."""
 logger = logging.getLogger("bloomish.coordination")
 PACKAGE = Path(__file__).resolve().parent.parent
@@ -49,19 +49,19 @@ _NO_SOURCE = ("__pycache__", "engine")
 """Folders without Python source."""
 
 
-def file_for(plain: Target, spec: TargetSpec, log: LogKind, *more: str) -> Path:
+def plan_cache_file(plain: Target, spec: TargetSpec, log: LogKind, *more: str) -> Path:
     """Return where the coordinated form of a program is remembered.  `more` has other options."""
     data = plain.cluster.deployment if plain.cluster is not None else plain.programs[0].program
-    return _file_named(spec.mechanism, str(spec.shards), log, *more, to_json(data))
+    return _cache_file_for(spec.mechanism, str(spec.shards), log, *more, to_json(data))
 
 
-def _file_named(*question: str, suffix: str = ".json") -> Path:
-    text = "\n".join([our_version(), *question])
+def _cache_file_for(*question: str, suffix: str = ".json") -> Path:
+    text = "\n".join([source_version(), *question])
     return cache_folder() / f"{blake2b(text.encode(), digest_size=16).hexdigest()}{suffix}"
 
 
 @cache
-def our_version() -> str:
+def source_version() -> str:
     """Return a text that changes with every change of bloomish."""
     files = []
     for name in ("analysis", "bloomish", "programs", "runtime"):
@@ -71,34 +71,40 @@ def our_version() -> str:
     return "\n".join(f"{path} {os.stat(path).st_mtime_ns}" for path in sorted(files))
 
 
-def remembered(file: Path, find_out: Callable[[], Planned]) -> Planned:
+def cached_plan(file: Path, find_out: Callable[[], PlannedDeployment]) -> PlannedDeployment:
     """Return the deployment that a file caches.
 
     If there is none, compute it with `find_out`, and write the file.
     """
-    return _once(
+    return _read_or_compute(
         file,
         find_out,
-        lambda data: planned_in(data.decode()),
-        lambda plan: planned_text(plan).encode(),
+        lambda data: deserialize_plan(data.decode()),
+        lambda plan: serialize_plan(plan).encode(),
     )
 
 
-def remembered_data(question: str, find_out: Callable[[], Any]) -> Any:
+def cached_json(question: str, find_out: Callable[[], Any]) -> Any:
     """Return the answer to a question in its JSON form, and compute it only once."""
-    return _once(_file_named(question), find_out, _data, lambda value: json.dumps(value).encode())
+    return _read_or_compute(
+        _cache_file_for(question), find_out, _parse_json, lambda value: json.dumps(value).encode()
+    )
 
 
-def remembered_object(question: str, find_out: Callable[[], T]) -> T:
+def cached_object(question: str, find_out: Callable[[], T]) -> T:
     """Return the answer to a question, and cache it as a pickle.
 
     The caller must not change the answer, because it is shared.
     """
-    file = _file_named(question, suffix=".pickle")
-    return _once(file, find_out, _object, _pickled) if _is_private(file.parent) else find_out()
+    file = _cache_file_for(question, suffix=".pickle")
+    return (
+        _read_or_compute(file, find_out, _unpickle_checked, _pickle_with_checksum)
+        if _is_private_folder(file.parent)
+        else find_out()
+    )
 
 
-def _is_private(folder: Path) -> bool:
+def _is_private_folder(folder: Path) -> bool:
     """Return whether only this user can put files into a folder.  Reading a pickle runs code."""
     if not hasattr(os, "geteuid"):  # in a browser
         return False
@@ -110,7 +116,7 @@ def _is_private(folder: Path) -> bool:
     return status.st_uid == os.geteuid() and not status.st_mode & (stat.S_IWGRP | stat.S_IWOTH)
 
 
-def _once(
+def _read_or_compute(
     file: Path,
     find_out: Callable[[], T],
     read: Callable[[bytes], T | None],
@@ -135,26 +141,26 @@ def _once(
             fcntl.flock(lock, fcntl.LOCK_EX)
             if (found := known()) is None:
                 found = find_out()
-                _write(file, written(found))
+                _write_atomically(file, written(found))
             return found
     except OSError as fault:
         logger.info("plans are not remembered: %s", fault)
         return find_out()
 
 
-def _data(text: bytes) -> Any:
+def _parse_json(text: bytes) -> Any:
     with suppress(ValueError):
         return json.loads(text)
 
 
-def _pickled(value: object) -> bytes:
+def _pickle_with_checksum(value: object) -> bytes:
     data = pickle.dumps(value)
     return _checksum(data) + data
 
 
 @lru_cache(_IN_MEMORY)
-def _object(content: bytes) -> Any:
-    """Return what `_pickled` wrote, or None if the file is damaged."""
+def _unpickle_checked(content: bytes) -> Any:
+    """Return what `_pickle_with_checksum` wrote, or None if the file is damaged."""
     checksum = content[:_CHECKSUM_BYTES]
     data = content[_CHECKSUM_BYTES:]
     return pickle.loads(data) if checksum == _checksum(data) else None
@@ -164,7 +170,7 @@ def _checksum(data: bytes) -> bytes:
     return blake2b(data, digest_size=_CHECKSUM_BYTES).digest()
 
 
-def planned_text(planned: Planned) -> str:
+def serialize_plan(planned: PlannedDeployment) -> str:
     """Return a deployment and its warnings as text."""
     return f"{json.dumps(planned[1])}\n{to_json(planned[0].deployment)}"
 
@@ -172,7 +178,7 @@ def planned_text(planned: Planned) -> str:
 _deployment_in = lru_cache(_IN_MEMORY)(from_json)
 
 
-def planned_in(text: str) -> Planned | None:
+def deserialize_plan(text: str) -> PlannedDeployment | None:
     """Return the deployment in a text, or None if its functions are missing."""
     warnings, _, text = text.partition("\n")
     deployment = _deployment_in(text)
@@ -186,16 +192,16 @@ def planned_in(text: str) -> Planned | None:
     return CompiledCluster(deployment, externals), tuple(json.loads(warnings))
 
 
-def _write(file: Path, content: bytes) -> None:
+def _write_atomically(file: Path, content: bytes) -> None:
     with NamedTemporaryFile(dir=file.parent, delete=False) as draft:
         draft.write(content)
     Path(draft.name).replace(file)
     # Clean up after one write in 16, because the folder may have thousands of files.
     if file.name.startswith("0"):
-        _forget_old(file.parent, file.suffix)
+        _evict_old_files(file.parent, file.suffix)
 
 
-def _forget_old(folder: Path, suffix: str) -> None:
+def _evict_old_files(folder: Path, suffix: str) -> None:
     with suppress(FileNotFoundError):  # another process forgets the same files
         known = sorted((path.stat().st_mtime, path) for path in folder.glob(f"*{suffix}"))
         for used, path in known[:-KEPT]:

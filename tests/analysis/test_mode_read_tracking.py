@@ -6,8 +6,8 @@ from collections.abc import Callable
 
 import pytest
 
+from bloomish.analysis.mode_read_tracking import ReadTrackingModes
 from bloomish.analysis.modes import CONST, GROW, NONDET
-from bloomish.analysis.watched import Watched
 
 
 @pytest.mark.parametrize(
@@ -21,19 +21,19 @@ from bloomish.analysis.watched import Watched
         lambda modes: list(modes.values()),
     ],
 )
-def test_every_way_to_read_is_noted(read: Callable[[Watched], object]) -> None:
-    modes = Watched({"a": CONST, "b": CONST})
+def test_every_way_to_read_is_noted(read: Callable[[ReadTrackingModes], object]) -> None:
+    modes = ReadTrackingModes({"a": CONST, "b": CONST})
     read(modes)
-    noted = modes.take_read()
-    assert modes.still(noted)
+    noted = modes.take_reads()
+    assert modes.are_unchanged(noted)
     modes["a"] = GROW
-    assert not modes.still(noted)
+    assert not modes.are_unchanged(noted)
 
 
 def test_a_mode_that_was_missing_counts_too() -> None:
-    modes = Watched({})
+    modes = ReadTrackingModes({})
     assert modes.get("a", NONDET) is NONDET
-    noted = modes.take_read()
-    assert modes.still(noted)
+    noted = modes.take_reads()
+    assert modes.are_unchanged(noted)
     modes["a"] = NONDET
-    assert not modes.still(noted)
+    assert not modes.are_unchanged(noted)

@@ -10,11 +10,11 @@ from collections.abc import Iterator, Mapping, MutableMapping
 
 from bloomish.analysis.modes import Mode
 
-Read = Mapping[str, Mode | None]
+ModesRead = Mapping[str, Mode | None]
 """Maps each collection whose mode was read to that mode, or to None if it had none."""
 
 
-class Watched(MutableMapping[str, Mode]):
+class ReadTrackingModes(MutableMapping[str, Mode]):
     """Modes by collection.  Every way to read them goes through `__getitem__`."""
 
     def __init__(self, modes: Mapping[str, Mode]) -> None:
@@ -39,11 +39,11 @@ class Watched(MutableMapping[str, Mode]):
     def __len__(self) -> int:
         return len(self._modes)
 
-    def take_read(self) -> Read:
+    def take_reads(self) -> ModesRead:
         """Return the modes that were read since the last call."""
         read, self._read = self._read, {}
         return read
 
-    def still(self, read: Read) -> bool:
+    def are_unchanged(self, read: ModesRead) -> bool:
         """Return whether each mode in `read` is unchanged."""
         return all(self._modes.get(id) is mode for id, mode in read.items())

@@ -1,7 +1,7 @@
 """The graph of a deployment (`wiring`), with the queries that `check` needs.
 
-`System` says which collections depend on each other, which ones messages reach, and which ones get
-a verdict.
+`AnalysisGraph` says which collections depend on each other, which ones messages reach, and which
+ones get a verdict.
 
 Dedalus has no tables. It keeps rows with frame rules, such as `p(X)@next :- p(X)`. A collection
 with such a rule counts as persisted, like a `table`. A frame rule `p(X)@next :- p(X), notin d(X)`
@@ -17,15 +17,22 @@ from functools import cached_property
 import networkx as nx
 
 from bloomish import ir
-from bloomish.analysis.ghosts import without_ghosts
+from bloomish.analysis.dependency_graph import (
+    BodyAtom,
+    CollectionNode,
+    DependencyGraph,
+    RuleNode,
+    Target,
+    reachable_from,
+)
+from bloomish.analysis.ghost_collections import without_ghosts
 from bloomish.analysis.streams.batch import as_batch
-from bloomish.analysis.wiring import Graph, Node, Target, Unit, Use, reach
 from bloomish.checks.ephemeral import output_views
 from bloomish.checks.growth import tolerated
 from bloomish.ir.binding import is_positive
 from bloomish.ir.waits import is_inserted
 
-__all__ = ["Node", "System", "Unit", "Use", "reach"]
+__all__ = ["CollectionNode", "AnalysisGraph", "RuleNode", "BodyAtom", "reachable_from"]
 
 MONITORS = ("invariant", "eventually")
 """Kinds of collections that only check a program."""
@@ -36,7 +43,7 @@ STAGED = ("<+", "<-", "<+-")
 """Operators that take effect in the node's next tick."""
 
 
-class System(Graph):
+class AnalysisGraph(DependencyGraph):
     """The graph that a check judges.
 
     It has no ghosts and no frame rules, and its windows count as finished.
@@ -48,43 +55,43 @@ class System(Graph):
         self._has_frames = False
         super().__init__(without_ghosts(as_batch(target)), given)
 
-    def is_of_a_wait(self, id: str) -> bool:
+    def is_inserted_for_wait(self, id: str) -> bool:
         """Return whether a collection was inserted to make rules wait for windows or rounds."""
         node = self.nodes[id]
         roles = [self.roles[node.role]] if node.role else self.roles.values()
         return any(is_inserted(role.program, node.collection.name) for role in roles)
 
-    def _state(self, role: ir.Role) -> None:
-        framed = frames(role.program)
+    def _add_role_rules(self, role: ir.Role) -> None:
+        framed = frame_persisted_collections(role.program)
         for name in framed:
             id = self.id(role.name, name)
             self.nodes[id] = replace(self.nodes[id], persisted=True)
             self._has_frames = True
         for rule in role.program.rules:
-            if rule.head not in framed or frame_of(rule) is None:
-                self._add(role.name, rule, rule.op, rule.body)
+            if rule.head not in framed or frame_rule_negations(rule) is None:
+                self._add_rule(role.name, rule, rule.op, rule.body)
                 continue
             own = next(literal for literal in rule.body if is_positive(literal))
             for lost in framed[rule.head]:
-                self._add(role.name, rule, "<-", (own, _positive(lost)))
+                self._add_rule(role.name, rule, "<-", (own, _as_positive_atom(lost)))
 
     @cached_property
-    def written(self) -> Graph:
+    def graph_as_written(self) -> DependencyGraph:
         """The graph with each rule as it is written.  A proof must account for frame rules, too."""
-        return Graph(self.target) if self._has_frames or self.given else self
+        return DependencyGraph(self.target) if self._has_frames or self.given else self
 
-    def stated(self, role: str, rule: str) -> list[Unit]:
+    def units_of_rule(self, role: str, rule: str) -> list[RuleNode]:
         """Return the units of a named rule; a frame rule with several negations has several."""
         return [unit for unit in self.units if (unit.role, unit.rule.name) == (role, rule)]
 
     @cached_property
-    def tolerated(self) -> dict[Unit, str]:
+    def non_monotone_recursive_rules(self) -> dict[RuleNode, str]:
         """The recursive rules that are not monotone, each with its reason."""
         return {
             unit: why
             for name, role in self.roles.items()
             for rule, why in tolerated(role.program).items()
-            for unit in self.stated(name, rule)
+            for unit in self.units_of_rule(name, rule)
         }
 
     @cached_property
@@ -134,21 +141,21 @@ class System(Graph):
         first += [unit.head for unit in self.units if unit.op == "<~"]
         return self.downstream((*first, *self.given))
 
-    def shrinking(self, unit: Unit) -> str:
+    def shrinking_table_read_by(self, unit: RuleNode) -> str:
         """Return a table with deletions that the rule reads, directly or through views, or ""."""
 
         def read(id: str) -> Iterable[str]:
             views = () if self.nodes[id].persisted else self.producers[id]
             return (use.node for view in views if view.op == "<=" for use in view.positives)
 
-        for id in reach((use.node for use in unit.positives), read):
+        for id in reachable_from((use.node for use in unit.positives), read):
             if self.nodes[id].persisted and any(
                 producer.op in ("<-", "<+-") for producer in self.producers[id]
             ):
                 return id
         return ""
 
-    def is_async(self, unit: Unit) -> bool:
+    def is_async(self, unit: RuleNode) -> bool:
         """Return whether messages reach the body of the rule."""
         return any(use.node in self.asynchronous for use in unit.uses)
 
@@ -157,7 +164,7 @@ class System(Graph):
         """Edges from the body to the head of all rules, except from a deleted row to itself."""
         graph = nx.DiGraph()
         graph.add_nodes_from(self.nodes)
-        for unit in self.judged:
+        for unit in self.judged_rules:
             for use in unit.uses:
                 if not self.is_own_row(unit, use):
                     graph.add_edge(use.node, unit.head)
@@ -168,20 +175,20 @@ class System(Graph):
         """Groups of collections that depend on each other, in the order of their dependencies."""
         condensed = list(nx.strongly_connected_components(self.digraph))
         condensed.reverse()
-        return [frozenset(component) for component in _topological(self.digraph, condensed)]
+        return [frozenset(component) for component in _topological_order(self.digraph, condensed)]
 
     @cached_property
     def component(self) -> dict[str, int]:
         return {id: index for index, members in enumerate(self.components) for id in members}
 
     @cached_property
-    def remembering(self) -> frozenset[int]:
+    def temporal_cycle_components(self) -> frozenset[int]:
         """The indices of the components that have a cycle through a later tick.
 
         Such a cycle uses `<+`, `<~`, `<+-` or `<-`.
         """
         numbers = set()
-        for unit in self.judged:
+        for unit in self.judged_rules:
             if unit.temporal:
                 here = self.component[unit.head]
                 if any(
@@ -191,14 +198,14 @@ class System(Graph):
                     numbers.add(here)
         return frozenset(numbers)
 
-    def recursive(self, unit: Unit, use: Use) -> bool:
+    def is_recursive_use(self, unit: RuleNode, use: BodyAtom) -> bool:
         """Return whether the body atom `use` reads a collection that depends on the rule's head."""
         return self.component[use.node] == self.component[unit.head] and not self.is_own_row(
             unit, use
         )
 
     @staticmethod
-    def is_own_row(unit: Unit, use: Use) -> bool:
+    def is_own_row(unit: RuleNode, use: BodyAtom) -> bool:
         """Return whether an atom only names the row to delete, as in `p(x) <- p(x) & ...`."""
         return (
             unit.op == "<-"
@@ -216,7 +223,7 @@ class System(Graph):
         one.
         """
         judged: dict[str, None] = {}
-        unread = {id for component in self.components for id in self._unread(component)}
+        unread = {id for component in self.components for id in self._unread_collections(component)}
         for id, node in self.nodes.items():
             if node.kind in MONITORS:
                 continue
@@ -226,20 +233,20 @@ class System(Graph):
                 judged[id] = None
         return list(judged)
 
-    def _unread(self, component: frozenset[str]) -> Iterable[str]:
+    def _unread_collections(self, component: frozenset[str]) -> Iterable[str]:
         for id in component:
             for unit in self.readers[id]:
                 if unit.head not in component and self.nodes[unit.head].kind not in MONITORS:
                     return ()
-        filled = [id for id in component if self.producers[id] or self._is_kept(id)]
+        filled = [id for id in component if self.producers[id] or self._is_table_with_facts(id)]
         lasting = [id for id in filled if self.nodes[id].persisted]
         return lasting or filled
 
-    def _is_kept(self, id: str) -> bool:
+    def _is_table_with_facts(self, id: str) -> bool:
         return self.nodes[id].kind == "table" and id in self.facts
 
 
-def frame_of(rule: ir.Rule) -> tuple[ir.Atom, ...] | None:
+def frame_rule_negations(rule: ir.Rule) -> tuple[ir.Atom, ...] | None:
     """Return the negated atoms of a frame rule, or None if the rule is not one.
 
     A frame rule copies the rows of a collection to the next tick, except those that the negated
@@ -262,7 +269,7 @@ def frame_of(rule: ir.Rule) -> tuple[ir.Atom, ...] | None:
     return negated
 
 
-def frames(program: ir.Program) -> dict[str, tuple[ir.Atom, ...]]:
+def frame_persisted_collections(program: ir.Program) -> dict[str, tuple[ir.Atom, ...]]:
     """Return the collections that frame rules persist, each with the atoms that remove rows.
 
     A collection with several frame rules, all with negations, loses a row only if every frame rule
@@ -272,7 +279,7 @@ def frames(program: ir.Program) -> dict[str, tuple[ir.Atom, ...]]:
     """
     by_head: dict[str, list[tuple[ir.Atom, ...]]] = {}
     for rule in program.rules:
-        frame = frame_of(rule)
+        frame = frame_rule_negations(rule)
         if frame is not None:
             by_head.setdefault(rule.head, []).append(frame)
     tables = {collection.name for collection in program.collections if collection.kind == "table"}
@@ -288,11 +295,11 @@ def frames(program: ir.Program) -> dict[str, tuple[ir.Atom, ...]]:
     return result
 
 
-def _positive(atom: ir.Atom) -> ir.Atom:
+def _as_positive_atom(atom: ir.Atom) -> ir.Atom:
     return ir.Atom(atom.collection, atom.args, False, atom.at, atom.span)
 
 
-def _topological(graph: nx.DiGraph, components: list[set[str]]) -> list[set[str]]:
+def _topological_order(graph: nx.DiGraph, components: list[set[str]]) -> list[set[str]]:
     """Sort components by their dependencies, in a stable order."""
     number = {id: index for index, members in enumerate(components) for id in members}
     order = nx.DiGraph()

@@ -1,8 +1,8 @@
 """The one graph of a deployment: which rule reads and fills which collection.
 
-There is one `Node` for each collection of a role, and one `Unit` for each rule of a role.  A
-channel is one node for all roles that use it.  The inference, the prover and the waits of streams
-all take their edges from here.
+There is one `CollectionNode` for each collection of a role, and one `RuleNode` for each rule of a
+role.  A channel is one node for all roles that use it.  The inference, the prover and the waits of
+streams all take their edges from here.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ Vertex = TypeVar("Vertex")
 
 
 @dataclass(frozen=True, slots=True)
-class Node:
+class CollectionNode:
     """A collection of a role.  If it is `persisted`, its rows stay until a rule deletes them."""
 
     id: str
@@ -60,7 +60,7 @@ class Node:
 
 
 @dataclass(frozen=True, slots=True)
-class Use:
+class BodyAtom:
     """An atom in the body of a rule: the literal number `index`, which reads `node`."""
 
     node: str
@@ -69,7 +69,7 @@ class Use:
 
 
 @dataclass(frozen=True, slots=True)
-class Unit:
+class RuleNode:
     """A rule of a role, as the analysis sees it.
 
     `op` and `body` are those of `rule`, except for frame rules with a negation. These appear as the
@@ -82,16 +82,16 @@ class Unit:
     op: ir.Operator
     body: tuple[ir.Literal, ...]
     head: str
-    positives: tuple[Use, ...]
-    negatives: tuple[Use, ...]
+    positives: tuple[BodyAtom, ...]
+    negatives: tuple[BodyAtom, ...]
     aggregates: tuple[tuple[int, ir.Aggregate], ...]
 
     @property
-    def uses(self) -> tuple[Use, ...]:
+    def uses(self) -> tuple[BodyAtom, ...]:
         return self.positives + self.negatives
 
     @property
-    def group(self) -> tuple[int, ...]:
+    def group_by_columns(self) -> tuple[int, ...]:
         """The indices of the head columns that name the group of the rule's aggregates."""
         return group_of(self.rule.args)
 
@@ -104,7 +104,7 @@ class Unit:
         return self.op != "<="
 
 
-class Graph:
+class DependencyGraph:
     """All collections of a program or deployment, and its rules as they are written."""
 
     def __init__(self, target: Target, given: frozenset[str] = frozenset()) -> None:
@@ -121,30 +121,30 @@ class Graph:
         self.sizes = {role.name: role.size for role in roles}
         """The number of nodes of each role."""
         self.closed = isinstance(target, ir.Deployment)
-        self.nodes: dict[str, Node] = {}
-        self.units: list[Unit] = []
+        self.nodes: dict[str, CollectionNode] = {}
+        self.units: list[RuleNode] = []
         self._ids: dict[tuple[str, str], str] = {}
         self._channels: dict[str, str] = {}
         for role in roles:
-            self._declare(role)
+            self._add_collections(role)
         for role in roles:
-            self._state(role)
-        self.producers: dict[str, list[Unit]] = {id: [] for id in self.nodes}
-        self.readers: dict[str, list[Unit]] = {id: [] for id in self.nodes}
-        for unit in self.judged:
+            self._add_role_rules(role)
+        self.producers: dict[str, list[RuleNode]] = {id: [] for id in self.nodes}
+        self.readers: dict[str, list[RuleNode]] = {id: [] for id in self.nodes}
+        for unit in self.judged_rules:
             self.producers[unit.head].append(unit)
             for node in {use.node for use in unit.uses}:
                 self.readers[node].append(unit)
 
     # ------------------------------------------------------------- building
 
-    def _declare(self, role: ir.Role) -> None:
+    def _add_collections(self, role: ir.Role) -> None:
         for collection in role.program.collections:
             id = self._id_for(role.name, collection)
             self._ids[role.name, collection.name] = id
             if id not in self.nodes:
                 owner = "" if collection.kind == "channel" else role.name
-                self.nodes[id] = Node(id, owner, collection, collection.kind == "table")
+                self.nodes[id] = CollectionNode(id, owner, collection, collection.kind == "table")
 
     def _id_for(self, role: str, collection: ir.Collection) -> str:
         is_alone = len(self.roles) == 1
@@ -153,24 +153,26 @@ class Graph:
         wire = collection.wire or collection.name
         return self._channels.setdefault(wire, collection.name if is_alone else wire)
 
-    def _state(self, role: ir.Role) -> None:
+    def _add_role_rules(self, role: ir.Role) -> None:
         for rule in role.program.rules:
-            self._add(role.name, rule, rule.op, rule.body)
+            self._add_rule(role.name, rule, rule.op, rule.body)
 
-    def _add(self, role: str, rule: ir.Rule, op: ir.Operator, body: tuple[ir.Literal, ...]) -> None:
-        self.units.append(self.unit(len(self.units), role, rule, op, body))
+    def _add_rule(
+        self, role: str, rule: ir.Rule, op: ir.Operator, body: tuple[ir.Literal, ...]
+    ) -> None:
+        self.units.append(self.make_rule_node(len(self.units), role, rule, op, body))
 
-    def unit(
+    def make_rule_node(
         self, id: int, role: str, rule: ir.Rule, op: ir.Operator, body: tuple[ir.Literal, ...]
-    ) -> Unit:
-        """Return the `Unit` that has the head of `rule`, the operator `op`, and `body`."""
-        positives: list[Use] = []
-        negatives: list[Use] = []
+    ) -> RuleNode:
+        """Return the `RuleNode` that has the head of `rule`, the operator `op`, and `body`."""
+        positives: list[BodyAtom] = []
+        negatives: list[BodyAtom] = []
         for index, part in enumerate(body):
             if isinstance(part, ir.Atom):
-                use = Use(self._ids[role, part.collection], part, index)
+                use = BodyAtom(self._ids[role, part.collection], part, index)
                 (negatives if part.negated else positives).append(use)
-        return Unit(
+        return RuleNode(
             id,
             role,
             rule,
@@ -192,7 +194,7 @@ class Graph:
         return self.roles[role].program
 
     @cached_property
-    def judged(self) -> list[Unit]:
+    def judged_rules(self) -> list[RuleNode]:
         """All rules, without those that fill a given collection."""
         return [unit for unit in self.units if unit.head not in self.given]
 
@@ -202,11 +204,13 @@ class Graph:
         return {name: RuleChecker(role.program) for name, role in self.roles.items()}
 
     def downstream(
-        self, ids: Iterable[str], through: Callable[[Unit], bool] = lambda unit: True
+        self, ids: Iterable[str], through: Callable[[RuleNode], bool] = lambda unit: True
     ) -> frozenset[str]:
         """Return `ids`, and all collections that depend on them by rules that `through` accepts."""
         return frozenset(
-            reach(ids, lambda id: (reader.head for reader in self.readers[id] if through(reader)))
+            reachable_from(
+                ids, lambda id: (reader.head for reader in self.readers[id] if through(reader))
+            )
         )
 
     def upstream(self, ids: Iterable[str], past: Callable[[str], bool]) -> list[str]:
@@ -214,7 +218,7 @@ class Graph:
 
         The search follows the sources of a collection only if `past` returns True for it.
         """
-        return reach(
+        return reachable_from(
             ids,
             lambda id: (
                 use.node for producer in self.producers[id] if past(id) for use in producer.uses
@@ -222,7 +226,9 @@ class Graph:
         )
 
 
-def reach(starts: Iterable[Vertex], step: Callable[[Vertex], Iterable[Vertex]]) -> list[Vertex]:
+def reachable_from(
+    starts: Iterable[Vertex], step: Callable[[Vertex], Iterable[Vertex]]
+) -> list[Vertex]:
     """Return `starts` and all vertices that `step` reaches from them, in breadth-first order."""
     found = [*dict.fromkeys(starts)]
     seen = set(found)
