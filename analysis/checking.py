@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.convergence.local_inputs import local_inputs
+from bloomish.analysis.convergence.local_inputs import local_input_warnings
 from bloomish.analysis.coordination.log.behind import rules_behind
 from bloomish.analysis.mode_inference import Inference, infer_modes
 from bloomish.analysis.result import Report
@@ -50,7 +50,7 @@ def analyse(
                 raise broken.error()
     judge = make_judge(source, replicas, explain)
     report = judge.report()
-    apart = local_inputs(judge.system, judge.replicas)
+    apart = local_input_warnings(judge.system, judge.replicas)
     impure = dict.fromkeys(_impurity_warnings(source, judge.system))
     falling = dict.fromkeys(
         text for program, _ in source.programs for text in tolerated_warnings(program)

@@ -15,7 +15,7 @@ from bloomish.analysis.properties.contracts import within
 from bloomish.checks.behind_logs import ORDERED, SEEN
 
 
-def local_inputs(system: AnalysisGraph, replicas: Mapping[str, int]) -> Iterator[str]:
+def local_input_warnings(system: AnalysisGraph, replicas: Mapping[str, int]) -> Iterator[str]:
     """Yield a warning for each replicated role whose inputs change only the node that got them."""
     for role in system.roles:
         if replicas.get(role, 1) < 2:
@@ -25,11 +25,13 @@ def local_inputs(system: AnalysisGraph, replicas: Mapping[str, int]) -> Iterator
         changed = {
             node.collection.name: own
             for node in system.nodes.values()
-            if node.role == role and node.kind == "input" and not _in_protocol(system, node.id)
+            if node.role == role and node.kind == "input" and not _is_in_protocol(system, node.id)
             if not system.is_inserted_for_wait(node.id)
             if (
                 own := [
-                    table for table in _changed_here_alone(system, node.id) if table not in varying
+                    table
+                    for table in _locally_changed_tables(system, node.id)
+                    if table not in varying
                 ]
             )
         }
@@ -45,14 +47,14 @@ def local_inputs(system: AnalysisGraph, replicas: Mapping[str, int]) -> Iterator
             )
 
 
-def _changed_here_alone(system: AnalysisGraph, input: str) -> list[str]:
+def _locally_changed_tables(system: AnalysisGraph, input: str) -> list[str]:
     """Return the tables that an input changes, or [] if it changes any table through a message."""
-    queue = [(id, False) for id in (input, *_delivered(system, input))]
+    queue = [(id, False) for id in (input, *_log_delivery_collections(system, input))]
     for id, sent in queue:
         for unit in system.readers[id]:
-            if id == input and _command(unit).endswith("@"):
+            if id == input and _submitted_command_label(unit).endswith("@"):
                 continue  # the log delivers this row to the same node only
-            if _in_protocol(system, unit.head) and unit.rule.head.endswith(".part"):
+            if _is_in_protocol(system, unit.head) and unit.rule.head.endswith(".part"):
                 continue  # the rule only saves rows in a snapshot
             step = (unit.head, sent or unit.op == "<~")
             if step not in queue:
@@ -60,7 +62,7 @@ def _changed_here_alone(system: AnalysisGraph, input: str) -> list[str]:
     tables = [
         (system.nodes[id], sent)
         for id, sent in queue
-        if system.nodes[id].persisted and not _in_protocol(system, id)
+        if system.nodes[id].persisted and not _is_in_protocol(system, id)
     ]
     if any(sent for _, sent in tables):
         return []
@@ -77,7 +79,7 @@ def _empties_itself(system: AnalysisGraph, table: str) -> bool:
     )
 
 
-def _delivered(system: AnalysisGraph, input: str) -> Iterator[str]:
+def _log_delivery_collections(system: AnalysisGraph, input: str) -> Iterator[str]:
     """Yield the collections in which an inserted log delivers the rows of an input.
 
     If the log also delivers the rows to the other replicas, the whole log counts as their source.
@@ -85,7 +87,7 @@ def _delivered(system: AnalysisGraph, input: str) -> Iterator[str]:
     node = system.nodes[input]
     flat = node.collection.name.replace(".", "_")
     for unit in system.readers[input]:
-        if _command(unit).endswith("@") and _in_protocol(system, unit.head):
+        if _submitted_command_label(unit).endswith("@") and _is_in_protocol(system, unit.head):
             path = unit.rule.head.rpartition(".")[0]
             for other in system.nodes.values():
                 if other.role != node.role or other.kind != "scratch":
@@ -96,7 +98,7 @@ def _delivered(system: AnalysisGraph, input: str) -> Iterator[str]:
                     yield system.id(node.role, f"{path}.submit")
 
 
-def _command(unit: RuleNode) -> str:
+def _submitted_command_label(unit: RuleNode) -> str:
     """Return the label of the command that a rule submits to a log, or ""."""
     match unit.rule.args:
         case (ir.TupleExpr((ir.Const(str(label)), *_)),) if unit.rule.head.endswith(".submit"):
@@ -104,7 +106,7 @@ def _command(unit: RuleNode) -> str:
     return ""
 
 
-def _in_protocol(system: AnalysisGraph, id: str) -> bool:
+def _is_in_protocol(system: AnalysisGraph, id: str) -> bool:
     node = system.nodes[id]
     guards = system.program(node.role).guards if node.role else ()
     return any(within(node.collection.name, guard.scope) for guard in guards)

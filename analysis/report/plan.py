@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.convergence.local_inputs import local_inputs
+from bloomish.analysis.convergence.local_inputs import local_input_warnings
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.log.senders import FOR_SOME
 from bloomish.analysis.coordination.plan import Guess, Insertion
@@ -68,7 +68,7 @@ def _warnings(coordinated: Coordinated) -> list[str]:
         for invariant in coordinated.after.invariants
         if not (invariant.confluent or coordinated.plan.insertions)
     )
-    return [*local_inputs(system, system.sizes), *doubted, *coordinated.plan.warnings]
+    return [*local_input_warnings(system, system.sizes), *doubted, *coordinated.plan.warnings]
 
 
 def _lines(coordinated: Coordinated) -> Iterator[str]:

@@ -12,7 +12,7 @@ from functools import cached_property
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.convergence.rest import Rest
+from bloomish.analysis.convergence.quiescence import QuiescenceAnalysis
 from bloomish.analysis.modes import EVENT, FLUX, GROW, NONDET
 from bloomish.analysis.proofs import core, seals, words
 from bloomish.analysis.proofs.normal import Place, only_fifo_sender, slice_of, upstream
@@ -54,7 +54,7 @@ class Evidence:
             for name, role in system.roles.items()
         }
         self.prover = Prover(system, replicas, given, fifo_logs)
-        self._rest = Rest(system)
+        self._rest = QuiescenceAnalysis(system)
 
     def own(self, place: Place) -> Place:
         """Return this prover's place that corresponds to a place of another prover."""
@@ -259,7 +259,9 @@ class Evidence:
             )
         spreads = place.table and self.prover.shared(place)
         return (
-            bool(spreads) and place.id not in self._rest.endless and not self._is_forgotten(place)
+            bool(spreads)
+            and place.id not in self._rest.endless_collections
+            and not self._is_forgotten(place)
         )
 
     def _is_forgotten(self, table: Place) -> bool:

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from bloomish import ir
 from bloomish.analysis.checking import analyse
-from bloomish.analysis.convergence.rest import Rest
+from bloomish.analysis.convergence.quiescence import QuiescenceAnalysis
 from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.result import Report
 from bloomish.ir.externals import Externals
@@ -121,12 +121,12 @@ def _with_constants(
 def _passing(inference: Inference, report: Report) -> frozenset[str]:
     """Return the collections whose rows are handed over, and do not stay."""
     system = inference.system
-    rest = Rest(system)
+    rest = QuiescenceAnalysis(system)
     return frozenset(
         verdict.collection
         for verdict in report.verdicts
         if (verdict.kind == "output" and not system.is_live(verdict.collection))
-        or (verdict.kind == "scratch" and rest.is_once(verdict.collection))
+        or (verdict.kind == "scratch" and rest.is_externally_triggered(verdict.collection))
     )
 
 

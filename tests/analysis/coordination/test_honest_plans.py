@@ -8,7 +8,7 @@ import pytest
 
 from bloomish import Cluster, coordinate
 from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.convergence.local_inputs import local_inputs
+from bloomish.analysis.convergence.local_inputs import local_input_warnings
 from bloomish.analysis.coordinate import as_deployment
 from bloomish.analysis.report.plan import as_data, render
 from bloomish.analysis.result import Counterexample
@@ -52,7 +52,7 @@ def cluster(text: str) -> Cluster:
 
 def warnings(deployment) -> list[str]:
     system = AnalysisGraph(deployment)
-    return list(local_inputs(system, system.sizes))
+    return list(local_input_warnings(system, system.sizes))
 
 
 @pytest.mark.parametrize("log", ["contract", "paxos"])

@@ -16,7 +16,7 @@ from bloomish.ir.walk import conjuncts, mentions, variables_of
 CLOCKS = (ir.Random, ir.Now, ir.TickNumber)
 
 
-class Rest:
+class QuiescenceAnalysis:
     """Finds the collections of a system that may get new rows for ever."""
 
     def __init__(self, system: AnalysisGraph) -> None:
@@ -24,30 +24,35 @@ class Rest:
         self._once: dict[str, bool] = {}
 
     @cached_property
-    def endless(self) -> frozenset[str]:
+    def endless_collections(self) -> frozenset[str]:
         """Collections that depend on a rule that is endless."""
-        first = (unit.head for unit in self.system.judged_rules if self._starts_without_end(unit))
+        first = (unit.head for unit in self.system.judged_rules if self._is_endless_source(unit))
         return self.system.downstream(first, lambda unit: not self._is_triggered(unit))
 
     def is_endless(self, unit: RuleNode) -> bool:
         """Return whether a rule may derive new rows for ever."""
-        return self._starts_without_end(unit) or (
-            not self._is_triggered(unit) and any(use.node in self.endless for use in unit.positives)
+        return self._is_endless_source(unit) or (
+            not self._is_triggered(unit)
+            and any(use.node in self.endless_collections for use in unit.positives)
         )
 
-    def _starts_without_end(self, unit: RuleNode) -> bool:
+    def _is_endless_source(self, unit: RuleNode) -> bool:
         if self._is_triggered(unit):
             return False
-        return _takes_the_time(unit) or self._reads_a_number(unit) or self._counts_on(unit)
+        return (
+            _stores_clock_or_random(unit)
+            or self._reads_timer_count(unit)
+            or self._increments_own_result(unit)
+        )
 
-    def _reads_a_number(self, unit: RuleNode) -> bool:
+    def _reads_timer_count(self, unit: RuleNode) -> bool:
         return any(
             self.system.nodes[use.node].kind == "periodic"
             and not all(isinstance(argument, ir.Wild) for argument in use.atom.args)
             for use in unit.positives
         )
 
-    def _counts_on(self, unit: RuleNode) -> bool:
+    def _increments_own_result(self, unit: RuleNode) -> bool:
         """Return whether a rule computes a new value from one that it derived before."""
         previous = {
             name
@@ -57,7 +62,7 @@ class Rest:
         }
         return bool(previous) and any(
             isinstance(argument, (ir.Binary, ir.Call))
-            and not _is_least(column.type)
+            and not _is_min_lattice(column.type)
             and variables_of(argument) & previous
             for argument, column in zip(
                 unit.rule.args, self.system.nodes[unit.head].columns, strict=True
@@ -65,16 +70,16 @@ class Rest:
         )
 
     def _is_triggered(self, unit: RuleNode) -> bool:
-        return any(self.is_once(use.node) for use in unit.positives)
+        return any(self.is_externally_triggered(use.node) for use in unit.positives)
 
-    def is_once(self, node: str) -> bool:
+    def is_externally_triggered(self, node: str) -> bool:
         """Return whether a collection has rows only in ticks in which a row came from outside."""
         if node not in self._once:
             self._once[node] = False  # a cycle of messages can go on without any input
-            self._once[node] = self._is_once(node)
+            self._once[node] = self._compute_externally_triggered(node)
         return self._once[node]
 
-    def _is_once(self, node: str) -> bool:
+    def _compute_externally_triggered(self, node: str) -> bool:
         if node in self.system.external:
             return True
         units = self.system.producers[node]
@@ -87,7 +92,7 @@ class Rest:
         )
 
 
-def _takes_the_time(unit: RuleNode) -> bool:
+def _stores_clock_or_random(unit: RuleNode) -> bool:
     """Return whether a clock or a random number ends up in a row, and not only in a test."""
     values = [
         arg.value if isinstance(arg, ir.Aggregate) else arg
@@ -103,6 +108,6 @@ def _takes_the_time(unit: RuleNode) -> bool:
     return any(value is not None and mentions(value, *CLOCKS) for value in values)
 
 
-def _is_least(type: ir.Type) -> bool:
+def _is_min_lattice(type: ir.Type) -> bool:
     """Return whether a type is the lattice `Min`, which an increment never changes."""
     return isinstance(type, ir.Lattice) and type.name == "Min"
