@@ -8,7 +8,7 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.convergence.local_inputs import local_input_warnings
-from bloomish.analysis.coordination.log.behind import rules_behind
+from bloomish.analysis.coordination.log.downstream_rules import rules_behind_log
 from bloomish.analysis.mode_inference import Inference, infer_modes
 from bloomish.analysis.result import Report
 from bloomish.analysis.target_loading import Checkable as Checkable
@@ -66,7 +66,7 @@ def _impurity_warnings(source: LoadedTarget, system: AnalysisGraph) -> Iterator[
         guards = system.program(role).guards
         commands = [system.id(role, name) for guard in guards for name in guard.ordered]
         if commands and (externals := externals or find_externals(program)):
-            rules = (unit.rule for unit in rules_behind(system, role, commands))
+            rules = (unit.rule for unit in rules_behind_log(system, role, commands))
             yield from impure_warnings(program, externals, rules)
 
 

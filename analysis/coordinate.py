@@ -20,26 +20,39 @@ from dataclasses import dataclass, replace
 
 from bloomish.analysis.checking import Checkable, as_deployment
 from bloomish.analysis.compiled_services import target_for_cluster, with_compiled_services
-from bloomish.analysis.coordination.attempt import Analysed, Attempt, Request, analysed
-from bloomish.analysis.coordination.commit.doubts import about_votes, diverging_copies
-from bloomish.analysis.coordination.commit.torn import torn_transactions, uncommitted
-from bloomish.analysis.coordination.groups import with_groups
-from bloomish.analysis.coordination.guesses import (
-    broken,
+from bloomish.analysis.coordination.commit.torn_transactions import torn_transactions, uncommitted
+from bloomish.analysis.coordination.commit.vote_warnings import (
+    diverging_copy_warnings,
+    guesses_about_votes,
+)
+from bloomish.analysis.coordination.final_output_lookups import impatient_lookups
+from bloomish.analysis.coordination.intent_guesses import (
     copies_without_rows,
-    guesses,
-    in_one_tick,
+    intent_guesses,
+    intent_violations,
+    plan_warnings,
     rivals_by_role,
+    same_tick_warnings,
     split_decisions,
     unvoiced,
-    warnings,
 )
-from bloomish.analysis.coordination.log.order import with_unproved_tables
-from bloomish.analysis.coordination.lookups import impatient_lookups
-from bloomish.analysis.coordination.mechanisms import FORCED, planned
-from bloomish.analysis.coordination.plan import LogKind, Plan, Refusal, Unproved
-from bloomish.analysis.coordination.splice import with_marks
-from bloomish.analysis.coordination.streams import with_warnings
+from bloomish.analysis.coordination.log.log_insertion import with_unproved_tables
+from bloomish.analysis.coordination.mechanisms import FORCED, plan_coordination
+from bloomish.analysis.coordination.plan import (
+    CoordinationPlan,
+    InsertionRefusal,
+    LogKind,
+    Unproved,
+)
+from bloomish.analysis.coordination.plan_attempt import (
+    AnalysedDeployment,
+    PlanAttempt,
+    PlanRequest,
+    analyse_deployment,
+)
+from bloomish.analysis.coordination.program_editing import with_inserted_by
+from bloomish.analysis.coordination.replica_group_advice import with_groups
+from bloomish.analysis.coordination.stream_mechanisms import with_warnings
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.result import Report, Verdict
 from bloomish.analysis.verdicts.evidence import FLAGGED
@@ -54,7 +67,7 @@ from bloomish.targets.spec import TargetSpec
 class Coordinated(Displayed):
     """A target with its coordination, and the reports of `check` on it before and after."""
 
-    plan: Plan
+    plan: CoordinationPlan
     deployed: CompiledCluster
     before: Report
     after: Report
@@ -115,35 +128,37 @@ def coordinate(
     return coordinate_deployment(as_deployment(target, nodes), make_request(mechanism, log, shards))
 
 
-def make_request(mechanism: str, log: LogKind, shards: int) -> Request:
+def make_request(mechanism: str, log: LogKind, shards: int) -> PlanRequest:
     """Return the request for some options.  Raise BloomishError for an unknown mechanism."""
     if mechanism and mechanism not in FORCED:
         known = ", ".join(sorted(FORCED))
         raise BloomishError(f"no mechanism is called {mechanism!r}; there are {known}")
-    return Request(FORCED.get(mechanism), log, shards)
+    return PlanRequest(FORCED.get(mechanism), log, shards)
 
 
-def coordinate_deployment(deployed: CompiledCluster, request: Request) -> Coordinated:
+def coordinate_deployment(deployed: CompiledCluster, request: PlanRequest) -> Coordinated:
     """Insert coordination into a deployment.  The request may hold what a store has."""
     if any(is_source(role.program) for role in deployed.deployment.roles):
         return _coordinate_services(deployed)
-    start = analysed(deployed)
+    start = analyse_deployment(deployed)
     if start.report.status and not solver_version():
         raise BloomishError(
             f"{start.report.name}: coordination cannot be planned without the solver\n"
             "  help: pip install z3-solver"
         )
-    best = planned(start, request)
+    best = plan_coordination(start, request)
     found = _finished(start, best)
-    if not found.runs and (rivals := rivals_by_role(best.ladder).keys() - request.kept.own_timers):
+    if not found.runs and (
+        rivals := rivals_by_role(best.channel_guarantees).keys() - request.kept.own_timers
+    ):
         # A guess must not refuse a program.  Without it, the plan warns.
         kept = replace(request.kept, own_timers=request.kept.own_timers | rivals)
-        without_guess = _finished(start, planned(start, replace(request, kept=kept)))
+        without_guess = _finished(start, plan_coordination(start, replace(request, kept=kept)))
         return without_guess if without_guess.runs else found
     return found
 
 
-def _finished(start: Analysed, best: Attempt) -> Coordinated:
+def _finished(start: AnalysedDeployment, best: PlanAttempt) -> Coordinated:
     """Return the result of the planner, with its guesses, warnings and refusals."""
     request = best.request
     option = next((key for key, name in FORCED.items() if name == request.mechanism), "")
@@ -152,38 +167,41 @@ def _finished(start: Analysed, best: Attempt) -> Coordinated:
     gaps = (verdict for verdict in after.verdicts if verdict.collection in after.only_unproved)
     transactions = best.transactions
     insertions = best.insertions
-    guessed = () if option else tuple(guesses(transactions, insertions))
+    guessed = () if option else tuple(intent_guesses(transactions, insertions))
     torn = [*dict.fromkeys(torn_transactions(transactions, insertions))]
-    refusals = [*best.all_refusals(), *dict.fromkeys(broken(transactions, insertions, option))]
+    refusals = [
+        *best.all_refusals(),
+        *dict.fromkeys(intent_violations(transactions, insertions, option)),
+    ]
     if not refusals:
         torn += dict.fromkeys(uncommitted(transactions, insertions))
     refusals += (
-        Refusal("", transaction.rule.name, transaction.rule.span, transaction.why)
+        InsertionRefusal("", transaction.rule.name, transaction.rule.span, transaction.why)
         for transaction in torn
         if transaction.is_stated
     )
     broken_by = [
         *(transaction.why for transaction in torn if not transaction.is_stated),
         *unvoiced(best.echoing),
-        *copies_without_rows(best.ladder, insertions),
-        *best.ladder.gaps(insertions),
-        *diverging_copies(best.ladder, insertions),
-        *split_decisions(best.ladder, insertions),
+        *copies_without_rows(best.channel_guarantees, insertions),
+        *best.channel_guarantees.unmet_guarantee_warnings(insertions),
+        *diverging_copy_warnings(best.channel_guarantees, insertions),
+        *split_decisions(best.channel_guarantees, insertions),
         *impatient_lookups(best),
-        *in_one_tick(best.interfering, option),
+        *same_tick_warnings(best.interfering_points, option),
     ]
-    plan = Plan(
+    plan = CoordinationPlan(
         start.report.name,
         tuple(with_groups(insertion, start.inference.system) for insertion in with_warnings(best)),
         tuple(refusals),
         tuple(best.proposals),
         tuple(Unproved(verdict.collection, verdict.proof) for verdict in gaps),
-        guesses=(*guessed, *about_votes(transactions, insertions)),
+        guesses=(*guessed, *guesses_about_votes(transactions, insertions)),
         breaks_a_guarantee=bool(broken_by),
-        warnings=tuple(dict.fromkeys((*broken_by, *warnings(transactions, insertions)))),
+        warnings=tuple(dict.fromkeys((*broken_by, *plan_warnings(transactions, insertions)))),
     )
     deployed = with_unproved_tables(best.result.deployed, best.result.inference.system, after)
-    return Coordinated(plan, with_marks(start.deployed, deployed), start.report, after)
+    return Coordinated(plan, with_inserted_by(start.deployed, deployed), start.report, after)
 
 
 def _coordinate_services(services: CompiledCluster) -> Coordinated:
@@ -195,4 +213,4 @@ def _coordinate_services(services: CompiledCluster) -> Coordinated:
     ).cluster
     assert deployed is not None
     report = Report(name, tuple(role.name for role in roles), (), (), {})
-    return Coordinated(Plan(name), deployed, report, report)
+    return Coordinated(CoordinationPlan(name), deployed, report, report)

@@ -18,8 +18,8 @@ from bloomish.targets.spec import TargetSpec
 if TYPE_CHECKING:
     from bloomish.analysis.checking import Checkable
     from bloomish.analysis.coordinate import Coordinated
-    from bloomish.analysis.coordination.kept import Kept
-    from bloomish.analysis.coordination.plan import LogKind, Refusal
+    from bloomish.analysis.coordination.plan import InsertionRefusal, LogKind
+    from bloomish.analysis.coordination.stored_plan import StoredPlan
 
 
 class CannotBeCoordinated(BloomishError):
@@ -59,7 +59,7 @@ def without_waiting_lookups(spec: TargetSpec) -> Target | None:
     return _load_for_store(spec, "lookups do not wait", lookups_wait=False)
 
 
-def load_with_stored_plan(spec: TargetSpec, kept: Kept) -> Target | None:
+def load_with_stored_plan(spec: TargetSpec, kept: StoredPlan) -> Target | None:
     """Load a target with the coordination that a store has.  Return None if no plan has it."""
     return _load_for_store(spec, str(kept), kept=kept)
 
@@ -79,10 +79,10 @@ def guessed_rivals(spec: TargetSpec) -> dict[str, str]:
     def find() -> dict[str, str]:
         # The analysis takes half a second to import, and most processes of nodes do not need it.
         from bloomish.analysis.analysis_graph import AnalysisGraph
-        from bloomish.analysis.coordination.guesses import rivals_by_role
-        from bloomish.analysis.coordination.ladder import Ladder
+        from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
+        from bloomish.analysis.coordination.intent_guesses import rivals_by_role
 
-        return rivals_by_role(Ladder(AnalysisGraph(deployment)))
+        return rivals_by_role(ChannelGuarantees(AnalysisGraph(deployment)))
 
     return dict(cached_json(f"rivals\n{to_json(deployment)}", find))
 
@@ -184,7 +184,7 @@ def _racy_collections(target: Target) -> list[str]:
     return make_judge(load_for_analysis(target)).races()
 
 
-def refusals_text(refusals: Sequence[Refusal]) -> str:
+def refusals_text(refusals: Sequence[InsertionRefusal]) -> str:
     """Return the refusals of a plan in one line."""
     texts = (
         f"{refused_rule.span.file}:{refused_rule.span.line}: {refused_rule.rule}: "

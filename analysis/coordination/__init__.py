@@ -1,11 +1,39 @@
 """Insert the coordination that a program needs.
 
-`ways/` follows one input row through the cluster.  From its ways and the author's lines
-(`intent.py`), `copies.py` finds the tables that have copies, `commit/claims.py` the transactions,
-and `ladder.py` what each channel must guarantee.  `mechanisms.py` lists the mechanisms, and inserts
-each that is wanted.  `points.py` says which points of order want which one.
+What a deployment needs:
 
-A better type for a channel costs nothing (`rewrite.py`).  The other mechanisms are certain delivery
-(`delivery.py`), seals (`seal/`), logs (`log/`) and atomic commit (`commit/`).  The rules that they
-insert can be read in `templates/`.
+- `message_paths/`: follows one symbolic input row through the cluster.
+- `declared_intent.py`: what the author has said about copies and transactions.
+- `replicated_tables.py`: which tables are copies, and which arrivals must share a log.
+- `channel_guarantees.py`: what each channel must guarantee.
+- `replicated_sends.py`: which rows the replicas behind a log send, and which must arrive once.
+- `log_placement.py`: where a log goes, as a minimum cut.
+- `same_tick_joins.py`, `single_message_ticks.py`: the rules that a log would keep from ever firing.
+- `competing_timers.py`: tables that each node decides by its own timer.
+- `final_output_lookups.py`: the lookups on which a final output depends.
+- `stored_plan.py`: the coordination that a node has in its store.
+
+The planner:
+
+- `mechanisms.py`: lists the mechanisms, and inserts each one that is wanted.
+- `mechanism_selection.py`: which points of order want which mechanism.
+- `mechanism_costs.py`: what each mechanism costs, and what stops while nodes are down.
+- `plan_attempt.py`: a plan while it is made.
+- `plan.py`: the finished plan, as data.
+- `intent_guesses.py`: what a plan has guessed about the author's intent.
+- `replica_group_advice.py`: which nodes an insertion waits for, and which should be `replicated`.
+
+The mechanisms:
+
+- `channel_rewrites.py`: a better type for a channel, which costs nothing.
+- `reliable_delivery.py`: durable and FIFO channels.
+- `message_bundling.py`: deduplicated output of replicas, and atomic messages.
+- `stream_mechanisms.py`: waits for windows, rounds and quiescence.
+- `seal/`, `log/`, `commit/`: seals, logs and atomic commit.
+
+How they change a program:
+
+- `program_editing.py`: embeds modules, and adds or replaces rules.
+- `template_instantiation.py`: fills in a template for the user's collections.
+- `templates/`: the rules that are inserted, written as programs.
 """

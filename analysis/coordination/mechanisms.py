@@ -9,24 +9,29 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
-from bloomish.analysis.coordination import points, prices, streams
-from bloomish.analysis.coordination.attempt import Analysed, Attempt, Request, analysed
-from bloomish.analysis.coordination.delivery import for_guarantees, with_guarantees
+from bloomish.analysis.coordination import mechanism_costs, mechanism_selection, stream_mechanisms
+from bloomish.analysis.coordination.channel_rewrites import apply_one_rewrite
 from bloomish.analysis.coordination.plan import Mechanism, Price
-from bloomish.analysis.coordination.rewrite import rewritten
-from bloomish.analysis.coordination.seal.plan import SealPlan
+from bloomish.analysis.coordination.plan_attempt import (
+    AnalysedDeployment,
+    PlanAttempt,
+    PlanRequest,
+    analyse_deployment,
+)
+from bloomish.analysis.coordination.reliable_delivery import missing_guarantees, with_guarantees
+from bloomish.analysis.coordination.seal.plan_description import SealPlan
 from bloomish.analysis.findings import PointKind
 
 
 @dataclass(frozen=True, slots=True)
-class Record:
+class MechanismRecord:
     """All that bloomish knows of one mechanism."""
 
     name: Mechanism
-    wanted: Callable[[Attempt], object] | None
+    wanted: Callable[[PlanAttempt], object] | None
     """Returns a true value if the mechanism is wanted now.  If None, the record before it inserts
     this mechanism, too."""
-    insert: Callable[[Attempt], Attempt]
+    insert: Callable[[PlanAttempt], PlanAttempt]
     price: Callable[..., Price]
     proof: str
     """The module under `analysis` that knows what the mechanism guarantees."""
@@ -38,21 +43,21 @@ class Record:
     """Whether one insertion does all that the mechanism can do for a program."""
 
 
-def planned(start: Analysed, request: Request) -> Attempt:
+def plan_coordination(start: AnalysedDeployment, request: PlanRequest) -> PlanAttempt:
     """Insert the mechanisms that a deployment needs."""
-    attempt = Attempt.begin(start, request)
+    attempt = PlanAttempt.begin(start, request)
     may_lower_aim = request.proved
-    while record := _next(attempt):
+    while record := _next_wanted_mechanism(attempt):
         if record.is_once:
             attempt.tried.add(record.name)
         attempt = record.insert(attempt)
         if may_lower_aim and "watermark" not in attempt.tried and _is_stuck(attempt):
-            attempt = _for_known_races(attempt)
+            attempt = _plan_for_known_races(attempt)
             may_lower_aim = False
     return attempt
 
 
-def _next(attempt: Attempt) -> Record | None:
+def _next_wanted_mechanism(attempt: PlanAttempt) -> MechanismRecord | None:
     untried = (
         mechanism
         for mechanism in MECHANISMS
@@ -63,159 +68,169 @@ def _next(attempt: Attempt) -> Record | None:
     )
 
 
-def _is_stuck(attempt: Attempt) -> bool:
+def _is_stuck(attempt: PlanAttempt) -> bool:
     """Return whether races remain that are given up, and that a durable table would not fix."""
     kinds = {point.kind for point in attempt.result.whole.races.unguarded}
-    return bool(kinds) and not attempt.open and PointKind.FORGOTTEN.value not in kinds
+    return bool(kinds) and not attempt.open_points and PointKind.FORGOTTEN.value not in kinds
 
 
-def _for_known_races(stuck: Attempt) -> Attempt:
+def _plan_for_known_races(stuck: PlanAttempt) -> PlanAttempt:
     """Where no plan has a proof, return one that removes every known race, or else `stuck`."""
     races = stuck.start.whole.races
     request = replace(stuck.request, proved=False, may_wait=False)
-    lower = planned(replace(stuck.start, report=races), request) if races.status else stuck
-    return stuck if lower.unguarded else lower.in_place_of(stuck)
+    lower = (
+        plan_coordination(replace(stuck.start, report=races), request) if races.status else stuck
+    )
+    return stuck if lower.unguarded else lower.as_successor_of(stuck)
 
 
-def _after_waits(start: Analysed, request: Request) -> Attempt:
-    return planned(start, replace(request, may_wait=False))
+def _plan_after_waits(start: AnalysedDeployment, request: PlanRequest) -> PlanAttempt:
+    return plan_coordination(start, replace(request, may_wait=False))
 
 
-def _with_rewrites(attempt: Attempt) -> Attempt:
+def _with_rewrites(attempt: PlanAttempt) -> PlanAttempt:
     """Change the types of channels.  All other mechanisms then plan for the changed program."""
     now = attempt.result
     rewrites = []
-    while found := rewritten(now.deployed, now.inference.system, now.report):
-        now = analysed(found[0], attempt.request.proved)
+    while found := apply_one_rewrite(now.deployed, now.inference.system, now.report):
+        now = analyse_deployment(found[0], attempt.request.proved)
         rewrites.append(found[1])
     if not rewrites:
         return attempt
-    return replace(Attempt.begin(now, attempt.request), insertions=rewrites).in_place_of(attempt)
+    return replace(PlanAttempt.begin(now, attempt.request), insertions=rewrites).as_successor_of(
+        attempt
+    )
 
 
-def _with_watermarks(attempt: Attempt) -> Attempt:
-    return streams.with_windows(attempt, _after_waits).in_place_of(attempt)
+def _with_watermarks(attempt: PlanAttempt) -> PlanAttempt:
+    return stream_mechanisms.with_windows(attempt, _plan_after_waits).as_successor_of(attempt)
 
 
-def _with_rounds(attempt: Attempt) -> Attempt:
-    return streams.or_rounds(attempt, _after_waits).in_place_of(attempt)
+def _with_rounds(attempt: PlanAttempt) -> PlanAttempt:
+    return stream_mechanisms.with_rounds_if_better(attempt, _plan_after_waits).as_successor_of(
+        attempt
+    )
 
 
-def _with_rest(attempt: Attempt) -> Attempt:
-    return streams.or_rest(attempt, _after_waits).in_place_of(attempt)
+def _with_quiescence(attempt: PlanAttempt) -> PlanAttempt:
+    return stream_mechanisms.with_quiescence_if_better(attempt, _plan_after_waits).as_successor_of(
+        attempt
+    )
 
 
 MECHANISMS = (
-    Record(
+    MechanismRecord(
         "watermark",
-        streams.wants_windows,
+        stream_mechanisms.wants_windows,
         _with_watermarks,
-        prices.watermark,
+        mechanism_costs.watermark_cost,
         proof="streams.batch",
         judge="windows",
         is_once=True,
     ),
-    Record(
+    MechanismRecord(
         "time order",
         None,
         _with_watermarks,
-        prices.time_order,
+        mechanism_costs.time_order_cost,
         proof="streams.batch",
         judge="sorted_run",
     ),
-    Record(
+    MechanismRecord(
         "rewrite",
-        lambda attempt: attempt.open and not (attempt.insertions or attempt.request.mechanism),
+        lambda attempt: (
+            attempt.open_points and not (attempt.insertions or attempt.request.mechanism)
+        ),
         _with_rewrites,
-        prices.rewrite,
+        mechanism_costs.rewrite_cost,
         proof="fixes.tried",
         judge="shadow",
         is_once=True,
     ),
-    Record(
+    MechanismRecord(
         "delivery",
-        points.for_delivery,
-        points.with_deliveries,
-        prices.delivery,
+        mechanism_selection.points_needing_delivery,
+        mechanism_selection.with_deliveries,
+        mechanism_costs.delivery_cost,
         proof="verdicts.deliveries",
         judge="ledger",
     ),
-    Record(
+    MechanismRecord(
         "seal",
-        points.for_seals,
-        points.with_seals,
+        mechanism_selection.points_needing_seals,
+        mechanism_selection.with_seals,
         SealPlan.price,
         proof="proofs.promises",
         judge="sealed",
         option="seal",
     ),
-    Record(
+    MechanismRecord(
         "local order",
-        points.for_orders,
-        points.with_orders,
-        prices.queue,
+        mechanism_selection.points_needing_order,
+        mechanism_selection.with_orders,
+        mechanism_costs.queue_cost,
         proof="proofs.promises",
         judge="meant",
         option="fifo",
     ),
-    Record(
+    MechanismRecord(
         "consensus",
         None,
-        points.with_orders,
-        prices.log,
+        mechanism_selection.with_orders,
+        mechanism_costs.log_cost,
         proof="proofs.replicas",
         judge="replicas",
         option="paxos",
     ),
-    Record(
+    MechanismRecord(
         "one voice",
         None,
-        points.with_orders,
-        prices.voice,
+        mechanism_selection.with_orders,
+        mechanism_costs.output_dedup_cost,
         proof="proofs.promises",
         judge="meant",
     ),
-    Record(
+    MechanismRecord(
         "atomic commit",
-        points.for_commits,
-        points.with_commits,
-        prices.commit,
+        mechanism_selection.points_needing_commit,
+        mechanism_selection.with_commits,
+        mechanism_costs.commit_cost,
         proof="proofs.promises",
         judge="ledger",
         option="2pc",
     ),
-    Record(
+    MechanismRecord(
         "atomic commit",
-        points.for_stated_commits,
-        points.with_stated_commits,
-        prices.commit,
+        mechanism_selection.for_stated_commits,
+        mechanism_selection.with_stated_commits,
+        mechanism_costs.commit_cost,
         proof="proofs.promises",
         judge="ledger",
         is_once=True,
     ),
-    Record(
+    MechanismRecord(
         "delivery",
-        for_guarantees,
+        missing_guarantees,
         with_guarantees,
-        prices.delivery,
+        mechanism_costs.delivery_cost,
         proof="verdicts.evidence",
         judge="meant",
         is_once=True,
     ),
-    Record(
+    MechanismRecord(
         "rounds",
-        streams.wants_rounds,
+        stream_mechanisms.wants_rounds,
         _with_rounds,
-        prices.rounds,
+        mechanism_costs.rounds_cost,
         proof="streams.batch",
         judge="batch",
         is_once=True,
     ),
-    Record(
+    MechanismRecord(
         "rest",
-        streams.wants_rest,
-        _with_rest,
-        prices.rest,
+        stream_mechanisms.wants_quiescence,
+        _with_quiescence,
+        mechanism_costs.quiescence_cost,
         proof="streams.batch",
         judge="batch",
         is_once=True,

@@ -81,7 +81,7 @@ class Insertion:
     waits: bool = False
     """Whether a log delivers a command only after a tick in which nothing changed."""
     layout: str = ""
-    """For a log or a queue, what the role's nodes are: see `copies.Layout`."""
+    """For a log or a queue, what the role's nodes are: see `copies.RoleLayout`."""
     why_layout: str = ""
     only_sender: str = ""
     """If FIFO channels could replace this log: the single-node role that sends all writes."""
@@ -130,7 +130,7 @@ class Guess:
 
 
 @dataclass(frozen=True, slots=True)
-class Refusal:
+class InsertionRefusal:
     """A point of order for which nothing is inserted, and the reason.
 
     `point` is "" if no rule is flagged, but the plan would break a guarantee.
@@ -160,12 +160,12 @@ class Unproved:
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class Plan:
+class CoordinationPlan:
     """All insertions, refusals and proposals for one target."""
 
     name: str
     insertions: tuple[Insertion, ...] = ()
-    refusals: tuple[Refusal, ...] = ()
+    refusals: tuple[InsertionRefusal, ...] = ()
     proposals: tuple[Proposal, ...] = ()
     not_proved: tuple[Unproved, ...] = ()
     """The collections that `check` still flags after the insertions, only because a proof is
@@ -190,11 +190,11 @@ class Plan:
 
 
 @dataclass(frozen=True, slots=True)
-class Inserted:
+class InsertionResult:
     """The result of one pass: the new deployment, what was inserted, and what was refused."""
 
     deployed: CompiledCluster
     insertions: tuple[Insertion, ...] = ()
-    refusals: tuple[Refusal, ...] = ()
+    refusals: tuple[InsertionRefusal, ...] = ()
     carried: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """For the label of each new channel: the user's channels whose rows it carries."""

@@ -9,7 +9,7 @@ from typing import Any
 from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.convergence.local_inputs import local_input_warnings
 from bloomish.analysis.coordinate import Coordinated
-from bloomish.analysis.coordination.log.senders import FOR_SOME
+from bloomish.analysis.coordination.log.command_submission import FOR_SOME
 from bloomish.analysis.coordination.plan import Guess, Insertion
 from bloomish.analysis.proofs.replicas import SKIPPED
 from bloomish.analysis.report.json import as_json

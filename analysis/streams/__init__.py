@@ -15,8 +15,8 @@ emits the rows of each window once, when no row can change that window any more.
 | `guards.py` | lets that rule and its views compute only the windows that close |
 | `unguarded.py` | the waits in files that earlier releases have printed |
 | `watermarks.py` | inserts marks and frontiers for `assume("ends", ..., below=...)` |
-| `ordered.py` | which rules depend on the order of rows, and can a queue give them one? |
-| `time_order.py` | inserts the queue that delivers these rows in the order of time |
+| `ordered.py` | which rules need an order of rows, and can a queue give one? |
+| `time_order_cost.py` | inserts the queue that delivers these rows in the order of time |
 | `rounds.py` | inserts a barrier for a cycle of messages that counts its rounds |
 | `rest.py` | lets the rules behind a final output wait until the cluster is at rest |
 | `checked_keys.py` | turns a key that cannot be proved into an invariant |

@@ -11,7 +11,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.coordination.splice import replace_rules, with_role
+from bloomish.analysis.coordination.program_editing import replace_rules, with_role
 from bloomish.analysis.streams.flow import Flow, Name
 from bloomish.analysis.streams.guards import Guarded
 from bloomish.analysis.streams.splice import (

@@ -17,7 +17,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.coordination.splice import replace_rules
+from bloomish.analysis.coordination.program_editing import replace_rules
 from bloomish.analysis.dependency_graph import RuleNode
 from bloomish.analysis.streams.flow import Flow
 from bloomish.analysis.streams.guards import Guarded

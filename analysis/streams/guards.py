@@ -21,8 +21,12 @@ from dataclasses import replace
 from itertools import count
 
 from bloomish import ir
-from bloomish.analysis.coordination.splice import reading, replace_rules, role_of
-from bloomish.analysis.coordination.template import unused_variables
+from bloomish.analysis.coordination.program_editing import (
+    replace_rules,
+    role_of,
+    with_renamed_reads,
+)
+from bloomish.analysis.coordination.template_instantiation import unused_variables
 from bloomish.analysis.dependency_graph import RuleNode
 from bloomish.analysis.streams.expressions import Rise, choice_names
 from bloomish.analysis.streams.flow import Name
@@ -169,7 +173,7 @@ class _Guards:
                     for maker in flow.makers[name]:
                         self._at_once(copy, maker, guard)
                 views[name.name] = self._copies[name]
-        rule = reading(unit.rule, views)
+        rule = with_renamed_reads(unit.rule, views)
         self._add(head, replace(rule, body=(guard, *rule.body)))
 
     def _guard(self, head: str, trace: Trace, outer: Rise) -> None:
@@ -404,7 +408,7 @@ def _binders(trace: Trace, body: Sequence[ir.Literal]) -> list[ir.Literal]:
 
 def as_stated(program: ir.Program, rule: ir.Rule, views: dict[str, str]) -> ir.Rule:
     """Return a guarded rule as its author wrote it.  `views` maps copies to their originals."""
-    body = reading(rule, views).body
+    body = with_renamed_reads(rule, views).body
     own = (
         literal
         for literal in body

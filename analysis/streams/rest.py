@@ -19,7 +19,7 @@ from functools import partial
 import networkx as nx
 
 from bloomish import ir
-from bloomish.analysis.coordination.splice import replace_rules, with_channels
+from bloomish.analysis.coordination.program_editing import replace_rules, with_channels
 from bloomish.analysis.dependency_graph import RuleNode
 from bloomish.analysis.streams.flow import Flow, Name
 from bloomish.analysis.streams.guards import Guarded

@@ -21,17 +21,17 @@ from decimal import Decimal
 
 from bloomish import ir
 from bloomish.analysis.coordination.plan import Mechanism
-from bloomish.analysis.coordination.splice import (
-    embed,
-    reading,
+from bloomish.analysis.coordination.program_editing import (
+    embed_module,
     replace_rules,
     role_of,
     with_channels,
     with_durable,
     with_fifo,
+    with_renamed_reads,
     with_role,
 )
-from bloomish.analysis.coordination.template import insert
+from bloomish.analysis.coordination.template_instantiation import insert_rules
 from bloomish.analysis.dependency_graph import RuleNode
 from bloomish.analysis.streams.expressions import Rise, choice_names
 from bloomish.analysis.streams.flow import Flow, Name
@@ -172,7 +172,7 @@ class Splice(ABC):
         if not any(
             (known_module.path, known_module.source) == (path, source) for known_module in known
         ):
-            self.deployed = embed(self.deployed, role, path, source, {}, ORIGIN)
+            self.deployed = embed_module(self.deployed, role, path, source, {}, ORIGIN)
 
     def has(self, role: str, collection: str) -> bool:
         return any(
@@ -182,7 +182,7 @@ class Splice(ABC):
 
     def declare(self, role: str, collection: ir.Collection) -> None:
         self._claim(role, path_in(collection.name))
-        self.deployed = insert(self.deployed, role, [collection], (), ORIGIN)
+        self.deployed = insert_rules(self.deployed, role, [collection], (), ORIGIN)
 
     def scratch(self, role: str, name: str, *columns: ir.Column) -> None:
         self.declare(role, ir.Collection(name, "scratch", columns))
@@ -198,7 +198,7 @@ class Splice(ABC):
     ) -> None:
         place = replace(span, text="") if span else ir.Span()
         rule = ir.Rule("", head, tuple(args), op, body, span=place)
-        self.deployed = insert(self.deployed, role, (), [rule], ORIGIN)
+        self.deployed = insert_rules(self.deployed, role, (), [rule], ORIGIN)
 
     def state(self, role: str, **more: tuple[object, ...]) -> None:
         """Add facts or assumptions to a role."""
@@ -296,7 +296,7 @@ class Splice(ABC):
         given = atom(input.name, *cells(declared))
         program = role_of(self.deployed, role).program
         own = (rule for rule in program.rules if not is_inserted(program, rule.head))
-        changed = {rule.name: [reading(rule, {input.name: timely})] for rule in own}
+        changed = {rule.name: [with_renamed_reads(rule, {input.name: timely})] for rule in own}
         self.deployed = replace_rules(self.deployed, role, changed)
         self.embed(role, LATE, "Late")
         self.scratch(role, timely, *unkeyed(declared.columns))

@@ -129,7 +129,7 @@ def _endless_reads(trace: Trace) -> Iterator[RuleNode]:
 
 @dataclass(frozen=True)
 class Queue:
-    """Delivers the rows of a role's `entries` in the order of time: see `time_order.py`."""
+    """Delivers the rows of a role's `entries` in the order of time: see `time_order_cost.py`."""
 
     role: str
     entries: tuple[Name, ...]

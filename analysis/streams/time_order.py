@@ -19,8 +19,12 @@ from dataclasses import replace
 from datetime import timedelta
 
 from bloomish import ir
-from bloomish.analysis.coordination.log.shard import key_columns
-from bloomish.analysis.coordination.splice import reading, replace_rules, role_of
+from bloomish.analysis.coordination.log.sharding_analysis import key_columns
+from bloomish.analysis.coordination.program_editing import (
+    replace_rules,
+    role_of,
+    with_renamed_reads,
+)
 from bloomish.analysis.streams.expressions import TIME, Rise
 from bloomish.analysis.streams.flow import Flow, Name
 from bloomish.analysis.streams.splice import (
@@ -130,7 +134,7 @@ def insert_queue(splice: Splice, queue: Queue) -> None:
     changed = {}
     for rule in role_of(splice.deployed, role).program.rules:
         if rule.name in behind:
-            new = reading(rule, reads)
+            new = with_renamed_reads(rule, reads)
             changed[rule.name] = [
                 replace(new, head=heads[rule.head], op="<=") if rule.head in heads else new
             ]
@@ -195,7 +199,7 @@ def without_queue(program: ir.Program) -> ir.Program:
     heads = named(LATER) | named(SHOWN)
     rules = []
     for original in program.rules:
-        rule = reading(original, reads)
+        rule = with_renamed_reads(original, reads)
         if head := heads.get(rule.head):
             op: ir.Operator = "<~" if head.kind == "channel" else "<="
             rules.append(replace(rule, head=head.name, op=op))

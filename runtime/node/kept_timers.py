@@ -1,8 +1,9 @@
 """Lets the nodes of a stored cluster go on deciding by their own timers, without a new log.
 
 A new cluster guesses that such nodes hold copies, and gives them a log: see
-`analysis/coordination/rivals.py`.  Nodes that have run without that log may hold different rows,
-and would begin to wait for each other.  So a stored cluster gets the log only by a stated line.
+`analysis/coordination/competing_timers.py`.  Nodes that have run without that log may hold
+different rows, and would begin to wait for each other.  So a stored cluster gets the log only by a
+stated line.
 
 Each node finds the answer in its own data, also a node that only talks to the deciders.  Of the
 plans with and without the guess, it takes the one that is nearest to these data.
@@ -17,7 +18,7 @@ from itertools import combinations
 from pathlib import Path
 
 from bloomish import ir
-from bloomish.analysis.coordination.kept import Kept
+from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.analysis.load import guessed_rivals, load_with_stored_plan
 from bloomish.ir.json import stored_program
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -87,7 +88,9 @@ def _plans(newest: Target, file: ClusterFile) -> Iterator[TimerPlan]:
     rivals = guessed_rivals(file.spec)
     for size in range(1, len(rivals) + 1):
         for own_timers in combinations(sorted(rivals), size):
-            if target := load_with_stored_plan(file.spec, Kept(own_timers=frozenset(own_timers))):
+            if target := load_with_stored_plan(
+                file.spec, StoredPlan(own_timers=frozenset(own_timers))
+            ):
                 remark = "; ".join(_remark(role, rivals[role]) for role in own_timers)
                 yield TimerPlan(target, frozenset(own_timers), remark)
 

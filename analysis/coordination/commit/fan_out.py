@@ -14,11 +14,17 @@ from dataclasses import dataclass, replace
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.coordination.meeting import sources
-from bloomish.analysis.coordination.splice import replace_rules
-from bloomish.analysis.coordination.template import unused_variables, with_value
-from bloomish.analysis.coordination.ways.matching import Collections, Match
-from bloomish.analysis.coordination.ways.terms import ORIGIN, Term
+from bloomish.analysis.coordination.message_paths.rule_matching import (
+    CollectionFacts,
+    SymbolicMatch,
+)
+from bloomish.analysis.coordination.message_paths.symbolic_terms import ORIGIN, RowTerm
+from bloomish.analysis.coordination.program_editing import replace_rules
+from bloomish.analysis.coordination.same_tick_joins import joined_event_sources
+from bloomish.analysis.coordination.template_instantiation import (
+    substitute_variable,
+    unused_variables,
+)
 from bloomish.analysis.properties.unfolding import Unfolding
 from bloomish.checks.ephemeral import ephemeral_collections
 from bloomish.ir.binding import is_positive
@@ -27,7 +33,7 @@ from bloomish.notation.cluster import CompiledCluster
 
 
 @dataclass(frozen=True, slots=True)
-class Message:
+class TriggeredSend:
     """A rule that sends, and the literal of its body that triggers it."""
 
     rule: ir.Rule
@@ -40,7 +46,7 @@ class FanOut:
 
     role: str
     trigger: str
-    messages: tuple[Message, ...]
+    messages: tuple[TriggeredSend, ...]
     for_one_tick: bool
     """Whether the trigger's row lasts for one tick only."""
 
@@ -53,12 +59,12 @@ def fan_outs(role: str, program: ir.Program, wires: Collection[str]) -> Iterator
         for collection in program.collections
         if collection.kind == "channel" and collection.wire in wires
     }
-    by_trigger: dict[str, list[Message]] = {}
+    by_trigger: dict[str, list[TriggeredSend]] = {}
     for rule in program.rules:
         if rule.op == "<~" and rule.head in channels:
-            trigger = _trigger(program, rule, ephemeral)
+            trigger = _trigger_atom(program, rule, ephemeral)
             if trigger is not None:
-                by_trigger.setdefault(trigger.collection, []).append(Message(rule, trigger))
+                by_trigger.setdefault(trigger.collection, []).append(TriggeredSend(rule, trigger))
     for name, messages in by_trigger.items():
         yield FanOut(role, name, tuple(messages), name in ephemeral)
 
@@ -79,7 +85,9 @@ def with_one_trigger(
         whole = system.nodes.keys() - events
         groups = [*fan_outs(name, role.program, wires)]
         roots = [
-            sources(system, system.units_of_rule(name, fan_out.messages[0].rule.name)[0])
+            joined_event_sources(
+                system, system.units_of_rule(name, fan_out.messages[0].rule.name)[0]
+            )
             for fan_out in groups
         ]
         for group, root in zip(groups, roots, strict=True):
@@ -96,21 +104,21 @@ def with_one_trigger(
                         *(f"{rule.name}_{number}" for number in range(2, len(forms) + 1)),
                     )
                     rules = [
-                        replace(_printable(form.rule), name=form_name, span=span)
+                        replace(_with_valid_variable_names(form.rule), name=form_name, span=span)
                         for form_name, form in zip(names, forms, strict=True)
                     ]
                     deployed = replace_rules(deployed, name, {rule.name: rules})
     return deployed
 
 
-def _printable(rule: ir.Rule) -> ir.Rule:
+def _with_valid_variable_names(rule: ir.Rule) -> ir.Rule:
     """Return a rule in which the variables of written-out views have names that Python allows."""
     for name in sorted(name for name in variables_of(rule) if not name.isidentifier()):
-        rule = with_value(rule, name, next(unused_variables(rule, name.partition("~")[0])))
+        rule = substitute_variable(rule, name, next(unused_variables(rule, name.partition("~")[0])))
     return rule
 
 
-def _trigger(program: ir.Program, rule: ir.Rule, ephemeral: Collection[str]) -> ir.Atom | None:
+def _trigger_atom(program: ir.Program, rule: ir.Rule, ephemeral: Collection[str]) -> ir.Atom | None:
     """Return the atom that triggers a rule, or None.
 
     That is the first positive atom on an ephemeral collection.  If there is none, it is the first
@@ -123,20 +131,20 @@ def _trigger(program: ir.Program, rule: ir.Rule, ephemeral: Collection[str]) -> 
     return next(iter(events or changing), None)
 
 
-def goes_to_several(system: AnalysisGraph, fan_out: FanOut) -> bool:
+def reaches_several_nodes(system: AnalysisGraph, fan_out: FanOut) -> bool:
     """Return whether the messages of one trigger are broadcast, or may go to different nodes."""
-    known = Collections(system)
+    known = CollectionFacts(system)
     addresses = set()
     for message in fan_out.messages:
         (unit,) = system.units_of_rule(fan_out.role, message.rule.name)
         trigger = next(use for use in unit.positives if use.atom == message.trigger)
-        row = [Term("column", place) for place in range(len(message.trigger.args))]
-        addresses.add(Match(known, unit, trigger, row, ORIGIN, {}).head()[0])
-    is_broadcast = bool(broadcasts(system.program(fan_out.role), fan_out))
-    return is_broadcast or len(addresses) > 1 or any(term.is_several for term in addresses)
+        row = [RowTerm("column", place) for place in range(len(message.trigger.args))]
+        addresses.add(SymbolicMatch(known, unit, trigger, row, ORIGIN, {}).derived_row()[0])
+    is_broadcast = bool(broadcasts_by_role(system.program(fan_out.role), fan_out))
+    return is_broadcast or len(addresses) > 1 or any(term.is_multi_valued for term in addresses)
 
 
-def broadcasts(program: ir.Program, fan_out: FanOut) -> dict[str, Message]:
+def broadcasts_by_role(program: ir.Program, fan_out: FanOut) -> dict[str, TriggeredSend]:
     """Map each role whose roster gives a message of `fan_out` its address to that message."""
     declared = {collection.name: collection for collection in program.collections}
     return {

@@ -1,1 +1,17 @@
-"""Insert an agreed log, so that all replicas apply the same commands in the same order."""
+"""Insert an agreed log, so that all replicas apply the same commands in the same order.
+
+- `insertion_order.py`: in which order the roles get their logs and queues.
+- `log_insertion.py`: inserts a log or a queue at one role.
+- `log_kinds.py`: the modules that can order commands.
+- `refusals.py`: why a log cannot settle a point of order.
+- `command_submission.py`: turns the rules that send to a role into submissions to its log.
+- `forwarding.py`: rows that a replica forwards to the others when it gets a command.
+- `downstream_rules.py`: the rules that the commands of a log reach.
+- `agreed_time_and_random.py`: `now()` and `random()` with the same values at all replicas.
+- `timers.py`: lets a timer fire once for all replicas.
+- `multi_tick_commands.py`: lets a log wait for a command that takes several ticks.
+- `command_effects.py`: the rules that a command triggers, and the values that it determines.
+- `command_footprints.py`, `row_keys.py`: the keys of the rows that a command touches.
+- `command_batching.py`: the rules that let commands with different keys share a tick.
+- `sharding_analysis.py`, `shard_key.py`: the columns by which a log can be sharded.
+"""

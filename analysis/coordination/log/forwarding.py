@@ -24,13 +24,13 @@ RECEIVER = ir.Var("origin_")
 
 
 @dataclass(frozen=True, slots=True)
-class Forwarded:
+class ForwardingRule:
     """A rule that forwards the rows of its body atom `trigger`, and reads no other state."""
 
     rule: ir.Rule
     trigger: ir.Atom
 
-    def at_the_others(self, head: str, seen: str) -> ir.Rule:
+    def rule_at_other_replicas(self, head: str, seen: str) -> ir.Rule:
         """Return the sending rule as the other replicas evaluate it.
 
         `seen` holds the rows of the trigger, each with the replica that it is for.  That replica
@@ -53,9 +53,9 @@ class Forwarded:
         return replace(self.rule, head=head, op="<=", args=args, body=tuple(body))
 
 
-def forwarded(
+def match_forwarding_rule(
     program: ir.Program, rule: ir.Rule, role: str, triggers: Collection[str]
-) -> Forwarded | None:
+) -> ForwardingRule | None:
     """Recognize a rule that forwards a row of `triggers` to all other nodes of its role."""
     declared = {collection.name: collection for collection in program.collections}
     to = rule.args[0]
@@ -80,10 +80,10 @@ def forwarded(
         for part in rule.body
         if isinstance(part, ir.Condition)
     )
-    return Forwarded(rule, prompts[0]) if to_the_role and not_to_itself else None
+    return ForwardingRule(rule, prompts[0]) if to_the_role and not_to_itself else None
 
 
-def keeps_its_key(forward: Forwarded, trigger: Sequence[int], sent: Sequence[int]) -> bool:
+def keeps_its_key(forward: ForwardingRule, trigger: Sequence[int], sent: Sequence[int]) -> bool:
     """Return whether a forwarded row has the same key as its trigger.
 
     `trigger` and `sent` list the key columns of the two rows.
@@ -130,13 +130,13 @@ def may_fail_alone(program: ir.Program, trigger: str, sent: str) -> bool:
         return rule.head in keyed and rule.op not in ("<-", "<~") and not replaces_one_row
 
     def failing(source: str) -> set[object]:
-        rules = [rule for rule in _reached(program, source) if rule.head != sent]
+        rules = [rule for rule in _same_tick_rules_from(program, source) if rule.head != sent]
         return {
             (
                 rule.head,
                 rule.op,
                 rule.args,
-                *(literal for literal in rule.body if not _reads(literal, source)),
+                *(literal for literal in rule.body if not _is_atom_of(literal, source)),
             )
             for rule in rules
             if may_conflict(rule, rules) or any(map(_is_partial, walk(rule)))
@@ -145,17 +145,17 @@ def may_fail_alone(program: ir.Program, trigger: str, sent: str) -> bool:
     return bool(failing(trigger) - failing(sent))
 
 
-def _reads(literal: ir.Literal, collection: str) -> bool:
+def _is_atom_of(literal: ir.Literal, collection: str) -> bool:
     return isinstance(literal, ir.Atom) and literal.collection == collection
 
 
-def _reached(program: ir.Program, source: str) -> list[ir.Rule]:
+def _same_tick_rules_from(program: ir.Program, source: str) -> list[ir.Rule]:
     """Return the rules that a row of a collection can fire in its own tick."""
     names = [source]
     rules = list[ir.Rule]()
     for name in names:
         for rule in program.rules:
-            if rule not in rules and any(_reads(literal, name) for literal in rule.body):
+            if rule not in rules and any(_is_atom_of(literal, name) for literal in rule.body):
                 rules.append(rule)
                 names += [rule.head] * (rule.op == "<=")
     return rules

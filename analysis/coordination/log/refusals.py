@@ -5,39 +5,39 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from bloomish.analysis.analysis_graph import RuleNode
-from bloomish.analysis.coordination.cut import by_a_timer, is_private
-from bloomish.analysis.coordination.log.agreed import polls
-from bloomish.analysis.coordination.log.behind import goes_on
-from bloomish.analysis.coordination.log.settle import endless
-from bloomish.analysis.coordination.plan import Refusal
+from bloomish.analysis.coordination.log.agreed_time_and_random import is_polling_rule
+from bloomish.analysis.coordination.log.downstream_rules import multi_tick_rules
+from bloomish.analysis.coordination.log.multi_tick_commands import find_endless_rule
+from bloomish.analysis.coordination.log_placement import is_protocol_owned, timer_only_message
+from bloomish.analysis.coordination.plan import InsertionRefusal
 from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.modes import CONST
 from bloomish.analysis.result import Point
 
 
-def refused(
+def log_refusal(
     point: Point,
     inference: Inference,
     goals: Sequence[RuleNode],
     uncut: str = "",
     left: str = "",
-) -> Refusal:
+) -> InsertionRefusal:
     """Return the refusal of a log for a point.
 
     `goals` are the rules that need an order.  `uncut` is a collection whose rows always reach them
     unordered, because nothing can be inserted behind it; "" if there is none.  If a log was tried,
     `left` says what is still wrong behind that log.
     """
-    why = _why(point, inference, goals, uncut, left)
-    return Refusal(point.id, point.rule, point.span, why)
+    why = _refusal_reason(point, inference, goals, uncut, left)
+    return InsertionRefusal(point.id, point.rule, point.span, why)
 
 
-def unsettled(point: Point) -> str:
+def unsettled_point_message(point: Point) -> str:
     """Return the message that a point of order remains although a log was inserted."""
     return f"a log does not settle it: {point.why}"
 
 
-def never_rests(rule: str) -> str:
+def never_quiescent_message(rule: str) -> str:
     """Return why a log cannot wait for a rule."""
     return (
         f"{rule} goes on by itself after a message, perhaps without end, and the next "
@@ -45,18 +45,18 @@ def never_rests(rule: str) -> str:
     )
 
 
-def _why(
+def _refusal_reason(
     point: Point, inference: Inference, goals: Sequence[RuleNode], uncut: str, left: str
 ) -> str:
     node = inference.system.nodes.get(uncut)
     logs = inference.known.lineage.logs
     if node is not None and node.kind == "periodic":
-        return by_a_timer(node.collection.name, "ordered")
-    if uncut and is_private(inference.system, point.role, uncut):
+        return timer_only_message(node.collection.name, "ordered")
+    if uncut and is_protocol_owned(inference.system, point.role, uncut):
         return f"it depends on {uncut}, and that belongs to a protocol with an order of its own"
     if uncut:
         return f"no log can be inserted between {uncut} and {point.rule}"
-    if question := _asks_the_clock(inference, point):
+    if question := _clock_read_reason(inference, point):
         return (
             f"{question} at each node, and no order of messages makes the answers equal: ask once, "
             "where the message is sent, and send the answer with it"
@@ -66,7 +66,7 @@ def _why(
             "it reads a decided log as a whole, not one slot per tick: keep the number of the next "
             "slot in a table, and read only that slot"
         )
-    if writer := _unprompted_writer(inference, goals):
+    if writer := _spontaneous_writer(inference, goals):
         table = inference.system.nodes[writer.head].collection.name
         return (
             f"{writer.rule.name} writes to {table} at a tick of the node's own, not when the log "
@@ -77,11 +77,15 @@ def _why(
         return left
     if not any(map(inference.system.is_async, goals)):
         return "no channel and no input leads to it, so there are no messages to put in order"
-    restless = endless(inference, goes_on(inference, point.role))  # behind an earlier log
-    return never_rests(restless.rule.name) if restless else unsettled(point)
+    restless = find_endless_rule(
+        inference, multi_tick_rules(inference, point.role)
+    )  # behind an earlier log
+    return (
+        never_quiescent_message(restless.rule.name) if restless else unsettled_point_message(point)
+    )
 
 
-def _asks_the_clock(inference: Inference, point: Point) -> str:
+def _clock_read_reason(inference: Inference, point: Point) -> str:
     """Describe a rule that feeds a point and reads a clock or chance, or return "".
 
     An example of the result is "p_1 asks for now()".
@@ -94,7 +98,7 @@ def _asks_the_clock(inference: Inference, point: Point) -> str:
     seen = set[str]()
     for unit in queue:
         clocks = lineage.clocks(unit)
-        if not polls(system, unit):
+        if not is_polling_rule(system, unit):
             clocks = tuple(clock for clock in clocks if clock == "tick_number()")
         if clocks:
             return f"{unit.rule.name} asks for {clocks[0]}"
@@ -105,7 +109,7 @@ def _asks_the_clock(inference: Inference, point: Point) -> str:
     return ""
 
 
-def _unprompted_writer(inference: Inference, goals: Iterable[RuleNode]) -> RuleNode | None:
+def _spontaneous_writer(inference: Inference, goals: Iterable[RuleNode]) -> RuleNode | None:
     """Return a rule that changes a table without any message, or None.
 
     Only the tables on which the `goals` depend are considered.

@@ -19,49 +19,49 @@ ELEMENT = "#r"
 
 
 @dataclass(frozen=True, slots=True)
-class Key:
+class RowKey:
     """A tuple of values.  It stands for one key for each combination of elements of `ranges`."""
 
     values: tuple[ir.Expr, ...]
     ranges: tuple[ir.Each, ...] = ()
 
 
-class Elsewhere(Exception):
+class NeedsOtherRows(Exception):
     """Raised if a value does not follow from the row alone, but needs other rows."""
 
 
-def column(place: int) -> ir.Var:
+def column_variable(place: int) -> ir.Var:
     """Return the variable that stands for a column of the row."""
     return ir.Var(f"#{place}")
 
 
-def in_terms_of(key: Key, columns: Mapping[int, ir.HeadArg]) -> Key:
+def substitute_columns(key: RowKey, columns: Mapping[int, ir.HeadArg]) -> RowKey:
     """Return `key` with each column variable replaced by its expression in `columns`."""
-    values = {column(place): value for place, value in columns.items()}
+    values = {column_variable(place): value for place, value in columns.items()}
 
     def change(part: ir.Expr) -> ir.Expr | None:
         value = values.get(part) if isinstance(part, ir.Var) else None
         assert not isinstance(value, ir.Aggregate)
         return value
 
-    return _changed(key, change)
+    return _transform_key(key, change)
 
 
-def of_row(
-    key: Key, atom: ir.Atom, places: Iterable[int], body: Sequence[ir.Literal]
-) -> Key | None:
+def key_in_atom_terms(
+    key: RowKey, atom: ir.Atom, places: Iterable[int], body: Sequence[ir.Literal]
+) -> RowKey | None:
     """Rewrite a key in terms of the columns of `atom`.  Return None if it needs other rows.
 
     Only the columns in `places` may be used.
     """
-    columns = {atom.args[place]: column(place) for place in sorted(places, reverse=True)}
+    columns = {atom.args[place]: column_variable(place) for place in sorted(places, reverse=True)}
     elements: dict[ir.Expr, ir.Expr] = {}
     ranges: list[ir.Each] = []
     used = sum(len(range_.items) for range_ in key.ranges)
 
     def change(part: ir.Expr) -> ir.Expr | None:
         if isinstance(part, (ir.Here, ir.Wild)):
-            raise Elsewhere
+            raise NeedsOtherRows
         if not isinstance(part, ir.Var) or part.name.startswith(ELEMENT):
             return None
         if part not in columns and part not in elements:
@@ -75,7 +75,7 @@ def of_row(
             None,
         )
         if each is None:
-            raise Elsewhere
+            raise NeedsOtherRows
         source = transform.expr(each.source, change)
         first = used + sum(len(range_.items) for range_ in ranges)
         names = tuple(ir.Var(f"{ELEMENT}{first + offset}") for offset in range(len(each.items)))
@@ -83,13 +83,13 @@ def of_row(
         return dict(zip(each.items, names, strict=True))
 
     try:
-        made = _changed(key, change)
-    except Elsewhere:
+        made = _transform_key(key, change)
+    except NeedsOtherRows:
         return None
-    return Key(made.values, (*ranges, *made.ranges))
+    return RowKey(made.values, (*ranges, *made.ranges))
 
 
-def has_a_value(key: Key) -> bool:
+def is_always_computable(key: RowKey) -> bool:
     """Return whether the key of a command can always be computed, whatever clients send.
 
     Otherwise computing the key of a malformed command would fail before the command reaches the
@@ -105,12 +105,12 @@ def has_a_value(key: Key) -> bool:
     def fits(value: ir.Expr) -> bool:
         if isinstance(value, ir.Field) and (of := elements.get(value.of)) is not None:
             return isinstance(of, ir.TupleOf) and value.type == of.items[value.place]
-        return isinstance(value, ir.Const) or value in elements or _is_item(value)
+        return isinstance(value, ir.Const) or value in elements or _is_command_item(value)
 
     return all(map(fits, key.values))
 
 
-def _is_item(value: ir.Expr) -> bool:
+def _is_command_item(value: ir.Expr) -> bool:
     """Return whether a value is an item of the command itself, and so has the type of a column."""
     return isinstance(value, ir.Field) and isinstance(value.of, ir.Var)
 
@@ -129,9 +129,9 @@ def with_plain_names(rule: ir.Rule) -> ir.Rule:
     )
 
 
-def _changed(key: Key, change: transform.Change) -> Key:
+def _transform_key(key: RowKey, change: transform.Change) -> RowKey:
     values = tuple(transform.expr(value, change) for value in key.values)
     ranges = tuple(
         ir.Each(range_.items, transform.expr(range_.source, change)) for range_ in key.ranges
     )
-    return Key(values, ranges)
+    return RowKey(values, ranges)

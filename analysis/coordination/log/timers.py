@@ -21,9 +21,9 @@ from itertools import chain, count
 from math import ceil
 
 from bloomish import ir
-from bloomish.analysis.coordination.log.senders import Entry
-from bloomish.analysis.coordination.splice import label_of, role_of, with_role
-from bloomish.analysis.coordination.template import filled, insert
+from bloomish.analysis.coordination.log.command_submission import LogEntrySource
+from bloomish.analysis.coordination.program_editing import role_of, row_label, with_role
+from bloomish.analysis.coordination.template_instantiation import insert_rules, instantiate_template
 from bloomish.analysis.coordination.templates import timers as templates
 from bloomish.ir.waits import flat
 from bloomish.notation.cluster import CompiledCluster
@@ -40,16 +40,16 @@ any case.  Replicas do not submit such commands, but the stores of release 0.8 h
 class SharedTimer:
     """A timer that fires once for all replicas of the log at `path`."""
 
-    timer: Entry
+    timer: LogEntrySource
     path: str
 
     @property
-    def proposals(self) -> Entry:
+    def proposals(self) -> LogEntrySource:
         """The entry that replicas submit in place of the timer."""
         timer = self.timer.collection
-        label = label_of(timer) + PROPOSAL
+        label = row_label(timer) + PROPOSAL
         proposed = ir.Collection(self._name("proposed"), "scratch", timer.columns, wire=label)
-        return Entry("", proposed, False)
+        return LogEntrySource("", proposed, False)
 
     def _name(self, collection: str) -> str:
         """Return the name of a template's collection of which each replica has its own rows."""
@@ -62,12 +62,12 @@ class SharedTimer:
         names = {name: self._name(name) for name in own} | {
             "timer": timer.name,
             "count": _free_name(role_of(deployed, role).program, f"firings_{flat(timer.name)}"),
-            "delivered": self.proposals.ordered(self.path),
-            "fired": self.timer.ordered(self.path),
+            "delivered": self.proposals.delivered_collection(self.path),
+            "fired": self.timer.delivered_collection(self.path),
         }
         for template in (templates.Firings, templates.Proposing, templates.Firing):
-            part = filled(template, self.path, names)
-            deployed = insert(deployed, role, part.collections, part.rules, origin)
+            part = instantiate_template(template, self.path, names)
+            deployed = insert_rules(deployed, role, part.collections, part.rules, origin)
         assert timer.period is not None
         lead = ir.Facts(names["lead"], ((ceil(LEAD_SECONDS / timer.period),),))
         program = role_of(deployed, role).program

@@ -1,5 +1,5 @@
 """The rules that are inserted into a user's program, written as programs.
 
 Each class is a template: an ordinary program with placeholders for the user's collections and
-columns.  `template.py`, beside this folder, fills them in.
+columns.  `template_instantiation.py`, beside this folder, fills them in.
 """

@@ -7,7 +7,7 @@ from pathlib import PurePath
 from textwrap import wrap
 from typing import Any
 
-from bloomish.analysis.coordination.plan import Plan
+from bloomish.analysis.coordination.plan import CoordinationPlan
 from bloomish.analysis.result import Report
 from bloomish.cli.demo.carts import COORDINATED, DESTRUCTIVE, LATTICE, REPLICAS, Outcome
 from bloomish.cli.demo.story import Story
@@ -122,7 +122,7 @@ def _schedule(schedule: WitnessSchedule) -> list[str]:
     return [f"  {', then '.join(said) + at_once:30} ends with {', '.join(ends)}"]
 
 
-def insertion(plan: Plan) -> str:
+def insertion(plan: CoordinationPlan) -> str:
     """Say what is inserted, and what it costs."""
     lines = [
         _title(3, f"The same program, coordinated: bloomish run {COORDINATED.target} --coordinate")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from bloomish.analysis.coordination.plan import Plan
+from bloomish.analysis.coordination.plan import CoordinationPlan
 from bloomish.analysis.result import Report
 from bloomish.cli.demo.carts import Outcome
 from bloomish.runtime.simulation.explore.witness import Witness
@@ -19,7 +19,7 @@ class Story:
     outcomes: tuple[Outcome, ...]
     checked: Report
     witness: Witness
-    plan: Plan
+    plan: CoordinationPlan
 
     @property
     def contradictions(self) -> list[str]:

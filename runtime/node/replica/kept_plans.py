@@ -21,7 +21,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from bloomish import ir
-from bloomish.analysis.coordination.kept import Kept
+from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.analysis.load import load_target, load_with_stored_plan
 from bloomish.ir.pipes import PIPES
 from bloomish.ir.walk import atoms_of, walk
@@ -51,7 +51,7 @@ def with_kept_plan(
     """Return a version with the stored coordination if `newest` drops some of it.
 
     Otherwise return `newest`.  If its plan `is_refused`, `newest` has no coordination at all.
-    For `own_timers`, see `Kept`.
+    For `own_timers`, see `StoredPlan`.
     """
     if data is None or not file.spec.coordinate or (file.spec.mechanism and not is_refused):
         return newest
@@ -126,11 +126,11 @@ def planned_like(
     )
 
 
-def kept_in(program: ir.Program, node: str) -> Kept:
+def kept_in(program: ir.Program, node: str) -> StoredPlan:
     """Return the logs, queues and commits that were inserted into the program of a node."""
     queues = {role_name(node): path for path in _queues(program) & _inserted_paths(program)}
     commands = frozenset(label.removesuffix("@") for label in _commands(program))
-    return Kept(_logs(program), queues, commands, frozenset(_parts(program)))
+    return StoredPlan(_logs(program), queues, commands, frozenset(_parts(program)))
 
 
 def _inserted_paths(program: ir.Program) -> set[str]:

@@ -2,7 +2,7 @@
 
 Coordination may exclude orders of arrival.  It must invent nothing, and lose nothing that the
 original keeps.  What its plan and its verdicts say must be true.  And the result must be what
-the author meant: see `analysis/coordination/ladder.py`.
+the author meant: see `analysis/coordination/channel_guarantees.py`.
 
 - `original.py`: the original program, and how each role differs from its coordinated form.
 - `shadow.py`: beside each node, the original node takes the same rows, tick by tick.

@@ -15,7 +15,7 @@ from itertools import combinations
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.coordination.intent import line_text, written
+from bloomish.analysis.coordination.declared_intent import assume_line_text, source_name_of
 from bloomish.analysis.findings import CHOOSING, PointKind
 from bloomish.analysis.result import (
     HARMS,
@@ -561,8 +561,10 @@ class HarmSearch:
         if places and all(self._is_stated("together", *place) for place in places):
             return Fix("atomic commit", "add `--coordinate`: only then does `together` take effect")
         if places and all(self._declared[place].kind == "channel" for place in places):
-            names = (written(self._program(place[0]), self._declared[place]) for place in places)
-            line = line_text("together", [*dict.fromkeys(names)])
+            names = (
+                source_name_of(self._program(place[0]), self._declared[place]) for place in places
+            )
+            line = assume_line_text("together", [*dict.fromkeys(names)])
             text = f"make the parts one transaction: write `{line}`, and add `--coordinate`"
             return Fix("atomic commit", text)
         return Fix("atomic commit", "make the parts one transaction") if places else None

@@ -11,7 +11,7 @@ from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.checking import Checkable, check, load_for_analysis
 from bloomish.analysis.compiled_services import target_for_cluster
 from bloomish.analysis.coordinate import Coordinated
-from bloomish.analysis.coordination.plan import Refusal
+from bloomish.analysis.coordination.plan import InsertionRefusal
 from bloomish.analysis.result import Report
 from bloomish.ir.text import row_text
 from bloomish.ir.waits import reclaimed_tables
@@ -51,17 +51,19 @@ def tested(coordinated: Coordinated, original: Checkable) -> Coordinated:
     return replace(coordinated, plan=plan, before=before, after=after)
 
 
-def refusals_of(result: Checkable) -> tuple[Refusal, ...]:
+def refusals_of(result: Checkable) -> tuple[InsertionRefusal, ...]:
     """Return a refusal for each verdict on a coordinated program that runs contradict."""
     return _refusals(check(result), result)[1]
 
 
-def _refusals(report: Report, result: Checkable) -> tuple[Report, tuple[Refusal, ...]]:
+def _refusals(report: Report, result: Checkable) -> tuple[Report, tuple[InsertionRefusal, ...]]:
     if not report.status:
         report = without_refuted(report, result)
         refuted = (verdict for verdict in report.verdicts if verdict.counterexample is not None)
         return report, tuple(
-            Refusal("", verdict.collection, verdict.span, CONTRADICTED.format(verdict.advice))
+            InsertionRefusal(
+                "", verdict.collection, verdict.span, CONTRADICTED.format(verdict.advice)
+            )
             for verdict in refuted
         )
     # What only lacks a proof runs with a warning.  But nobody can take back a final row.
@@ -70,7 +72,9 @@ def _refusals(report: Report, result: Checkable) -> tuple[Report, tuple[Refusal,
     final = [verdict for verdict in flagged if system.is_final_view(verdict.collection)]
     wrong = _wrong_rows(result) if final and isinstance(result, Target) else {}
     return report, tuple(
-        Refusal("", verdict.collection, verdict.span, NOT_FINAL.format(wrong[verdict.collection]))
+        InsertionRefusal(
+            "", verdict.collection, verdict.span, NOT_FINAL.format(wrong[verdict.collection])
+        )
         for verdict in final
         if verdict.collection in wrong
     )

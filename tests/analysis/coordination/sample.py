@@ -13,8 +13,8 @@ from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.checking import as_deployment
 from bloomish.analysis.compiled_services import target_for_cluster
-from bloomish.analysis.coordination.ladder import Ladder
-from bloomish.analysis.coordination.splice import role_of, with_role
+from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
+from bloomish.analysis.coordination.program_editing import role_of, with_role
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
@@ -54,13 +54,16 @@ def as_copies(target, nodes=1):
     """Return a cluster that asks for a log wherever a row reaches two nodes, or a role has one."""
     deployed = as_deployment(target, nodes)
     system = AnalysisGraph(deployed.deployment)
-    ways = Ladder(system).ways
+    ways = ChannelGuarantees(system).message_paths
     for role in deployed.deployment.roles:
         tables = tuple(
             one.name
             for one in role.program.collections
             for touches in (ways.touches.get(system.id(role.name, one.name), ()),)
-            if any(t.writes and (role.size == 1 or ways.at_two_nodes(v, t)) for v, t in touches)
+            if any(
+                t.writes and (role.size == 1 or ways.why_written_at_two_nodes(v, t))
+                for v, t in touches
+            )
         )
         program = replace(role.program, intents=(ir.Intent("copies", tables),))
         deployed = with_role(deployed, role.name, program, deployed.externals[role.name])

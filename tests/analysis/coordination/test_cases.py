@@ -12,15 +12,15 @@ import pytest
 from bloomish import coordinate, ir
 from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordinate import Coordinated, as_deployment
-from bloomish.analysis.coordination.commit.claims import Transactions
-from bloomish.analysis.coordination.commit.effects import Effects
-from bloomish.analysis.coordination.commit.vote import Voting
-from bloomish.analysis.coordination.cut import Rates, placement
-from bloomish.analysis.coordination.ladder import Ladder
-from bloomish.analysis.coordination.log.shard import key_columns
-from bloomish.analysis.coordination.log.sharing import sharing
-from bloomish.analysis.coordination.meeting import never_together
-from bloomish.analysis.coordination.splice import role_of
+from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
+from bloomish.analysis.coordination.commit.message_effects import MessageEffects
+from bloomish.analysis.coordination.commit.transaction_detection import TransactionAnalysis
+from bloomish.analysis.coordination.commit.vote_rules import VoteRules
+from bloomish.analysis.coordination.log.command_batching import command_batching_rules
+from bloomish.analysis.coordination.log.sharding_analysis import key_columns
+from bloomish.analysis.coordination.log_placement import RowRateEstimator, minimum_cut
+from bloomish.analysis.coordination.program_editing import role_of
+from bloomish.analysis.coordination.same_tick_joins import events_joined_by_chance
 from bloomish.analysis.mode_inference import infer_modes
 from bloomish.ir.text import Writer
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
@@ -56,41 +56,49 @@ class Answers:
 
     def transaction(self) -> str:
         """Return the channels whose messages belong together, and the triggers that do."""
-        claim = Transactions(Ladder(AnalysisGraph(self.before.deployment))).claim
+        claim = TransactionAnalysis(
+            ChannelGuarantees(AnalysisGraph(self.before.deployment))
+        ).transaction_channels
         home = sorted(f"{node} at home" for _, node in claim.home)
         return listed([*sorted(claim.channels), *home])
 
     def effects(self, entry: str) -> str:
         """Return the rules on which a node votes, and whether they may fail."""
-        effects = Effects(self.program, frozenset(c.name for c in self.channels))
+        effects = MessageEffects(self.program, frozenset(c.name for c in self.channels))
         return listed(
             rule.name
             + " guarded" * effects.is_guarded(rule)
-            + " certain" * effects.is_certain(rule)
-            for rule in effects.by_entry(entry)
+            + " certain" * effects.always_holds(rule)
+            for rule in effects.effect_rules_of(entry)
         )
 
     def vetoes(self) -> str:
         """Return what two parts of one transaction must not have in common."""
-        heads = {rule.head for rule in Voting(self.program, "", self.channels).rules}
+        heads = {rule.head for rule in VoteRules(self.program, "", self.channels).rules}
         rows = [head.replace(".touched_", "row of ") for head in heads if ".touched_" in head]
         return listed(sorted(rows) + ["lock"] * (".guarded" in heads))
 
     def tries(self) -> str:
         """Return the messages and views that a node states once more for its vote."""
-        heads = [rule.head for rule in Voting(self.program, "", self.channels).rules]
+        heads = [rule.head for rule in VoteRules(self.program, "", self.channels).rules]
         return listed(sorted(h.removeprefix(".tried_") for h in heads if h.startswith(".tried_")))
 
     def rows(self) -> str:
         """Return the rows per operation of each collection that a rule derives."""
         system = AnalysisGraph(self.before.deployment)
-        rates, heads = Rates(system), dict.fromkeys(rule.head for rule in self.program.rules)
-        return listed(f"{head} {rates.of(system.id(self.role.name, head)):g}" for head in heads)
+        rates, heads = (
+            RowRateEstimator(system),
+            dict.fromkeys(rule.head for rule in self.program.rules),
+        )
+        return listed(
+            f"{head} {rates.rows_per_operation(system.id(self.role.name, head)):g}"
+            for head in heads
+        )
 
     def cut(self, rule: str) -> str:
         """Return what must be ordered for a rule, or the source that cannot be."""
         system = AnalysisGraph(self.before.deployment)
-        cut = placement(
+        cut = minimum_cut(
             infer_modes(system), self.role.name, system.units_of_rule(self.role.name, rule)
         )
         return f"not at {cut.uncut}" if cut.uncut else listed(cut.entries)
@@ -103,7 +111,7 @@ class Answers:
     def chance(self, rule: str) -> str:
         """Return the messages that a rule joins, if a log would keep them apart."""
         system = AnalysisGraph(self.before.deployment)
-        return listed(never_together(system, *system.units_of_rule(self.role.name, rule)))
+        return listed(events_joined_by_chance(system, *system.units_of_rule(self.role.name, rule)))
 
     # ------------------------------------------------------------------ the plan
 
@@ -200,7 +208,7 @@ class Answers:
     def keys(self) -> str:
         """Return the keys of each kind of command; the others are applied alone."""
         path = "order" if self.has(self.role.name, "order.deliver") == "yes" else "turn"
-        _, rules = sharing(
+        _, rules = command_batching_rules(
             infer_modes(AnalysisGraph(self.made.deployed.deployment)), self.role.name, [path]
         )
         found: list[str] = []

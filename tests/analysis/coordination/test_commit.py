@@ -26,9 +26,9 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.coordination.commit.effects import Effects
-from bloomish.analysis.coordination.commit.fan_out import fan_outs, goes_to_several
-from bloomish.analysis.coordination.splice import role_of
+from bloomish.analysis.coordination.commit.fan_out import fan_outs, reaches_several_nodes
+from bloomish.analysis.coordination.commit.message_effects import MessageEffects
+from bloomish.analysis.coordination.program_editing import role_of
 from bloomish.notation.program import compile
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import by_decided_log, outcomes
@@ -354,7 +354,7 @@ def test_a_deletion_that_needs_another_row_may_be_refused() -> None:
         paid(key, value) <- refund(_, key) & paid(key, value)
 
     program = compile(Booking).program
-    effects = Effects(program, frozenset({"cancel", "refund"}))
+    effects = MessageEffects(program, frozenset({"cancel", "refund"}))
     assert [effects.is_guarded(rule) for rule in program.rules] == [False, True, False]
 
 
@@ -381,7 +381,7 @@ def test_only_what_may_change_can_make_a_node_refuse() -> None:
         sold(key) <+ Counting.reset(_, key) & offered(key)
 
     program = compile(Selling).program
-    effects = Effects(program, frozenset({"add", "reset"}))
+    effects = MessageEffects(program, frozenset({"add", "reset"}))
     assert [effects.is_guarded(rule) for rule in program.rules[3:]] == [False] * 4 + [True] * 5
 
 
@@ -413,7 +413,7 @@ def test_the_messages_of_a_transaction_are_those_that_one_event_prompts() -> Non
         *AnalysisGraph(program).roles, program, [c.wire for c in program.collections]
     )
     assert (found.trigger, len(found.messages)) == ("move", 2)
-    assert goes_to_several(AnalysisGraph(program), found)
+    assert reaches_several_nodes(AnalysisGraph(program), found)
 
 
 def test_an_address_may_have_another_name() -> None:
@@ -428,5 +428,5 @@ def test_an_address_may_have_another_name() -> None:
 
     program = compile(Forwarding).program
     found = fan_outs(*AnalysisGraph(program).roles, program, [c.wire for c in program.collections])
-    several = {one.trigger: goes_to_several(AnalysisGraph(program), one) for one in found}
+    several = {one.trigger: reaches_several_nodes(AnalysisGraph(program), one) for one in found}
     assert several == {"once": False, "twice": True}

@@ -9,14 +9,14 @@ import pytest
 
 from bloomish import coordinate
 from bloomish.analysis.checking import load_for_analysis
-from bloomish.analysis.coordination.plan import Refusal
+from bloomish.analysis.coordination.plan import InsertionRefusal
 from bloomish.analysis.findings import OrderFinding, RetractionOrigin
 from bloomish.analysis.result import Fix
 from bloomish.ir.service import is_source
 from tests.analysis.coordination.sample import sampled
 from tests.programs.decisions import decisions, golden, target, targets
 
-TEXTS = {OrderFinding: "why", RetractionOrigin: "why", Fix: "text", Refusal: "why"}
+TEXTS = {OrderFinding: "why", RetractionOrigin: "why", Fix: "text", InsertionRefusal: "why"}
 GOLDEN = golden()
 CLUSTERS = [n for n in GOLDEN if n.startswith("programs.") and n.partition(":")[2].islower()]
 """The names of the shipped clusters."""

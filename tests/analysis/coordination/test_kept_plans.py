@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from bloomish import coordinate
-from bloomish.analysis.coordination.log import order
+from bloomish.analysis.coordination.log import log_insertion
 from bloomish.runtime.node.replica import kept_plans
 from bloomish.runtime.node.replica.versions import version_of
 from bloomish.targets.load import load
@@ -46,10 +46,12 @@ def chosen(saved, newest, target, monkeypatch, tmp_path):
 def test_a_command_that_is_no_longer_ordered_stays_in_the_log(
     target, monkeypatch, tmp_path, caplog
 ):
-    newest, placement = version(coordinate(target).deployed), order.placement
+    newest, placement = version(coordinate(target).deployed), log_insertion.minimum_cut
     both = ("put", "note")
-    monkeypatch.setattr(order, "placement", lambda *args: replace(placement(*args), entries=both))
-    monkeypatch.setattr(order, "nearest", lambda system, entry, goals: goals[0])
+    monkeypatch.setattr(
+        log_insertion, "minimum_cut", lambda *args: replace(placement(*args), entries=both)
+    )
+    monkeypatch.setattr(log_insertion, "nearest_goal_rule", lambda system, entry, goals: goals[0])
     saved = version(coordinate(target).deployed)
     assert saved.program != newest.program
     assert chosen(newest, saved, target, monkeypatch, tmp_path) == saved.program and not caplog.text

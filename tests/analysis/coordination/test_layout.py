@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from bloomish import coordinate, simulate
-from bloomish.analysis.coordination.ladder import Ladder
+from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.report.plan import render
 from bloomish.programs import backups, chain, sharded_names
 from bloomish.targets.load import load
@@ -161,7 +161,7 @@ def test_all_nodes_end_with_the_same_rows(target, mechanism):
 
 @pytest.mark.slow
 def test_a_chain_with_local_orders_alone_diverges(monkeypatch):
-    monkeypatch.setattr(Ladder, "needs", lambda *arguments: [])
+    monkeypatch.setattr(ChannelGuarantees, "required_guarantees", lambda *arguments: [])
     with pytest.raises(AssertionError, match="different rows"):
         simulate(chain.cluster, coordinate=True, seeds=20, faults=NETWORK)(overwrite)()
 

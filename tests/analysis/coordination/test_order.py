@@ -45,9 +45,9 @@ from bloomish import (
 )
 from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordinate import Coordinated
-from bloomish.analysis.coordination.cut import placement
-from bloomish.analysis.coordination.log.shard import key_columns
-from bloomish.analysis.coordination.splice import free_path, role_of
+from bloomish.analysis.coordination.log.sharding_analysis import key_columns
+from bloomish.analysis.coordination.log_placement import minimum_cut
+from bloomish.analysis.coordination.program_editing import role_of, unused_module_path
 from bloomish.analysis.mode_inference import infer_modes
 from bloomish.analysis.report.plan import render as rendered
 from bloomish.analysis.report.text import render
@@ -358,7 +358,7 @@ def test_the_cut_is_at_what_arrives_and_counts_its_rows() -> None:
     for sender, asked in ((ToAll, 1), (Asking, 2)):
         inference = infer_modes(AnalysisGraph(cluster(sender).cluster.deployment))
         units = [u for u in inference.system.units if u.rule.name == "register_1"]
-        cut = placement(inference, "replica", units)
+        cut = minimum_cut(inference, "replica", units)
         assert cut.entries == ("Register.write",)
         assert cut.rows == 3 * asked  # one to each replica
 
@@ -684,7 +684,7 @@ def test_what_is_inserted_has_a_name_of_its_own() -> None:
     class Desk(Program):
         order2 = table(key=str)
 
-    assert free_path(Cluster(shop=Shop, desk=Desk).compile(), "order") == "order3"
+    assert unused_module_path(Cluster(shop=Shop, desk=Desk).compile(), "order") == "order3"
 
 
 def stated(text: str) -> list[str]:

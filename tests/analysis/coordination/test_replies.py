@@ -3,7 +3,7 @@
 import pytest
 
 from bloomish import coordinate, simulate
-from bloomish.analysis.coordination.splice import role_of
+from bloomish.analysis.coordination.program_editing import role_of
 from bloomish.programs import user_names
 from bloomish.runtime.node.guards.needs import needs_its_disk
 from bloomish.runtime.node.status.voices import voice_status

@@ -23,7 +23,7 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.analysis.coordination.seal import splice as seal_splice
+from bloomish.analysis.coordination.seal import seal_rewriting as seal_splice
 from bloomish.analysis.load import load_target
 from bloomish.cli.show import printed
 from bloomish.runtime.evaluate.evaluator import Row

@@ -33,7 +33,7 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.coordinate import Coordinated
-from bloomish.analysis.coordination.seal import splice as seal_splice
+from bloomish.analysis.coordination.seal import seal_rewriting as seal_splice
 from bloomish.analysis.load import load_target
 from bloomish.cli.show import printed
 from bloomish.ir.json import from_json, to_json

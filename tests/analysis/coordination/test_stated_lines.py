@@ -5,8 +5,8 @@ import pytest
 from bloomish import coordinate, simulate
 from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.checking import as_deployment
-from bloomish.analysis.coordination.commit.claims import Transactions
-from bloomish.analysis.coordination.ladder import Ladder
+from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
+from bloomish.analysis.coordination.commit.transaction_detection import TransactionAnalysis
 from tests.analysis.coordination.case_files import Case
 
 FAULTS = "loss=0.1,duplicate=0.2,reorder=0.3"
@@ -30,7 +30,9 @@ def cluster(*rules, size=2, bank="pass", others=""):
 
 
 def transactions(target):
-    groups = Transactions(Ladder(AnalysisGraph(as_deployment(target).deployment))).groups
+    groups = TransactionAnalysis(
+        ChannelGuarantees(AnalysisGraph(as_deployment(target).deployment))
+    ).groups
     names = [group.collections for group in groups if group.is_transaction]
     return [sorted(name.rpartition(".")[2] for name in group) for group in names]
 

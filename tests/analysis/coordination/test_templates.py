@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 from bloomish import Program, ir
-from bloomish.analysis.coordination.template import columns_of, filled
+from bloomish.analysis.coordination.template_instantiation import (
+    instantiate_template,
+    template_columns,
+)
 from bloomish.analysis.coordination.templates import commit, log
 from bloomish.ir.text import Writer
 
@@ -25,7 +28,7 @@ LABELS: dict[str, ir.Expr] = {
 
 def texts(template: type[Program], **names: str) -> list[str]:
     """Return a template's rules, filled in for the channel `write`."""
-    program = filled(template, "order", names, columns_of(WRITE), LABELS)
+    program = instantiate_template(template, "order", names, template_columns(WRITE), LABELS)
     return [Writer().rule(rule) for rule in program.rules]
 
 
@@ -55,5 +58,5 @@ def test_what_follows_a_row_in_a_tuple_moves() -> None:
 
 
 def test_only_what_the_template_itself_declares_is_declared() -> None:
-    program = filled(log.Delivered, "order", {}, columns_of(WRITE), LABELS)
+    program = instantiate_template(log.Delivered, "order", {}, template_columns(WRITE), LABELS)
     assert [(c.name, len(c.columns)) for c in program.collections] == [("order.ordered", 3)]

@@ -23,7 +23,7 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.analysis.coordination.log.order import _Ordering
+from bloomish.analysis.coordination.log.log_insertion import _LogInserter
 from bloomish.analysis.report.plan import render
 from bloomish.cli.show import printed
 from bloomish.runtime.simulation.coordinated.load import judged, verdicts_of
@@ -185,7 +185,7 @@ def test_the_printed_program_is_proved(tmp_path):
 
 @pytest.mark.slow
 def test_the_judge_objects_if_each_replica_fires(monkeypatch):
-    monkeypatch.setattr(_Ordering, "_shared_timers", lambda *arguments: ())
+    monkeypatch.setattr(_LogInserter, "_shared_timers", lambda *arguments: ())
     world = played(Meter, 4.5, made=coordinate(cluster_of(Meter)))
     assert counted(world) == 12
     assert "it has fired 12 times, and the original's timer at most 5" in objections(world)[0]

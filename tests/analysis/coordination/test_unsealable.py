@@ -7,20 +7,20 @@ from dataclasses import replace
 import pytest
 
 from bloomish.analysis.coordinate import as_deployment
-from bloomish.analysis.coordination.attempt import Analysed, analysed
-from bloomish.analysis.coordination.seal.seal import insert_seals
-from bloomish.analysis.coordination.seal.streams import Survey, Unsealable
+from bloomish.analysis.coordination.plan_attempt import AnalysedDeployment, analyse_deployment
+from bloomish.analysis.coordination.seal.seal_insertion import insert_seals
+from bloomish.analysis.coordination.seal.stream_analysis import StreamAnalysis, Unsealable
 from bloomish.analysis.findings import PointKind
 from tests.analysis.coordination.case_files import Case
 
 
-def cluster(question: str, sent: str) -> Analysed:
+def cluster(question: str, sent: str) -> AnalysedDeployment:
     """Analyse a server with a question, and a client that sends the rows of a body."""
     text = (
         f"  server:\n    seen(k, v) <= a(_, k, v)\n    {question}\n"
         f"  client:\n    a(x, k, v) <~ {sent} & servers(x)\n"
     )
-    return analysed(as_deployment(Case("", text, {}).cluster()))
+    return analyse_deployment(as_deployment(Case("", text, {}).cluster()))
 
 
 @pytest.mark.parametrize(
@@ -31,13 +31,13 @@ def test_no_question_is_sealed_if_time_decides_its_answer(asks: str, why: str) -
     start = cluster(f"noted(k, v) <= {asks} & notin(seen(k, _))", "put(k, v)")
     point = replace(start.report.unguarded[0], kind=PointKind.LATCH.value)
     with pytest.raises(Unsealable, match=why):
-        Survey(start.inference).question(point)
+        StreamAnalysis(start.inference).waiting_rule_for(point)
 
 
 def test_no_stream_ends_if_a_clock_decides_what_is_sent() -> None:
     start = cluster("total(k, count()) <= seen(k, _)", "put(k, v) & (now() > 1.0)")
     with pytest.raises(Unsealable, match="`a_1` depends on a clock"):
-        Survey(start.inference).stream(start.inference.system.id("server", "a"))
+        StreamAnalysis(start.inference).stream(start.inference.system.id("server", "a"))
 
 
 def test_a_question_that_must_wait_is_refused_if_nothing_else_can_be_sealed() -> None:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from bloomish import ir
 from bloomish.analysis.checking import Checkable
 from bloomish.analysis.coordinate import as_deployment, coordinate
-from bloomish.analysis.coordination.splice import label_of, role_of
+from bloomish.analysis.coordination.program_editing import role_of, row_label
 from bloomish.ir.externals import Externals
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.evaluate.native import NativeEvaluator
@@ -81,7 +81,7 @@ def ordered(target: Checkable) -> list[Ordered]:
             str(label): collection
             for collection in role_of(before, role.name).program.collections
             for label in labels
-            if label_of(collection) == str(label).removesuffix("@")
+            if row_label(collection) == str(label).removesuffix("@")
         }
         if entries:
             found.append(Ordered(program, deployed.externals[role.name], entries, rosters))

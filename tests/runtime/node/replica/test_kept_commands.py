@@ -9,7 +9,7 @@ from functools import cache, partial
 import pytest
 
 from bloomish import coordinate
-from bloomish.analysis.coordination.log import order
+from bloomish.analysis.coordination.log import log_insertion
 from bloomish.checks.behind_logs import behind_logs
 from bloomish.programs.log.interface import ADD
 from bloomish.runtime.evaluate.changes import pack_changes
@@ -27,8 +27,8 @@ def mixed(as_released=False):
     """Return the software.  Release 0.6.0 put every table behind the log into its snapshots."""
     with pytest.MonkeyPatch.context() as patch:
         if as_released:
-            patch.setattr(order, "without_own_snapshots", lambda program: program)
-            patch.setattr(order, "behind_logs", lambda program: {})
+            patch.setattr(log_insertion, "without_own_snapshots", lambda program: program)
+            patch.setattr(log_insertion, "behind_logs", lambda program: {})
         deployed = coordinate(f"{HERE}/mixed.py").deployed
     return Software(version_of(deployed.deployment.roles[0].program, deployed.externals["replica"]))
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from bloomish import coordinate, ir
-from bloomish.analysis.coordination.ladder import Ladder
+from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
 from bloomish.programs import backups
 from bloomish.runtime.simulation.coordinated.load import judged, verdicts_of
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
@@ -72,15 +72,15 @@ def objection(*arguments, **options):
 @pytest.mark.parametrize(
     ("text", "left_out", "words"),
     [
-        (TALLY, {"needs": []}, "counted twice: value"),
-        (BROKERS, {"voiced": {}}, "counted twice: other"),
+        (TALLY, {"required_guarantees": []}, "counted twice: value"),
+        (BROKERS, {"deduplicated_channels": {}}, "counted twice: other"),
     ],
     ids=["a plain channel before a queue", "three voices"],
 )
 def test_an_effect_must_not_be_counted_twice(text, left_out, words, monkeypatch):
     assert not objection(text)
     for name, result in left_out.items():
-        monkeypatch.setattr(Ladder, name, lambda *arguments, result=result: result)
+        monkeypatch.setattr(ChannelGuarantees, name, lambda *arguments, result=result: result)
     assert objection(text).startswith(words)
 
 
@@ -95,14 +95,16 @@ def test_a_log_must_keep_the_order_of_its_primary(monkeypatch):
         return number, "ab"[number % 2], str(number)
 
     assert not objection(backups.cluster, row=row)
-    monkeypatch.setattr(Ladder, "into_log", lambda *arguments: None)
+    monkeypatch.setattr(ChannelGuarantees, "log_entry_guarantee", lambda *arguments: None)
     assert objection(backups.cluster, row=row).startswith("overtaken: store")
 
 
 def test_stated_copies_must_be_equal_and_others_get_a_warning(monkeypatch):
     stated = BOARDS.format('assume("copies", value)')
     assert not objection(stated)
-    monkeypatch.setattr("bloomish.analysis.coordination.copies.Table.needs_log", False)
+    monkeypatch.setattr(
+        "bloomish.analysis.coordination.replicated_tables.TableReplication.needs_log", False
+    )
     assert objection(stated).startswith("copies differ: value")
     unstated = report(BOARDS.format("pass"))
     assert not unstated["violations"] and '`assume("copies", value)`' in unstated["warnings"][0]

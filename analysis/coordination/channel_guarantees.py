@@ -1,0 +1,596 @@
+"""What each channel needs: nothing, once, its sender's order, or one order at all copies.
+
+A coordinated program behaves like the original on a network with five guarantees:
+
+1. A message takes effect once.  Rows that a timer or a standing rule repeats may be lost.
+2. Messages take effect one at a time.  A message on a FIFO channel stays whole.
+3. An order that a queue or a log has made is kept, also through relays.
+4. Copies take their messages in one order, and their output is deduplicated.
+5. A transaction takes effect at all its nodes, or at none.
+
+The prover says which rules depend on an order.  The paths of the rows say which guarantee each
+channel then needs.  All answers are about the program as it was before any log or commit.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from itertools import chain, combinations, product
+from typing import Literal as OneOf
+
+from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode, reachable_from
+from bloomish.analysis.coordination.declared_intent import DeclaredIntent
+from bloomish.analysis.coordination.message_paths.node_visits import Visit
+from bloomish.analysis.coordination.message_paths.path_tracing import Logs, MessagePaths
+from bloomish.analysis.coordination.message_paths.symbolic_terms import (
+    SEVERAL,
+    are_mutually_exclusive,
+)
+from bloomish.analysis.coordination.plan import Insertion
+from bloomish.analysis.coordination.program_editing import row_label
+from bloomish.analysis.coordination.replicated_sends import (
+    ReplicatedSend,
+    dedup_reasons_by_channel,
+    dedup_reasons_by_rule,
+    has_the_same_senders,
+    is_only_shown,
+    may_duplicate_change_table,
+    messages_among_replicas,
+    messages_from_all_replicas,
+    messages_from_replicas,
+    misses_replicas,
+    reply_channels,
+    why_duplicates_harm,
+)
+from bloomish.analysis.coordination.replicated_tables import ReplicationAnalysis
+from bloomish.analysis.coordination.stored_plan import StoredPlan
+from bloomish.analysis.result import Point
+
+Guarantee = OneOf["once", "fifo"]
+
+
+@dataclass(frozen=True, slots=True)
+class RequiredGuarantee:
+    """The guarantee that a channel needs from the role `sender`, and the reason."""
+
+    channel: str
+    sender: str
+    guarantee: Guarantee
+    why: str
+
+
+def logged_arrivals_by_role(insertions: Iterable[Insertion]) -> dict[str, frozenset[str]]:
+    """Return the arrivals that go through a log, by role."""
+    logs: dict[str, frozenset[str]] = {}
+    for insertion in insertions:
+        if insertion.has_log:
+            logs[insertion.role] = logs.get(insertion.role, frozenset()).union(insertion.entries)
+    return logs
+
+
+class ChannelGuarantees:
+    """Says what a deployment needs, given the logs that it already has."""
+
+    def __init__(
+        self, system: AnalysisGraph, kept: StoredPlan | None = None, is_explored: bool = False
+    ) -> None:
+        self.system = system
+        self.stored_plan = kept or StoredPlan()
+        self._is_explored = is_explored
+        self.stated = DeclaredIntent(system)
+        self.carried: dict[str, tuple[str, ...]] = {}
+        """For the label of each inserted channel: the user's channels whose rows it carries."""
+        self._copies: dict[frozenset[tuple[str, frozenset[str]]], ReplicationAnalysis] = {}
+
+    @cached_property
+    def message_paths(self) -> MessagePaths:
+        """The paths of the rows without any log."""
+        return self.replication_analysis({}).ways
+
+    def replication_analysis(self, logs: Logs, at: str = "") -> ReplicationAnalysis:
+        """Return which tables are copies, if the roles other than `at` have these logs."""
+        others = {role: frozenset(logs[role]) for role in logs if role != at}
+        if (key := frozenset(others.items())) not in self._copies:
+            self._copies[key] = ReplicationAnalysis(
+                MessagePaths(self.system, others), self.stated, self.stored_plan.own_timers
+            )
+        return self._copies[key]
+
+    def original_channels(self, system: AnalysisGraph, entries: Iterable[str]) -> list[str]:
+        """Return some entries of `system`, with the user's channels in place of inserted ones."""
+        carried = (self.carried.get(row_label(system.nodes[id].collection), [id]) for id in entries)
+        return [*dict.fromkeys(chain.from_iterable(carried))]
+
+    def message_depth(self, role: str, arrivals: Collection[str]) -> int:
+        """Count the messages on the shortest way of an input row to some arrivals."""
+        return min(
+            (len(visit.path_from_input) for visit in self.message_paths.visits_at(role, arrivals)),
+            default=0,
+        )
+
+    # ------------------------------------------------------------------ into a log
+
+    def log_entry_guarantee(self, role: str, entry: str, logs: Logs) -> Guarantee | None:
+        """Return what the senders of a log's entry must guarantee.
+
+        The log takes each command once.  But a relay must not lose the command in a crash, and an
+        order that a node has made must be kept.  A client's own order is not kept, because that
+        would take a round trip for each of its ticks.
+        """
+        ways = self.replication_analysis(logs, role).ways
+        rung: Guarantee | None = None
+        for visit in ways.visits_at(role, [entry]):
+            if visit.is_repeated:
+                continue
+            upstream = [cause for cause in _preceding_visits(ways, visit) if cause.role != role]
+            if any(_chooses_write_order(ways, cause) for cause in upstream):
+                return "fifo"
+            rung = "once" if any(cause.causes for cause in upstream) else rung
+        return rung
+
+    # ------------------------------------------------------------------ out of a log
+
+    def deduplicated_channels(
+        self, role: str, logs: Logs, parts: Collection[str]
+    ) -> dict[str, str]:
+        """Return the channels on which the output of a role must be deduplicated, with the reasons.
+
+        `logs` has the log of that role, too.  `parts` are the channels of transactions.
+        """
+        copies = self.replication_analysis(logs)
+        spoken = [
+            visit
+            for visit in self._counted(copies.ways, messages_from_all_replicas(copies.ways, role))
+            if visit.arrival not in parts and not self._is_read_behind_a_log(copies, visit)
+        ]
+        return dedup_reasons_by_channel(copies.ways, spoken)
+
+    def replies(self, role: str, logs: Logs) -> set[str]:
+        """Return the channels on which the replicas of a role only reply."""
+        return reply_channels(messages_from_replicas(self.replication_analysis(logs).ways, role))
+
+    def replicated_sends(self, logs: Logs, parts: Collection[str]) -> Iterator[ReplicatedSend]:
+        """Yield what one of these logs sends to another, and what only some of its replicas send.
+
+        A store that has such rows in its log keeps them as they are.
+        """
+        copies = self.replication_analysis(logs)
+        nodes = self.system.nodes
+        ways = copies.ways
+        for speaker in logs:
+            if self.system.sizes[speaker] <= 1:
+                continue
+            for is_in_unison in (True, False):
+                spoken = (
+                    messages_from_all_replicas(ways, speaker)
+                    if is_in_unison
+                    else self._sent_by_some_replicas(ways, speaker)
+                )
+                groups: dict[tuple[str, bool], list[Visit]] = {}
+                for visit in self._counted(ways, spoken):
+                    if visit.arrival in parts:
+                        continue
+                    is_kept = (
+                        row_label(nodes[visit.arrival].collection) in self.stored_plan.commands
+                    )
+                    is_to_a_log = ways.is_logged(visit)
+                    is_heard = not (is_in_unison or self._is_read_behind_a_log(copies, visit))
+                    roles = {other.role for other in ways.visits if other.sender is visit.sender}
+                    if len(roles) == 1 and (not is_kept if is_to_a_log else is_heard):
+                        groups.setdefault((visit.role, is_to_a_log), []).append(visit)
+                for (listener, is_to_a_log), visits in groups.items():
+                    if rules := dedup_reasons_by_rule(ways, visits):
+                        is_reply = all(visit.is_reply for visit in visits)
+                        yield ReplicatedSend(
+                            speaker, listener, rules, is_in_unison, is_to_a_log, is_reply
+                        )
+
+    def duplicated_channels(self, role: str, logs: Logs, channels: Collection[str]) -> list[str]:
+        """Return those channels on which several replicas of a role send one row for one command.
+
+        The result is empty if the role also sends on one of the channels beside its log.
+        """
+        ways = self.replication_analysis(logs).ways
+        causes = (
+            cause for visit in ways.visits if visit.arrival in channels for cause in visit.causes
+        )
+        own = (cause for cause in causes if cause.role == role)
+        if self.system.sizes[role] == 1 or not all(map(ways.is_logged, own)):
+            return []
+        spoken = (
+            visit for visit in messages_from_replicas(ways, role) if visit.arrival in channels
+        )
+        return [
+            *dict.fromkeys(
+                visit.arrival for visit in spoken if not self._has_one_sender(visit, role)
+            )
+        ]
+
+    def _counted(self, ways: MessagePaths, spoken: Sequence[Visit]) -> list[Visit]:
+        """Return those of the replicas' messages whose copies may matter.
+
+        `explore` and `ldfi` compare sets of rows, so they cannot tell how often a reply is shown.
+        One voice for such a reply would only multiply their states.
+        """
+        if not self._is_explored:
+            return [*spoken]
+        return [visit for visit in spoken if not (visit.is_reply and is_only_shown(ways, visit))]
+
+    def echoes_without_a_log(self, logs: Logs) -> dict[RuleNode, str]:
+        """Return the rules by which stated copies without a log each change another role's table.
+
+        Their own tables may need no order.  But only a log can give them one voice.
+        """
+        ways = self.replication_analysis(logs).ways
+        found: dict[RuleNode, str] = {}
+        for visit in ways.visits:
+            if not visit.sender or visit.is_signed or visit.is_repeated or visit.table:
+                continue
+            role = visit.sender.role
+            tables = {
+                access.table
+                for cause in visit.causes
+                if cause.at.kind == "every"
+                for access in cause.touches
+            }
+            has_copies = any(self.stated.declared_kind(table) == "copies" for table in tables)
+            if has_copies and role != visit.role and role not in logs:
+                if not is_only_shown(ways, visit):
+                    found[visit.sender] = (
+                        f"each copy sends it, and {why_duplicates_harm(ways, visit)}"
+                    )
+        return found
+
+    def _sent_by_some_replicas(self, ways: MessagePaths, role: str) -> list[Visit]:
+        """Return the messages that only some replicas send, if two replicas may send one."""
+        unison = messages_from_all_replicas(ways, role)
+        spoken = [visit for visit in messages_from_replicas(ways, role) if visit not in unison]
+        shared = {visit.role for visit in spoken if not self._has_one_sender(visit, role)}
+        return [visit for visit in spoken if visit.role in shared]
+
+    def _has_one_sender(self, visit: Visit, role: str) -> bool:
+        """Return whether only one replica of a role gets the command that sends a message."""
+        return all(
+            misses_replicas(cause) and not self.message_paths.is_spread(role, cause.arrival)
+            for cause in visit.causes
+        )
+
+    def _is_read_behind_a_log(self, copies: ReplicationAnalysis, visit: Visit) -> bool:
+        roles = {unit.role for unit in self.system.readers[visit.arrival]}
+        return any(
+            role in self.stored_plan.logs or visit.arrival in copies.logged(role) for role in roles
+        )
+
+    # ------------------------------------------------------------------ all other channels
+
+    def required_guarantees(
+        self, insertions: Sequence[Insertion], losses: Sequence[Point]
+    ) -> list[RequiredGuarantee]:
+        """Return the channels that must be durable or FIFO, once all orders are inserted.
+
+        `losses` are the rules whose rows a durable table would miss, if they were lost.
+        """
+        logs = logged_arrivals_by_role(insertions)
+        ways = self.replication_analysis(logs).ways
+        queues = (
+            insertion
+            for insertion in insertions
+            if insertion.mechanism == "local order" and not insertion.has_log
+        )
+        queued = {(insertion.role, entry) for insertion in queues for entry in insertion.entries}
+        replacing = ("atomic commit", "seal", "one voice")
+        taken = {
+            entry
+            for insertion in insertions
+            if insertion.mechanism in replacing
+            for entry in insertion.entries
+        }
+        orders = ("local order", "consensus", "atomic commit")
+        decided = {
+            entry
+            for insertion in insertions
+            if insertion.mechanism in orders
+            for entry in insertion.entries
+        }
+        voiced = {
+            entry
+            for insertion in insertions
+            if insertion.mechanism == "one voice"
+            for entry in insertion.entries
+        }
+        lossy = {(point.role, point.rule) for point in losses}
+        nodes = self.system.nodes
+        needs: dict[str, RequiredGuarantee] = {}
+
+        def is_queued(visit: Visit) -> bool:
+            return (visit.role, visit.arrival) in queued
+
+        def climb(last: Visit, rung: Guarantee, why: str) -> None:
+            if last.is_repeated:
+                return
+            for hop in (last, *_preceding_visits(ways, last, taken)):
+                is_free = hop.arrival not in taken and not ways.is_logged(hop)
+                senders = [
+                    cause
+                    for cause in hop.causes
+                    if hop.is_signed or not _is_at_all_replicas(ways, cause)
+                ]
+                if is_free and senders and not hop.is_repeated:
+                    if hop.arrival not in needs or (rung, needs[hop.arrival].guarantee) == (
+                        "fifo",
+                        "once",
+                    ):
+                        reason = why if hop is last else f"its rows go on as {last.arrival}"
+                        needs[hop.arrival] = RequiredGuarantee(
+                            hop.arrival, senders[0].role, rung, reason
+                        )
+
+        for visit in sorted(ways.visits, key=lambda visit: len(visit.path_from_input)):
+            has_order = any(
+                is_queued(cause) or ways.is_logged(cause)
+                for cause in _preceding_visits(ways, visit, taken)
+            )
+            if is_queued(visit):
+                climb(visit, "fifo", f"the queue at {visit.role} takes each row once, and in order")
+                if has_order and _may_send_stale_rows(ways, visit):
+                    why = f"an old row of {visit.table} must not overtake the row that replaces it"
+                    needs[visit.arrival] = RequiredGuarantee(
+                        visit.arrival, visit.causes[0].role, "fifo", why
+                    )
+            elif ways.is_logged(visit):
+                if rung := self.log_entry_guarantee(visit.role, visit.arrival, logs):
+                    climb(visit, rung, "")
+            elif visit.shown and any(
+                hop.arrival in voiced for hop in _preceding_visits(ways, visit, taken)
+            ):
+                climb(visit, "fifo", f"{min(visit.shown)} shows its rows in the order of a log")
+            elif visit.shown and has_order and not visit.is_reply:
+                climb(visit, "fifo", f"{min(visit.shown)} shows its rows in the order of a queue")
+            elif visit.sender and (visit.sender.role, visit.sender.rule.name) in lossy:
+                if tables := [
+                    access.table
+                    for access in visit.writes()
+                    if nodes[access.table].collection.durable
+                ]:
+                    climb(visit, "once", f"{tables[0]} is durable, and would miss a lost row")
+            elif _is_a_stored_result(ways, visit, decided):
+                climb(visit, "once", f"{next(visit.writes()).table} would miss a lost row")
+        return [*needs.values()]
+
+    def has_same_tick_interference(self, role: str, rule: str) -> bool:
+        """Return whether two rows of one tick can both pass a test that lets only the first pass.
+
+        An example is a rule that passes a ballot on unless its voter is known.  That needs a table
+        which the row both reads and writes.  A row of an input counts only if it names the key,
+        because a client's operation on a CRDT may act on all that its node has seen.
+        """
+        for visit in self.message_paths.visits:
+            if visit.role != role or rule not in visit.rules:
+                continue
+            is_message = self.system.nodes[visit.arrival].kind == "channel"
+            written = {touch.table for touch in visit.writes()}
+            for read in visit.touches:
+                if read.how != "answer" or read.table not in written:
+                    continue
+                is_named = not any(
+                    term.contains_kind("stored", *SEVERAL) for term in read.key.values()
+                )
+                if is_message or (read.key and is_named):
+                    return True
+        return False
+
+    def multi_row_fifo_entries(self, role: str, entries: Collection[str]) -> set[str]:
+        """Return the FIFO entries on which one row causes several rows for the same node."""
+        nodes = self.system.nodes
+        visits = [
+            visit
+            for visit in self.message_paths.visits_at(role, entries)
+            if nodes[visit.arrival].collection.fifo
+        ]
+        torn = set()
+        for visit in visits:
+            if not visit.causes or visit.table:
+                continue
+            spread = {*visit.at.find(*SEVERAL)}
+            of_the_row = {subterm for term in visit.row[1:] for subterm in term.find(*SEVERAL)}
+            # Two rows may have the same address, unless that address is the only thing that varies.
+            if of_the_row - {visit.at} and not (visit.at.kind == "every" and of_the_row == spread):
+                torn.add(visit.arrival)
+        for first, second in combinations(visits, 2):
+            if first.causes and first.causes == second.causes and not (first.table or second.table):
+                is_other = (first.arrival, first.row[1:]) != (second.arrival, second.row[1:])
+                if is_other and not are_mutually_exclusive(first.tests, second.tests):
+                    torn |= {first.arrival, second.arrival}
+        return torn
+
+    # ------------------------------------------------------------------ what is not guaranteed
+
+    def unmet_guarantee_warnings(self, insertions: Sequence[Insertion]) -> Iterator[str]:
+        """Yield a warning for each guarantee that the inserted mechanisms cannot give."""
+        logs = logged_arrivals_by_role(insertions)
+        ways = self.replication_analysis(logs).ways
+        voiced = {
+            entry
+            for insertion in insertions
+            if insertion.mechanism == "one voice"
+            for entry in insertion.entries
+        }
+        for role in logs:
+            if self.system.sizes[role] <= 1:
+                continue
+            yield from self._duplicate_warnings(ways, role, voiced)
+            yield from self._reordering_warnings(ways, role, voiced)
+        by_entry: Mapping[str, str] = {
+            entry: insertion.mechanism for insertion in insertions for entry in insertion.entries
+        }
+        for visit in ways.visits:
+            if by_entry.get(visit.arrival) in ("local order", "consensus", "delivery"):
+                if relay := _role_where_paths_cross(ways, visit):
+                    yield (
+                        f"rows of {visit.arrival} come by different nodes of {relay}, so they may "
+                        f"overtake each other: let the key of the row choose the node of {relay}"
+                    )
+        committed = {entry for entry, name in by_entry.items() if name == "atomic commit"}
+        yield from _two_routes(ways, committed)
+
+    def _duplicate_warnings(
+        self, ways: MessagePaths, role: str, voiced: Collection[str]
+    ) -> Iterator[str]:
+        """Warn of rows that count once for each replica of a role."""
+        to_others = self._counted(ways, messages_from_replicas(ways, role))
+        for visit in (*to_others, *messages_among_replicas(ways, role, self.message_paths)):
+            matters = may_duplicate_change_table(ways, visit) or (
+                (visit.role != role or any(map(misses_replicas, visit.causes)))
+                and why_duplicates_harm(ways, visit)
+            )
+            if matters and visit.arrival not in voiced and not self._has_one_sender(visit, role):
+                yield (
+                    f"each replica of {role} sends {visit.arrival}, so {visit.role} takes each "
+                    f"row up to {self.system.sizes[role]} times, and in any order: give each "
+                    "row an id, and ignore the ids that are known"
+                )
+
+    def _reordering_warnings(
+        self, ways: MessagePaths, role: str, voiced: Collection[str]
+    ) -> Iterator[str]:
+        """Warn if ordered writes to one key come from different sets of replicas.
+
+        Deduplication keeps the order of the log only among the rows of the same replicas.
+        """
+        spoken = [visit for visit in messages_from_replicas(ways, role) if visit.arrival in voiced]
+        by_some = [
+            visit
+            for visit in spoken
+            if any(
+                misses_replicas(cause) and _chooses_write_order(ways, cause)
+                for cause in visit.causes
+            )
+        ]
+        for visit in by_some:
+            for table in dict.fromkeys(touch.table for touch in visit.touches if touch.is_blind):
+                if not has_the_same_senders(self.message_paths, role, table):
+                    yield (
+                        f"different replicas of {role} send the rows for one key of {table}, so "
+                        f"they may overtake each other: give {table} the key that chooses the "
+                        f"nodes of {role}"
+                    )
+
+
+def _preceding_visits(ways: MessagePaths, visit: Visit, taken: Collection[str] = ()) -> list[Visit]:
+    """Return the visits before one, as far back as a single message links them.
+
+    The way ends at a row that is repeated, at a log, and at the channels `taken`.
+    """
+
+    def causes(effect: Visit) -> Iterable[Visit]:
+        ends = (
+            effect.is_repeated
+            or effect.arrival in taken
+            or (effect is not visit and ways.is_logged(effect))
+        )
+        return () if ends and effect is not visit else effect.causes
+
+    return [
+        cause
+        for cause in reachable_from([visit], causes)[1:]
+        if not _is_at_all_replicas(ways, cause)
+    ]
+
+
+def _is_at_all_replicas(ways: MessagePaths, visit: Visit) -> bool:
+    """Return whether a log gives a row to all its nodes, and has several.
+
+    Otherwise each node that gets the row sends for itself, like a node with a queue.
+    """
+    has_replicas = ways.is_logged(visit) and ways.system.sizes[visit.role] > 1
+    return has_replicas and not misses_replicas(visit)
+
+
+def _is_a_stored_result(ways: MessagePaths, visit: Visit, decided: Collection[str]) -> bool:
+    """Return whether a table stores a row that is sent once, after or beside a `decided` row.
+
+    What replicas sign is left out: each of them sends it, and the receiver expects to miss some.
+    """
+    if not any(visit.writes()) or any(
+        other.is_repeated for other in ways.visits_at(visit.role, [visit.arrival])
+    ):
+        return False
+    if any(hop.is_signed and any(map(ways.is_logged, hop.causes)) for hop in visit.path_from_input):
+        return False
+    beside = (effect for cause in visit.causes for effect in cause.effects)
+    return any(other.arrival in decided for other in (*visit.predecessors(), *beside))
+
+
+def _chooses_write_order(ways: MessagePaths, visit: Visit) -> bool:
+    """Return whether a node overwrites or deletes rows in an order that it chooses."""
+    return any(touch.how in ("replace", "delete") for touch in ways.conflicting_accesses(visit))
+
+
+def _may_send_stale_rows(ways: MessagePaths, visit: Visit) -> bool:
+    """Return whether a standing rule sends rows that its node overwrites."""
+    return bool(visit.table) and any(
+        access.how == "replace" for _, access in ways.touches[visit.table]
+    )
+
+
+def _role_where_paths_cross(ways: MessagePaths, visit: Visit) -> str:
+    """Return a role through which ordered writes to one key reach `visit` on several paths."""
+    way = visit.path_from_input
+    for write in visit.touches:
+        if write.how != "replace":
+            continue
+        for place, maker in enumerate(way[:-2]):
+            keys = [access.key for access in maker.touches if access.how == "replace"]
+            if write.key in keys and not any(
+                later_visit.is_repeated for later_visit in way[place + 1 :]
+            ):
+                for relay in way[place + 1 : -1]:
+                    if relay.role == visit.role:
+                        continue
+                    if relay.at.as_function_of_key(write.key).contains_kind(
+                        "column", "stored", *SEVERAL
+                    ):
+                        return relay.role
+    return ""
+
+
+def _two_routes(ways: MessagePaths, committed: Collection[str]) -> Iterator[str]:
+    """Warn if writes that one node has ordered reach a table through different relays.
+
+    FIFO channels keep the order of one route.  They cannot order two routes.
+    """
+    for table, touches in ways.touches.items():
+        writes = [
+            (visit, touch)
+            for visit, touch in touches
+            if touch.writes and not visit.is_repeated and visit.arrival not in committed
+        ]
+        for (first, write), (second, other) in combinations(writes, 2):
+            is_blind = any(access.is_blind or access.how == "delete" for access in (write, other))
+            if is_blind and write.conflicts_with(other) and (orderer := _fork(first, second)):
+                yield (
+                    f"{first.arrival} and {second.arrival} come from {orderer} on different "
+                    f"routes, so they may overtake each other in {table}: send both through the "
+                    "same nodes"
+                )
+
+
+def _fork(first: Visit, second: Visit) -> str:
+    """Return a role that orders two rows and then sends them through different roles, or ""."""
+    for mine, theirs in product(first.path_from_input[:-1], second.path_from_input[:-1]):
+        is_shared = mine.role == theirs.role != first.role
+        is_ordered = any(
+            touch.writes and other.writes and touch.conflicts_with(other)
+            for touch, other in product(mine.touches, theirs.touches)
+        )
+        if is_shared and is_ordered and _relays(mine, first) != _relays(theirs, second):
+            return mine.role
+    return ""
+
+
+def _relays(start: Visit, end: Visit) -> set[str]:
+    """Return the other roles that a row passes between two visits of its way."""
+    way = end.path_from_input
+    return {hop.role for hop in way[way.index(start) :]} - {start.role, end.role}

@@ -1,0 +1,65 @@
+"""Rewrites of channels that settle a point of order and keep the program's meaning.
+
+A table holds the greatest value in a `Max` column, and a channel sends it to other nodes in an
+`int` column.  Then each message seems to reveal a value that may still change.  With `Max` in the
+channel as well, nothing is revealed too early.  This change of type is cheaper than a seal or a
+log.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.coordination import mechanism_costs
+from bloomish.analysis.coordination.plan import Insertion
+from bloomish.analysis.fixes.candidates import candidates
+from bloomish.analysis.fixes.edits import apply
+from bloomish.analysis.fixes.tried import settles
+from bloomish.analysis.result import Fix, Report
+from bloomish.notation.cluster import CompiledCluster
+
+
+def apply_one_rewrite(
+    before: CompiledCluster, system: AnalysisGraph, report: Report
+) -> tuple[CompiledCluster, Insertion] | None:
+    """Return the deployment after one rewrite that settles a point of order, if there is one."""
+    for point in report.unguarded:
+        for fix in dict.fromkeys(candidates(system, point)):
+            if not (_preserves_semantics(system, fix) and settles(system, report, point, fix)):
+                continue
+            deployment = apply(before.deployment, fix.edits)
+            assert isinstance(deployment, ir.Deployment)
+            edited = tuple(dict.fromkeys(edit.name for edit in fix.edits))
+            insertion = Insertion(
+                "rewrite",
+                point.role,
+                (point.id,),
+                (point.rule,),
+                edited,
+                (),
+                fix.text,
+                mechanism_costs.rewrite_cost(),
+            )
+            return replace(before, deployment=deployment), insertion
+    return None
+
+
+def _preserves_semantics(system: AnalysisGraph, fix: Fix) -> bool:
+    """Return whether a fix has edits, and changes nothing that the program shows.
+
+    The columns of tables, of outputs, and of the channels that clients read must stay as they are.
+    """
+    return (
+        bool(fix.edits)
+        and fix.cost == "rewrite"
+        and not fix.changes
+        and not fix.promises
+        and all(
+            isinstance(edit.part, ir.Collection)
+            and edit.part.kind in ("channel", "scratch")
+            and bool(system.readers[system.id(edit.role, edit.name)])
+            for edit in fix.edits
+        )
+    )

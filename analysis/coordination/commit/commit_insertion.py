@@ -1,0 +1,500 @@
+"""Insertion of atomic commit: the messages of one trigger take effect at all nodes, or at none.
+
+A teller sends a debit to one node of a bank, and a credit to another.  The first node may refuse
+the debit, and then the credit must not happen.  So the teller submits both as one transaction
+(`programs/protocols/transactions.py`).  Every node votes: it asks the user's own rules whether the
+message would have an effect (`vote_rules.py`), and tries each rule that could then fail
+(`dry_run.py`).  If all nodes vote yes, each node takes its message.
+
+The rules that read these messages may also depend on other messages, such as deposits.  Each other
+message becomes a transaction with one part, so that it never comes between a vote and its decision.
+
+`--with 2pc` inserts atomic commit for every point of order: a write then happens at all replicas at
+once, or at none.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+
+import networkx as nx
+
+from bloomish import ir
+from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.coordination import mechanism_costs
+from bloomish.analysis.coordination.commit.dry_run import DryRun
+from bloomish.analysis.coordination.commit.fan_out import (
+    FanOut,
+    TriggeredSend,
+    broadcasts_by_role,
+    fan_outs,
+    with_one_trigger,
+)
+from bloomish.analysis.coordination.commit.message_effects import MessageEffects
+from bloomish.analysis.coordination.commit.refusal_reasons import (
+    lost_fifo_order_reason,
+    self_dependent_vote_reason,
+    split_transaction_reason,
+    stale_send_reason,
+)
+from bloomish.analysis.coordination.commit.transaction_detection import (
+    RoleAndCollection,
+    TransactionAnalysis,
+)
+from bloomish.analysis.coordination.commit.transaction_submission import SubmissionRules
+from bloomish.analysis.coordination.commit.vote_rules import VoteRules
+from bloomish.analysis.coordination.log.downstream_rules import log_determined_tables
+from bloomish.analysis.coordination.log.sharding_analysis import key_columns
+from bloomish.analysis.coordination.log_placement import (
+    further_log_entries,
+    is_protocol_owned,
+    minimum_cut,
+    timer_only_message,
+)
+from bloomish.analysis.coordination.plan import (
+    Insertion,
+    InsertionRefusal,
+    InsertionResult,
+    LogKind,
+)
+from bloomish.analysis.coordination.program_editing import (
+    added_rule_names,
+    embed_module,
+    replace_rules,
+    role_of,
+    row_label,
+    unused_module_path,
+    with_durable,
+    with_renamed_reads,
+)
+from bloomish.analysis.coordination.template_instantiation import insert_rules, instantiate_template
+from bloomish.analysis.coordination.templates import commit as templates
+from bloomish.analysis.coordination.templates.common import Nodes
+from bloomish.analysis.mode_inference import Inference, infer_modes
+from bloomish.analysis.result import Point
+from bloomish.analysis.verdicts.verdict import judged
+from bloomish.checks.ephemeral import is_volatile
+from bloomish.notation.cluster import CompiledCluster
+
+TRANSACTIONS = "bloomish.programs.transactions"
+ORIGIN = "coordination: atomic commit"
+
+
+def insert_transactions(
+    before: CompiledCluster,
+    inference: Inference,
+    points: Sequence[Point],
+    transactions: TransactionAnalysis,
+    log: LogKind = "paxos",
+    proved: bool = True,
+) -> InsertionResult:
+    """Insert atomic commit for points of order that need it, or for which the user forces it.
+
+    If `log` is "contract", the result is explored state by state.  Then participants remember what
+    was delivered, so that schedules with different decisions stay different states.
+    """
+    system = inference.system
+    original = before
+    entries = transactions.entries(system)
+    forced = [
+        point
+        for point in points
+        if point.role not in transactions.transaction_channels.roles
+        and not transactions.is_transaction_send(point)
+    ]
+    uncut = ""
+    for role in dict.fromkeys(point.role for point in forced):
+        rules = dict.fromkeys(point.rule for point in forced if point.role == role)
+        goals = [unit for rule in rules for unit in system.units_of_rule(role, rule)]
+        cut = minimum_cut(inference, role, goals)
+        entries |= {(role, node) for node in cut.entries}
+        uncut = uncut or cut.uncut
+    if not entries:
+        why = "no channel and no input leads to it, so there is no message to vote on"
+        if uncut and system.nodes[uncut].kind == "periodic":
+            why = timer_only_message(system.nodes[uncut].collection.name, "voted on")
+        return _refuse_points(before, points, why)
+    before = with_one_trigger(before, system, transactions.transaction_channels.channels)
+    system = system if before is original else AnalysisGraph(before.deployment)
+    if why := transactions.why_not_together(system):
+        return _refuse_points(original, points, why)
+    while True:  # repeat until no rule reads both committed and uncommitted rows
+        home = transactions.locally_submitted_entries(system, entries)
+        unvoted = transactions.channel_guarantees.stored_plan.unvoted
+        work = _CommitInserter(before, system, sorted(entries), home, log == "contract", unvoted)
+        if work.refused:
+            return _refuse_points(original, points, work.refused)
+        if meddling := work.meddling - entries:
+            entries |= meddling
+            continue
+        deployed = work.insert()
+        for role in work.participants:
+            if why := self_dependent_vote_reason(role_of(deployed, role).program, work.path):
+                return _refuse_points(original, points, why)
+        after = infer_modes(AnalysisGraph(deployed.deployment))
+        left = judged(after) if proved else judged(after).races
+        still = further_log_entries(after, work.participants, left.unguarded)
+        more = {(role, node) for role, node in still if node in system.nodes} - entries
+        if not more:
+            break
+        entries |= more
+    insertion = _describe_insertion(before, deployed, work, points)
+    # A table that is derived from delivered rows must last as long as the record of their delivery.
+    for role in work.participants:
+        deployed = with_durable(deployed, role, log_determined_tables(after, role))
+    return InsertionResult(deployed, (insertion,))
+
+
+def _refuse_points(before: CompiledCluster, points: Sequence[Point], why: str) -> InsertionResult:
+    return InsertionResult(
+        before,
+        (),
+        tuple(InsertionRefusal(point.id, point.rule, point.span, why) for point in points),
+    )
+
+
+@dataclass
+class _CommitInserter:
+    """One deployment with transactions inserted, whose parts are the rows of `entries`."""
+
+    before: CompiledCluster
+    system: AnalysisGraph
+    entries: Sequence[RoleAndCollection]
+    home: frozenset[RoleAndCollection]
+    """The triggers that are submitted by their receiver, not by their sender."""
+    remembering: bool
+    """Whether participants keep the record of each delivered part for ever."""
+    unvoted: frozenset[str]
+    """The labels of the channels on which rows may still arrive: see `Kept.unvoted`."""
+
+    def __post_init__(self) -> None:
+        self.path = unused_module_path(self.before, "commit")
+        self.participants = [
+            role.name
+            for role in self.before.deployment.roles
+            if any(name == role.name for name, _ in self.entries)
+        ]
+        self.keeper = self.participants[0]
+        self.wires = {
+            self.system.nodes[node].collection.wire
+            for role, node in self.entries
+            if self.system.nodes[node].kind == "channel" and not self._is_submitted(role, node)
+        }
+        self.sending = [
+            fan_out
+            for role in self.before.deployment.roles
+            for fan_out in fan_outs(role.name, role.program, self.wires)
+        ]
+        self.fan_outs = [
+            fan_out for fan_out in map(self._participant_fan_out, self.sending) if fan_out.messages
+        ]
+        self.trials = {role: self._dry_runs(role) for role in self.participants}
+        self.meddling = {
+            (role, self.system.id(role, name))
+            for role, trials in self.trials.items()
+            for trial in trials
+            for name in trial.interfering_sources()
+        }
+        """The other arrivals that must not come between a node's vote and the decision."""
+        self.refused = self._refusal_reason()
+        self.locks = self._lock_columns()
+
+    def _is_submitted(self, role: str, node: str) -> bool:
+        """Return whether an entry's rows become transactions at the node that they reach."""
+        kind = self.system.nodes[node].kind
+        return kind != "channel" or node in self.system.external or (role, node) in self.home
+
+    def _participant_fan_out(self, fan_out: FanOut) -> FanOut:
+        """Return `fan_out` without its broadcasts to roles that are not participants.
+
+        These broadcasts stay ordinary messages, because the coordinator aborts every transaction
+        that has a part for such a role.
+        """
+        program = self.system.program(fan_out.role)
+        parts = (
+            message
+            for message in fan_out.messages
+            if broadcasts_by_role(program, replace(fan_out, messages=(message,))).keys()
+            <= set(self.participants)
+        )
+        return replace(fan_out, messages=tuple(parts))
+
+    def _dry_runs(self, role: str) -> list[DryRun]:
+        """Return a trial for each group of a role's entries that can share a transaction."""
+        names = {
+            self.system.id(role, entry.name): entry.name for entry in self._entries_of_role(role)
+        }
+        together = nx.Graph()
+        together.add_nodes_from(names)
+        for fan_out in self.fan_outs:
+            parts = [
+                self.system.id(fan_out.role, message.rule.head) for message in fan_out.messages
+            ]
+            trigger = self.system.id(fan_out.role, fan_out.trigger)
+            parts += [trigger] * ((fan_out.role, trigger) in self.home)
+            nx.add_path(together, [part for part in parts if part in names])
+        program = self.system.program(role)
+        return [
+            DryRun(program, {names[node] for node in group}, f"{self.path}.trial_{number}")
+            for number, group in enumerate(nx.connected_components(together), 1)
+        ]
+
+    def _lock_columns(self) -> Mapping[str, int]:
+        """Map the label of each entry to the column to lock.  Return {} if some entry has none."""
+        locks: dict[str, int] = {}
+        for role in self.participants:
+            labels = {entry.name: row_label(entry) for entry in self._entries_of_role(role)}
+            keys = key_columns(self.system.program(role), labels)
+            for name, label in labels.items():
+                if name not in keys or locks.setdefault(label, keys[name]) != keys[name]:
+                    return {}
+        return locks
+
+    @property
+    def locked_column_names(self) -> tuple[str, ...]:
+        """Return the names of the locked columns."""
+        names = {
+            entry.columns[self.locks[row_label(entry)]].name: None
+            for role in self.participants
+            for entry in self._entries_of_role(role)
+            if self.locks
+        }
+        return tuple(names)
+
+    # ------------------------------------------------------------------ refusals
+
+    def _refusal_reason(self) -> str:
+        """Return why these entries cannot be parts of transactions, or ""."""
+        for _, node in self.entries:
+            entry = self.system.nodes[node].collection
+            if entry.kind == "periodic":
+                return timer_only_message(entry.name, "voted on")
+        for trials in self.trials.values():
+            for trial in trials:
+                if why := trial.incompleteness_reason():
+                    return why
+        for name, node in sorted(self.meddling):
+            if is_protocol_owned(self.system, name, node):
+                source = self.system.nodes[node].collection.name
+                return (
+                    f"a rule that can fail reads rows which {source} changes, so a vote may no "
+                    "longer hold at the commit: let the message bring these values along"
+                )
+        for fan_out in self.fan_outs:
+            for message in fan_out.messages:
+                if any(isinstance(arg, ir.Aggregate) for arg in message.rule.args):
+                    return (
+                        f"{message.rule.name} sends a total over all rows of a tick, and these may "
+                        "belong to several transactions"
+                    )
+        for name in self.participants:
+            entries = frozenset(entry.name for entry in self._entries_of_role(name))
+            effects = MessageEffects(self.system.program(name), entries)
+            for rule in effects.vote_deciding_rules:
+                if is_volatile(rule):
+                    return (
+                        f"{rule.name} reads the clock or chance, so a node may vote yes and find "
+                        "later that the message has no effect"
+                    )
+        triggered = {message.rule.name for fan_out in self.sending for message in fan_out.messages}
+        for role in self.before.deployment.roles:
+            wires = {
+                collection.name: collection.wire
+                for collection in role.program.collections
+                if collection.kind == "channel"
+            }
+            for rule in role.program.rules:
+                if rule.op == "<~" and wires[rule.head] in self.wires:
+                    if rule.name not in triggered:
+                        return f"{rule.name} sends without a row that triggers it"
+        return (
+            self._why_not_forwarded()
+            or lost_fifo_order_reason(self.system, self.entries)
+            or split_transaction_reason(self.system, self.wires, self.home)
+            or stale_send_reason(self.system, self.fan_outs, self.home, self.entries)
+        )
+
+    def _why_not_forwarded(self) -> str:
+        """Describe a rule that tells other nodes what a transaction did, or return "".
+
+        Atomic commit does not support such a rule.
+        """
+        for fan_out in self.fan_outs:
+            role = fan_out.role
+            program = self.system.program(role)
+            at_home = (role, self.system.id(role, fan_out.trigger)) in self.home
+            message = broadcasts_by_role(program, fan_out).get(role)
+            if message is None or at_home:
+                continue
+            effects = MessageEffects(
+                program, frozenset(entry.name for entry in self._entries_of_role(role))
+            )
+            if fan_out.trigger in effects.message_collections | {
+                rule.head for rule in effects.table_changing_rules
+            }:
+                return (
+                    f"{message.rule.name} tells the other nodes of {role} what {fan_out.trigger} "
+                    "did at one of them, which makes two transactions, and nodes may see these in "
+                    "different orders: send to all nodes what comes in, as it comes"
+                )
+        return ""
+
+    # ------------------------------------------------------------------ carrying it out
+
+    def insert(self) -> CompiledCluster:
+        """Return the deployment with the transactions in it."""
+        deployed = self.before
+        for role in self.participants:
+            deployed = self._add_participant_rules(deployed, role)
+        for role in [role.name for role in deployed.deployment.roles]:
+            deployed = self._add_submitter_rules(deployed, role)
+        return deployed
+
+    def _entries_of_role(self, role: str) -> list[ir.Collection]:
+        """Return the entries of a role."""
+        nodes = {node for name, node in self.entries if name == role}
+        collections = self.system.program(role).collections
+        return [
+            collection
+            for collection in collections
+            if self.system.id(role, collection.name) in nodes
+        ]
+
+    def _add_participant_rules(self, deployed: CompiledCluster, role: str) -> CompiledCluster:
+        """Let a role vote on the rows of its entries, and read the rows that were committed."""
+        program = role_of(deployed, role).program
+        voting = VoteRules(program, self.path, self._entries_of_role(role), self.trials[role])
+        changed = {
+            rule.name: (with_renamed_reads(rule, voting.committed_collections),)
+            for rule in program.rules
+        }
+        deployed = replace_rules(deployed, role, changed)
+        module = f"{TRANSACTIONS}:{'Keeper' if role == self.keeper else 'Participant'}"
+        deployed = embed_module(deployed, role, self.path, module, {"keeper": self.keeper}, ORIGIN)
+        collections = voting.collections
+        rules = voting.rules
+        if role == self.keeper:
+            for name in self.participants[1:]:
+                names = {
+                    "nodes": f"{self.path}.among_{name}",
+                    "known": f"{self.path}.members",
+                }
+                members = instantiate_template(Nodes, self.path, names, roles={"role": name})
+                collections += members.collections
+                rules += members.rules
+        if self.remembering:
+            history = instantiate_template(templates.History, self.path, {})
+            collections += history.collections
+            rules += history.rules
+        return insert_rules(deployed, role, collections, rules, ORIGIN)
+
+    def _add_submitter_rules(self, deployed: CompiledCluster, role: str) -> CompiledCluster:
+        """Add the rules with which a role submits transactions.
+
+        A role needs them if it sends parts of transactions, or if parts arrive there.
+        """
+        submissions = SubmissionRules(self.path, self.locks)
+        program = role_of(deployed, role).program
+        sent: set[str] = set()
+        by_name = {rule.name: rule for rule in program.rules}
+        entries = self._entries_of_role(role) if role in self.participants else ()
+        arriving = {
+            entry.name: entry
+            for entry in entries
+            if self._is_submitted(role, self.system.id(role, entry.name))
+            or row_label(entry) in self.unvoted
+        }
+        for fan_out in self.fan_outs:
+            if fan_out.role == role:
+                at_home = (role, self.system.id(role, fan_out.trigger)) in self.home
+                own = arriving.pop(fan_out.trigger, None) if at_home else None
+                # The rules of a participant were already rewritten to read committed rows.  Only a
+                # trigger in `home` is still read as it arrives.
+                messages = fan_out.messages
+                if not own:
+                    messages = tuple(_with_current_rule(message, by_name) for message in messages)
+                submissions.submit(replace(fan_out, messages=messages), program, own)
+                sent |= {message.rule.name for message in fan_out.messages}
+        for entry in arriving.values():
+            submissions.submit_external_rows(entry)
+        if not submissions.rules:
+            return deployed
+        removed = {
+            name: () for name in sent if not self._is_read_by_other_role(by_name[name], program)
+        }
+        deployed = replace_rules(deployed, role, removed)
+        module = f"{TRANSACTIONS}:Submitter"
+        deployed = embed_module(deployed, role, self.path, module, {"keeper": self.keeper}, ORIGIN)
+        return insert_rules(deployed, role, submissions.collections, submissions.rules, ORIGIN)
+
+    def _is_read_by_other_role(self, rule: ir.Rule, program: ir.Program) -> bool:
+        """Return whether a role outside the transaction also reads the channel of `rule`.
+
+        The rule must then keep sending.
+        """
+        wire = next(
+            collection.wire for collection in program.collections if collection.name == rule.head
+        )
+        for role in self.before.deployment.roles:
+            names = {
+                collection.name
+                for collection in role.program.collections
+                if collection.wire == wire
+            }
+            entries = {collection.name for collection in self._entries_of_role(role.name)}
+            for other in role.program.rules:
+                for literal in other.body:
+                    if isinstance(literal, ir.Atom) and literal.collection in names:
+                        if literal.collection not in entries:
+                            return True
+        return False
+
+
+def _with_current_rule(message: TriggeredSend, rules: Mapping[str, ir.Rule]) -> TriggeredSend:
+    """Return the message with the current form of its rule, which may have been rewritten."""
+    rule = rules[message.rule.name]
+    place = next(i for i, part in enumerate(message.rule.body) if part is message.trigger)
+    trigger = rule.body[place]
+    assert isinstance(trigger, ir.Atom)
+    return TriggeredSend(rule, trigger)
+
+
+# ------------------------------------------------------------------------------ in the plan
+
+
+def _describe_insertion(
+    before: CompiledCluster,
+    deployed: CompiledCluster,
+    work: _CommitInserter,
+    points: Sequence[Point],
+) -> Insertion:
+    parts = [
+        len(fan_out.messages)
+        + ((fan_out.role, work.system.id(fan_out.role, fan_out.trigger)) in work.home)
+        for fan_out in work.fan_outs
+    ]
+    nodes = max(parts, default=1)
+    if nodes == 1:  # one rule sends to all participants
+        nodes = max(role_of(before, role).size for role in work.participants)
+    channels = ", ".join(
+        dict.fromkeys(work.system.nodes[node].collection.name for _, node in work.entries)
+    )
+    apart = (
+        f", one at a time for each {' or '.join(work.locked_column_names)}"
+        if work.locked_column_names
+        else ""
+    )
+    others = f" with {' and '.join(work.participants[1:])}" if work.participants[1:] else ""
+    return Insertion(
+        "atomic commit",
+        work.keeper,
+        tuple(point.id for point in points),
+        tuple(dict.fromkeys(point.rule for point in points)),
+        tuple(dict.fromkeys(node for _, node in work.entries)),
+        work.locked_column_names,
+        f"two-phase commit{others} for {channels}, coordinated by the first node of {work.keeper}"
+        + apart,
+        mechanism_costs.commit_cost(nodes),
+        tuple(dict.fromkeys(added_rule_names(before, deployed))),
+    )

@@ -1,0 +1,386 @@
+"""What a message changes at a node, and whether the node may refuse it.
+
+A debit lowers a balance, if there is enough money.  Otherwise a rule notes that the debit was
+refused.  The lower balance is the *effect* of the message, because other messages depend on it.
+The note is not an effect, though it changes a table too.
+
+A rule is *guarded* if the node's own state can keep it from holding: by a condition on a stored
+value, by the absence of a row, or by a row that may be missing.  If no effect of a message holds,
+the node has refused it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+
+import networkx as nx
+
+from bloomish import ir
+from bloomish.ir.binding import is_positive
+from bloomish.ir.walk import variables_of
+
+VIEWS = ("scratch", "output")
+
+
+@dataclass(frozen=True)
+class MessageEffects:
+    """The effects that rows of the collections `entries` have in one role's program."""
+
+    program: ir.Program
+    entries: frozenset[str]
+
+    @cached_property
+    def kinds(self) -> dict[str, ir.Kind]:
+        return {collection.name: collection.kind for collection in self.program.collections}
+
+    @cached_property
+    def views(self) -> frozenset[str]:
+        """Return the views that the entries feed within the tick."""
+        return self._with_views(
+            set(), lambda rule, known: self.reads_any(rule, self.entries | known)
+        )
+
+    def _with_views(
+        self, names: set[str], belongs: Callable[[ir.Rule, set[str]], bool]
+    ) -> frozenset[str]:
+        """Extend `names` by each view that has a rule for which `belongs(rule, names)` holds.
+
+        Repeat until no view is added, and return the result.
+        """
+        again = True
+        while again:
+            again = False
+            for rule in self.program.rules:
+                if rule.op != "<=" or rule.head in names or self.kinds[rule.head] not in VIEWS:
+                    continue
+                if belongs(rule, names):
+                    names.add(rule.head)
+                    again = True
+        return frozenset(names)
+
+    @cached_property
+    def message_collections(self) -> frozenset[str]:
+        """Return the entries and their views: collections that are empty without a message."""
+        return self.entries | self.views
+
+    @staticmethod
+    def reads_any(rule: ir.Rule, names: Collection[str]) -> bool:
+        """Return whether a rule needs a row of one of these collections."""
+        return any(is_positive(part) and part.collection in names for part in rule.body)
+
+    @cached_property
+    def table_changing_rules(self) -> tuple[ir.Rule, ...]:
+        """Return all rules that change a table because of a message."""
+        return tuple(
+            rule
+            for rule in self.program.rules
+            if rule.op != "<~"
+            and self.kinds[rule.head] == "table"
+            and self.reads_any(rule, self.message_collections)
+        )
+
+    @cached_property
+    def vote_deciding_rules(self) -> tuple[ir.Rule, ...]:
+        """Return the rules that change a table because of a message, or that fill `views`."""
+        return tuple(
+            rule
+            for rule in self.program.rules
+            if rule in self.table_changing_rules or (rule.head in self.views and rule.op == "<=")
+        )
+
+    @cached_property
+    def declared_vote_tables(self) -> frozenset[str]:
+        """Return the tables whose change decides a vote, as far as the author has named them."""
+        lines = (line for line in self.program.intents if line.kind == "decides")
+        return frozenset(name for line in lines for name in line.collections)
+
+    def effect_rules_of(self, entry: str) -> tuple[ir.Rule, ...]:
+        """Return the rules that are the effect of one entry's messages.
+
+        These are the rules that overwrite or delete rows, or that write to a table which a guard
+        reads.  If there are no such rules, every rule that changes a table is an effect.  If some
+        rule is guarded, a rule that records every message is not an effect.  The author may name
+        the tables instead, with `assume("decides", ...)`.
+        """
+        mine = MessageEffects(self.program, frozenset({entry})).table_changing_rules
+        rules = (
+            [rule for rule in mine if rule.head in self.declared_vote_tables]
+            or [
+                rule
+                for rule in mine
+                if rule.op in ("<+-", "<-") or rule.head in self.guard_dependencies
+            ]
+            or [*mine]
+        )
+        if any(self.is_guarded(rule) for rule in rules):
+            rules = [rule for rule in rules if not self.always_holds(rule)]
+        return tuple(rules)
+
+    def rules_despite_refusal(self, entry: str) -> tuple[ir.Rule, ...]:
+        """Return the rules that may change a table even if the node refuses the message."""
+        effects = self.effect_rules_of(entry)
+        mine = MessageEffects(self.program, frozenset({entry}))
+        if any(map(self.always_holds, effects)):
+            return ()
+        return tuple(rule for rule in mine.table_changing_rules if rule not in effects)
+
+    def independent_effect_pairs(self, entry: str) -> Iterator[tuple[ir.Rule, ir.Rule]]:
+        """Yield each guarded effect with an effect on another table that may hold without it.
+
+        A node votes yes if any effect holds, so the guard of the first rule stops no transaction.
+        An update of a key that may be missing counts as guarded, if another effect always holds.
+        """
+        by_table: dict[str, list[ir.Rule]] = {}
+        for rule in self.effect_rules_of(entry):
+            if rule.head not in self.declared_vote_tables:
+                by_table.setdefault(rule.head, []).append(rule)
+        certain = [rules[0] for rules in by_table.values() if self._takes_any_key(rules)]
+        for table, rules in by_table.items():
+            if all(map(self.is_guarded, rules)):
+                others = (rule for name in by_table if name != table for rule in by_table[name])
+                for other in others:
+                    if all(self.may_hold_without(other, rule) for rule in rules):
+                        yield rules[0], other
+                        break
+            elif certain and not self._takes_any_key(rules):
+                yield rules[0], certain[0]
+
+    def may_hold_without(self, rule: ir.Rule, guarded: ir.Rule) -> bool:
+        """Return whether a rule lacks some guard of another rule."""
+        return not self._guards(guarded) <= self._guards(rule)
+
+    def _takes_any_key(self, rules: Sequence[ir.Rule]) -> bool:
+        """Return whether one of a table's rules holds for every message.
+
+        An update and an insertion for a missing key do so together.
+        """
+        atoms = (part for rule in rules for part in rule.body if isinstance(part, ir.Atom))
+        inserts = any(atom.negated and atom.collection == rules[0].head for atom in atoms)
+        return any(
+            not self.is_guarded(rule)
+            and (inserts or not self.rewrites_its_row(rule) or self._has_a_fixed_key(rule))
+            for rule in rules
+        )
+
+    def _has_a_fixed_key(self, rule: ir.Rule) -> bool:
+        return all(isinstance(key, ir.Const) for key in self.head_key_arguments(rule))
+
+    def _guards(self, rule: ir.Rule) -> set[ir.Literal]:
+        """Return the tests of a rule, and of the views behind it, that the state can fail."""
+        return {
+            part
+            for source_rule in self._with_rules_behind(rule)
+            for part in source_rule.body
+            if self._is_guard(part, source_rule)
+        }
+
+    def always_holds(self, rule: ir.Rule, seen: frozenset[str] = frozenset()) -> bool:
+        """Return whether a rule holds for every message, whatever is in it or in the node's state.
+
+        `seen` holds the views that led to this rule, so that a cycle of views ends.
+        """
+        if len(rule.body) != 1 or not is_positive(rule.body[0]):
+            return False
+        args = [arg for arg in rule.body[0].args if not isinstance(arg, ir.Wild)]
+        if not all(isinstance(arg, ir.Var) for arg in args) or len(set(args)) < len(args):
+            return False
+        name = rule.body[0].collection
+        if name in seen:
+            return False
+        views = (other for other in self.program.rules if other.head == name and other.op == "<=")
+        return name in self.entries or any(self.always_holds(view, seen | {name}) for view in views)
+
+    # ----------------------------------------------------------------- guards
+
+    @cached_property
+    def guard_dependencies(self) -> frozenset[str]:
+        """Return the collections that guards read, and all collections that feed them."""
+        graph = nx.DiGraph()
+        graph.add_nodes_from(self.kinds)
+        for rule in self.program.rules:
+            if rule.op != "<~":
+                graph.add_edges_from((name, rule.head) for name in _collections_read_by(rule))
+        watched: set[str] = set()
+        for rule in self.table_changing_rules:
+            if self.is_guarded(rule):
+                read = {
+                    name
+                    for source_rule in self._with_rules_behind(rule)
+                    for name in _collections_read_by(source_rule)
+                }
+                for name in read - self.message_collections:
+                    watched |= {name} | nx.ancestors(graph, name)
+        return frozenset(watched)
+
+    def is_guarded(self, rule: ir.Rule) -> bool:
+        """Return whether the node's state can keep a rule, or a view behind it, from holding."""
+        return bool(self._guards(rule))
+
+    def _with_rules_behind(self, rule: ir.Rule) -> tuple[ir.Rule, ...]:
+        """Return `rule`, and the rules of the views through which messages reach it."""
+        return (
+            rule,
+            *(
+                source_rule
+                for source_rule in self._intermediate_view_rules(rule)
+                if self.reads_any(source_rule, self.message_collections)
+            ),
+        )
+
+    def _intermediate_view_rules(self, rule: ir.Rule) -> Iterable[ir.Rule]:
+        """Yield the rules of all views between the messages and a rule."""
+        queue = [rule]
+        seen = {rule.name}
+        while queue:
+            views = {name for name in _collections_read_by(queue.pop()) if name in self.views}
+            for other in self.program.rules:
+                if other.head in views and other.op == "<=" and other.name not in seen:
+                    seen.add(other.name)
+                    queue.append(other)
+                    yield other
+
+    def _is_guard(self, part: ir.Literal, rule: ir.Rule) -> bool:
+        if isinstance(part, ir.Atom):
+            is_state = self._is_state(part.collection)
+            return is_state and (part.negated or self._may_be_missing(part, rule))
+        if not isinstance(part, ir.Condition) or _variable_bound_by(part, rule):
+            return False
+        return bool(variables_of(part.test) & self._state_variables(rule, self._stored_columns))
+
+    def _state_variables(self, rule: ir.Rule, columns: Collection[tuple[str, int]]) -> set[str]:
+        """Return the variables of a rule whose values come from the node's state.
+
+        `columns` lists the columns of views that also hold values from the node's state.
+        """
+        stored = {
+            arg.name
+            for atom in rule.body
+            if isinstance(atom, ir.Atom)
+            for place, arg in enumerate(atom.args)
+            if isinstance(arg, ir.Var)
+            and (self._is_state(atom.collection) or (atom.collection, place) in columns)
+        }
+        conditions = [part for part in rule.body if isinstance(part, ir.Condition)]
+        for part in conditions * len(conditions):  # repeat: their order is arbitrary
+            if (name := _variable_bound_by(part, rule)) and variables_of(part.test) & stored:
+                stored.add(name)
+        return stored
+
+    @cached_property
+    def _stored_columns(self) -> set[tuple[str, int]]:
+        """Return the `(view, column index)` pairs that hold values from the node's stored state."""
+        rules = [rule for rule in self.program.rules if rule.head in self.views]
+        columns: set[tuple[str, int]] = set()
+        again = True
+        while again:
+            before = len(columns)
+            for rule in rules:
+                stored = self._state_variables(rule, columns)
+                places = (at for at, arg in enumerate(rule.args) if variables_of(arg) & stored)
+                columns.update((rule.head, at) for at in places)
+            again = len(columns) > before
+        return columns
+
+    def _may_be_missing(self, atom: ir.Atom, rule: ir.Rule) -> bool:
+        """Return whether an atom is a guard, because its row may have been deleted or replaced.
+
+        The atom is no guard if the rule only looks up the current value of a key.
+        """
+        others = [part for part in rule.body if isinstance(part, ir.Atom) and part is not atom]
+        elsewhere = {arg for part in others for arg in part.args}
+        if rule.op == "<-" and (atom.collection, atom.args) == (rule.head, rule.args):
+            # A rule that deletes whichever row is there has no guard.  It has one only if the
+            # message says which row to delete.
+            if any(isinstance(arg, ir.Var) and arg not in elsewhere for arg in atom.args):
+                return False
+        if atom.collection in self.shrinking_collections:
+            return True
+        if not any(
+            other.op == "<+-" and other.head == atom.collection for other in self.program.rules
+        ):
+            return False
+        columns = next(
+            collection.columns
+            for collection in self.program.collections
+            if collection.name == atom.collection
+        )
+        return any(
+            not column.key
+            and not isinstance(arg, ir.Wild)
+            and (not isinstance(arg, ir.Var) or arg in elsewhere)
+            for arg, column in zip(atom.args, columns, strict=True)
+        )
+
+    @cached_property
+    def shrinking_collections(self) -> frozenset[str]:
+        """Return the tables that rules delete from, and the views that can lose rows."""
+
+        def loses(rule: ir.Rule, known: set[str]) -> bool:
+            atoms = (part for part in rule.body if isinstance(part, ir.Atom))
+            return any(atom.negated or atom.collection in known for atom in atoms)
+
+        deleted = {rule.head for rule in self.program.rules if rule.op == "<-"}
+        return self._with_views(deleted, loses)
+
+    def _is_state(self, name: str) -> bool:
+        return self.kinds[name] not in ("const", "roster") and name not in self.message_collections
+
+    # ------------------------------------------------------------------- rows
+
+    def reads_only_replaced_row(self, rule: ir.Rule) -> bool:
+        """Return whether an overwriting rule reads no state but the row that it replaces."""
+        if rule.op != "<+-" or any(
+            isinstance(arg, ir.Aggregate) for arg in self.head_key_arguments(rule)
+        ):
+            return False
+        keys = self.head_key_arguments(rule)
+        for part in rule.body:
+            if isinstance(part, ir.Atom) and self._is_state(part.collection):
+                if not self._is_replaced_row(part, rule):
+                    return False
+        return bool(keys) and not any(
+            self._is_state(name)
+            for other in self._intermediate_view_rules(rule)
+            for name in _collections_read_by(other)
+        )
+
+    def rewrites_its_row(self, rule: ir.Rule) -> bool:
+        """Return whether a rule computes a row from the one that it replaces.
+
+        Two messages cannot both update the same row in this way within one tick.
+        """
+        if rule.op != "<+-" or any(
+            isinstance(arg, ir.Aggregate) for arg in self.head_key_arguments(rule)
+        ):
+            return False
+        return self.reads_only_replaced_row(rule) or any(
+            self._is_replaced_row(part, rule) for part in rule.body if isinstance(part, ir.Atom)
+        )
+
+    def _is_replaced_row(self, atom: ir.Atom, rule: ir.Rule) -> bool:
+        keys = self.head_key_arguments(rule)
+        return atom.collection == rule.head and atom.args[: len(keys)] == keys
+
+    def head_key_arguments(self, rule: ir.Rule) -> tuple[ir.HeadArg, ...]:
+        """Return the head's arguments at the key columns."""
+        columns = next(
+            collection.columns
+            for collection in self.program.collections
+            if collection.name == rule.head
+        )
+        return tuple(arg for arg, column in zip(rule.args, columns, strict=True) if column.key)
+
+
+def _collections_read_by(rule: ir.Rule) -> Iterable[str]:
+    return (part.collection for part in rule.body if isinstance(part, ir.Atom))
+
+
+def _variable_bound_by(part: ir.Condition, rule: ir.Rule) -> str:
+    """Return x if a condition `(x == expression)` only gives x its value, otherwise ""."""
+    test = part.test
+    if not (isinstance(test, ir.Binary) and test.op == "==" and isinstance(test.left, ir.Var)):
+        return ""
+    matched = any(test.left in atom.args for atom in rule.body if isinstance(atom, ir.Atom))
+    return "" if matched else test.left.name

@@ -1,0 +1,110 @@
+"""Output deduplication for atomic commit: a transaction that replicas start takes effect once.
+
+Three replicas apply one command, and each would submit the same transfer.  So they send the
+transaction to the coordinator instead, stamped with the command's slot (`programs/log/sieve.py`).
+The coordinator submits the first copy.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.coordination import mechanism_costs
+from bloomish.analysis.coordination.channel_guarantees import (
+    ChannelGuarantees,
+    logged_arrivals_by_role,
+)
+from bloomish.analysis.coordination.commit.commit_insertion import ORIGIN, TRANSACTIONS
+from bloomish.analysis.coordination.log.downstream_rules import multi_tick_rules
+from bloomish.analysis.coordination.message_bundling import (
+    ONE_VOICE,
+    TO_A_COORDINATOR,
+    output_dedup_insertion,
+    with_slot_numbers,
+)
+from bloomish.analysis.coordination.plan import Insertion, InsertionResult
+from bloomish.analysis.coordination.program_editing import (
+    embed_module,
+    replace_rules,
+    role_of,
+    unused_module_path,
+)
+from bloomish.analysis.coordination.template_instantiation import insert_rules, instantiate_template
+from bloomish.analysis.coordination.templates import bundles as templates
+from bloomish.analysis.mode_inference import Inference
+from bloomish.checks.behind_logs import behind_logs
+from bloomish.notation.cluster import CompiledCluster
+
+SUBMITTER = f"{TRANSACTIONS}:Submitter"
+
+
+def with_one_submitter(
+    step: InsertionResult,
+    before: Inference,
+    ladder: ChannelGuarantees,
+    earlier: Sequence[Insertion],
+) -> InsertionResult:
+    """Extend the insertion of a commit, so that the replicas of an `earlier` log submit as one."""
+    for commit in step.insertions:
+        for log in earlier:
+            if not log.has_log or log.role == commit.role:
+                continue
+            channels = ladder.duplicated_channels(
+                log.role, logged_arrivals_by_role(earlier), commit.entries
+            )
+            # A row that comes in a later tick has the slot of its command only if the log waits.
+            if (
+                channels
+                and log.shards == 1
+                and (log.waits or not multi_tick_rules(before, log.role))
+            ):
+                why = dict.fromkeys(channels, "each replica would start the same transaction")
+                more = _route_to_coordinator(step.deployed, log.role, commit.role, why)
+                step = InsertionResult(
+                    more.deployed, (*step.insertions, *more.insertions), step.refusals
+                )
+    return step
+
+
+def _route_to_coordinator(
+    before: CompiledCluster, speaker: str, keeper: str, reasons: Mapping[str, str]
+) -> InsertionResult:
+    """Let a role hand the transactions that its log causes to the first node of `keeper`."""
+    program = role_of(before, speaker).program
+    system = AnalysisGraph(before.deployment)
+    commit = [module.path for module in program.modules if module.source == SUBMITTER][-1]
+    logs = [*behind_logs(program)]
+    if len(logs) != 1:
+        return InsertionResult(before)
+    path = unused_module_path(before, f"voice_{speaker}_to_{commit}")
+    sending, taking = TO_A_COORDINATOR
+    deployed = embed_module(before, speaker, path, sending, {"listener": keeper}, ONE_VOICE)
+    deployed = with_slot_numbers(deployed, speaker, logs[0])
+    deployed = embed_module(deployed, keeper, path, taking, {"speaker": speaker}, ONE_VOICE)
+    if all(module.source != SUBMITTER for module in role_of(deployed, keeper).program.modules):
+        deployed = embed_module(deployed, keeper, commit, SUBMITTER, {"keeper": keeper}, ORIGIN)
+    names = {name: f"{commit}.{name}" for name in ("submit", "coordinator")}
+    for role, template in ((speaker, templates.Proposed), (keeper, templates.Resubmitted)):
+        part = instantiate_template(template, path, names)
+        deployed = insert_rules(deployed, role, part.collections, part.rules, ONE_VOICE)
+    caused = system.downstream(
+        [system.id(speaker, f"{logs[0]}.deliver")], lambda unit: unit.op != "<~"
+    )
+    moved = {
+        unit.rule.name: [replace(unit.rule, head=f"{path}.transaction")]
+        for unit in system.producers[system.id(speaker, names["submit"])]
+        if any(use.node in caused for use in unit.positives)
+    }
+    deployed = replace_rules(deployed, speaker, moved)
+    size = system.sizes[speaker]
+    what = f"a transaction that the {size} replicas start counts once"
+    return output_dedup_insertion(
+        before,
+        deployed,
+        speaker,
+        reasons,
+        what,
+        mechanism_costs.slot_dedup_cost(size, is_limited=False),
+    )

@@ -1,0 +1,172 @@
+"""Finds the transactions that a plan would tear: one part could take effect without another.
+
+Atomic commit covers the messages that one row causes at one node, in one tick.  It cannot cover a
+part that is sent later or elsewhere, nor a refusal that no vote shows.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence, Set
+from dataclasses import dataclass
+from itertools import permutations
+
+from bloomish import ir
+from bloomish.analysis.analysis_graph import reachable_from
+from bloomish.analysis.coordination.commit.transaction_detection import (
+    TransactionAnalysis,
+    TransactionCandidate,
+)
+from bloomish.analysis.coordination.message_paths.node_visits import TableAccess, Visit
+from bloomish.analysis.coordination.message_paths.path_tracing import MessagePaths
+from bloomish.analysis.coordination.message_paths.symbolic_terms import are_mutually_exclusive
+from bloomish.analysis.coordination.plan import Insertion
+
+
+@dataclass(frozen=True, slots=True)
+class TornTransaction:
+    """A rule because of which a transaction may take effect in part, with the reason and a fix."""
+
+    rule: ir.Rule
+    why: str
+    is_stated: bool
+    """Whether the author has asked for the transaction.  Otherwise it is a guess."""
+
+
+def torn_transactions(
+    transactions: TransactionAnalysis, insertions: Sequence[Insertion]
+) -> Iterator[TornTransaction]:
+    """Yield each way in which a part of a transaction may take effect without the others."""
+    ways = transactions.channel_guarantees.message_paths
+    for line in transactions.channel_guarantees.stated.together:
+        yield from _parts_sent_apart(ways, line)
+        yield from _parts_sent_by_a_timer(ways, line)
+    for group in transactions.groups:
+        if group.is_transaction:
+            yield from _relayed_parts(transactions, group)
+        if group.is_transaction and _is_committed(group, insertions):
+            yield from _hidden_refusals(transactions, group)
+
+
+def uncommitted(
+    transactions: TransactionAnalysis, insertions: Sequence[Insertion]
+) -> Iterator[TornTransaction]:
+    """Yield the stated transactions that have no commit, although a part may lack its effect."""
+    for group in transactions.groups:
+        if group.is_stated and not _is_committed(group, insertions):
+            if (sender := group.parts[0].sender) and transactions.can_fail(group):
+                why = (
+                    f'{" and ".join(group.collections)} are stated to be "together", but no commit '
+                    "can be inserted for them: see the list of what is refused, or remove the line"
+                )
+                yield TornTransaction(sender.rule, why, is_stated=True)
+
+
+def _is_committed(group: TransactionCandidate, insertions: Sequence[Insertion]) -> bool:
+    """Return whether the parts of a group go through an inserted commit."""
+    channels = {part.arrival for part in group.parts}
+    commits = [insertion for insertion in insertions if insertion.mechanism == "atomic commit"]
+    return any(channels.intersection(commit.entries) for commit in commits)
+
+
+def _parts_sent_apart(ways: MessagePaths, line: Set[str]) -> Iterator[TornTransaction]:
+    """Yield the stated parts of one input row that leave different nodes, or in different ticks."""
+    for run in ways.runs:
+        parts = [visit for visit in run if visit.sender and visit.arrival in line]
+        for first, second in permutations(parts, 2):
+            is_missing = second.arrival not in _sent_with(first)
+            if is_missing and first.arrival not in _sent_with(second):
+                is_later = (len(second.path_from_input), bool(second.table)) >= (
+                    len(first.path_from_input),
+                    False,
+                )
+                if is_later and not are_mutually_exclusive(first.tests, second.tests):
+                    yield _sent_apart(first, second)
+                    return
+
+
+def _parts_sent_by_a_timer(ways: MessagePaths, line: Set[str]) -> Iterator[TornTransaction]:
+    """Yield the stated parts that wait in a table for a timer, while another part is sent."""
+    parts = [visit for visit in ways.visits if visit.sender and visit.arrival in line]
+    for first, second in permutations(parts, 2):
+        stored = {write.table for cause in first.causes for write in cause.writes()}
+        timers = [
+            cause for cause in second.causes if ways.system.nodes[cause.arrival].kind == "periodic"
+        ]
+        read = {
+            access.table
+            for timer in timers
+            for access in timer.touches
+            if access.unit is second.sender
+        }
+        if stored & read and second.arrival not in _sent_with(first):
+            yield _sent_apart(first, second)
+            return
+
+
+def _sent_with(visit: Visit) -> set[str]:
+    """Return the arrivals that cause a message, and the channels on which these send with it."""
+    siblings = [sibling for cause in visit.causes for sibling in cause.effects]
+    channels = {sibling.arrival for sibling in siblings if sibling.table == visit.table}
+    return channels | {cause.arrival for cause in visit.causes}
+
+
+def _sent_apart(first: Visit, second: Visit) -> TornTransaction:
+    assert first.sender and second.sender
+    why = (
+        f'{first.arrival} and {second.arrival} are stated to be "together", but '
+        f"{first.sender.rule.name} and {second.sender.rule.name} do not send them in one tick of "
+        "one node: let both rules begin with the same collection"
+    )
+    return TornTransaction(second.sender.rule, why, is_stated=True)
+
+
+def _relayed_parts(
+    transactions: TransactionAnalysis, group: TransactionCandidate
+) -> Iterator[TornTransaction]:
+    """Yield the parts that their receiver only passes on, to a node that may refuse them."""
+
+    def passed_on(visit: Visit) -> list[Visit]:
+        if transactions.acts(visit):
+            return []
+        return [onward for onward in visit.effects if not onward.is_reply]
+
+    for part in group.parts:
+        for onward in reachable_from(passed_on(part), passed_on):
+            if onward.sender and transactions.may_refuse(onward):
+                why = (
+                    f"{part.role} only passes {part.arrival} on, and {onward.role} may refuse "
+                    f"{onward.arrival} after the transaction has committed: let "
+                    f"{group.cause.role} send {onward.arrival} directly"
+                )
+                yield TornTransaction(onward.sender.rule, why, group.is_stated)
+
+
+def _hidden_refusals(
+    transactions: TransactionAnalysis, group: TransactionCandidate
+) -> Iterator[TornTransaction]:
+    """Yield the rules that earn a yes for a refused part, by another row of the same table.
+
+    A line with "decides" names tables, so it cannot tell these two rows apart.
+    """
+    for part in group.parts:
+        effects, name = transactions.effects(part)
+        deciding = effects.effect_rules_of(name)
+        writes = [write for write in part.writes() if write.unit.rule in deciding]
+        for guarded, other in permutations(writes, 2):
+            rule = other.unit.rule
+            if _has_a_fixed_key_beside(other, guarded) and effects.may_hold_without(
+                rule, guarded.unit.rule
+            ):
+                why = (
+                    f"{rule.name} changes {other.table} also if {guarded.unit.rule.name} does not "
+                    f"apply, so {part.role} never refuses {part.arrival}: give the row of "
+                    f"{rule.name} a table of its own"
+                )
+                yield TornTransaction(rule, why, group.is_stated)
+
+
+def _has_a_fixed_key_beside(write: TableAccess, other: TableAccess) -> bool:
+    """Return whether a write has a constant in a key column, unlike another one to its table."""
+    return write.table == other.table and any(
+        term.kind == "constant" and term != other.key.get(place) for place, term in write.columns
+    )

@@ -1,0 +1,220 @@
+"""The rules that decide how a node votes on a transaction, made from the user's own rules.
+
+A bank takes a debit only if the account has enough money:
+
+    balance(account, old - amount) <+- (
+        debit(_, account, amount) & balance(account, old) & (old >= amount)
+    )
+
+Before a transfer is committed, the bank must say whether the debit would have this effect.  So the
+rule is inserted a second time, about a debit that is only *tried*:
+
+    can(ticket, part) <= (
+        tried_debit(ticket, part, _, account, amount) & balance(account, old) & (old >= amount)
+    )
+
+The original rule reads `taken_debit`: the debits that were committed, and those that were declined,
+because a message without an effect may still get an answer.
+
+The parts of one transaction are tried one by one and take effect together.  If two of them could
+disturb each other at one node, the node vetoes the transaction: see `OverwritesTwice` and
+`GuardsClash` in `templates/commit.py`.  It also votes no if their tick would fail: see
+`dry_run.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
+
+from bloomish import ir
+from bloomish.analysis.coordination.commit.dry_run import TICKET, DryRun
+from bloomish.analysis.coordination.commit.message_effects import MessageEffects
+from bloomish.analysis.coordination.program_editing import row_label
+from bloomish.analysis.coordination.template_instantiation import (
+    instantiate_template,
+    template_columns,
+)
+from bloomish.analysis.coordination.templates import commit as templates
+from bloomish.ir.embedding import Columns
+from bloomish.ir.walk import variables_of
+from bloomish.notation.program import Program
+
+ANY = ir.Plain("Any")
+
+
+@dataclass(slots=True)
+class VoteRules:
+    """The collections and rules that let one role take part in transactions.
+
+    `entries` are the collections whose rows come as parts of transactions.
+    """
+
+    program: ir.Program
+    path: str
+    entries: Sequence[ir.Collection]
+    trials: Sequence[DryRun] = ()
+    collections: list[ir.Collection] = field(default_factory=list)
+    rules: list[ir.Rule] = field(default_factory=list)
+
+    def __post_init__(self) -> None:
+        effects = MessageEffects(self.program, frozenset(entry.name for entry in self.entries))
+        by_entry = {entry.name: effects.effect_rules_of(entry.name) for entry in self.entries}
+        voting = {
+            rule.name: rule
+            for rules in by_entry.values()
+            for rule in rules
+            if not effects.always_holds(rule)
+        }
+        views = _message_views_read_by(effects, voting.values())
+        tried = [rule for rule in self.program.rules if rule.op == "<=" and rule.head in views]
+        read = {
+            part.collection
+            for rule in (*voting.values(), *tried)
+            for part in rule.body
+            if isinstance(part, ir.Atom)
+        }
+        read.update(name for trial in self.trials for name in trial.read_entries)
+        for entry in self.entries:
+            rules = by_entry[entry.name]
+            never_refused = not rules or any(map(effects.always_holds, rules))
+            self._add_entry_template(templates.Taken, entry, {})
+            if never_refused:
+                self._add_entry_template(templates.NeverRefused, entry, {})
+            else:
+                self._add_entry_template(
+                    templates.Taken, entry, {"deliver": f"{self.path}.declined"}
+                )
+            if entry.name in read:
+                self._add_entry_template(templates.Tried, entry, {})
+        for name in views:
+            self._add_tentative_view(name, effects)
+        for rule in voting.values():
+            self._add_tentative_rule(rule, f"{self.path}.can", (), effects)
+        self._add_veto_rules(list(voting.values()), effects)
+        for trial in self.trials:
+            collections, stated = trial.generate_rules(
+                partial(self._collection_name, "tried"), f"{self.path}.unable"
+            )
+            self.collections += collections
+            self.rules += stated
+
+    @property
+    def committed_collections(self) -> Mapping[str, str]:
+        """Return, for each entry, the collection that the user's rules read in its place."""
+        return {entry.name: self._collection_name("taken", entry.name) for entry in self.entries}
+
+    def _collection_name(self, what: str, name: str) -> str:
+        return f"{self.path}.{what}_{name.replace('.', '_')}"
+
+    def _add_entry_template(
+        self, template: type[Program], entry: ir.Collection, names: Mapping[str, str]
+    ) -> None:
+        """Add a template's rules about an entry."""
+        own = {what: self._collection_name(what, entry.name) for what in ("taken", "tried")}
+        label = {"entry": ir.Const(row_label(entry))}
+        self._add_template(template, {**own, **names}, template_columns(entry), label)
+
+    def _add_template(
+        self,
+        template: type[Program],
+        names: Mapping[str, str],
+        columns: Columns,
+        texts: Mapping[str, ir.Expr],
+    ) -> None:
+        program = instantiate_template(template, self.path, names, columns, texts)
+        self.collections += program.collections
+        self.rules += program.rules
+
+    # ------------------------------------------------------------- the user's rules, tried
+
+    def _add_tentative_view(self, view: str, effects: MessageEffects) -> None:
+        """Add a copy of a view, with the rows that it would have if the part were committed."""
+        declared = next(
+            collection for collection in self.program.collections if collection.name == view
+        )
+        head = self._collection_name("tried", view)
+        merges = any(isinstance(column.type, ir.Lattice) for column in declared.columns)
+        own = (ir.Column("ticket_", TICKET, key=merges), ir.Column("part_", ANY, key=merges))
+        # A view with a lattice column keeps its key, because lattice values merge by key.  Any
+        # other view loses its key, which could only make the vote's tick fail.
+        columns = tuple(replace(column, key=column.key and merges) for column in declared.columns)
+        doc = f"{view}, for a part to be voted on"
+        self.collections.append(ir.Collection(head, "scratch", (*own, *columns), doc=doc))
+        for rule in self.program.rules:
+            if rule.head == view and rule.op == "<=":
+                self._add_tentative_rule(rule, head, rule.args, effects)
+
+    def _add_tentative_rule(
+        self, rule: ir.Rule, head: str, args: Sequence[ir.HeadArg], effects: MessageEffects
+    ) -> None:
+        """Add a copy of `rule` that reads the part being voted on instead of a real message.
+
+        The copy derives `head(ticket, part, *args)`.
+        """
+        ticket, part = _fresh_ticket_and_part(rule)
+        body: list[ir.Literal] = []
+        for literal in rule.body:
+            if isinstance(literal, ir.Atom) and literal.collection in effects.message_collections:
+                name = self._collection_name("tried", literal.collection)
+                literal = replace(literal, collection=name, args=(ticket, part, *literal.args))
+            body.append(literal)
+        if not effects.reads_any(rule, effects.message_collections):
+            body.insert(0, ir.Atom(f"{self.path}.ask", (ticket, part)))
+        args = (ticket, part, *args)
+        self.rules.append(replace(rule, head=head, op="<=", args=args, body=tuple(body)))
+
+    def _add_veto_rules(self, rules: Sequence[ir.Rule], effects: MessageEffects) -> None:
+        """Veto a transaction if two of its parts would each succeed alone, but not together."""
+        overwriting: dict[str, list[ir.Rule]] = {}
+        for rule in rules:
+            if effects.rewrites_its_row(rule):
+                overwriting.setdefault(rule.head, []).append(rule)
+        for table, writers in overwriting.items():
+            touched = self._collection_name("touched", table)
+            declared = next(
+                collection for collection in self.program.collections if collection.name == table
+            )
+            keys = tuple(column for column in declared.columns if column.key)
+            self._add_template(templates.OverwritesTwice, {"touched": touched}, {"key": keys}, {})
+            for rule in writers:
+                self._add_tentative_rule(rule, touched, effects.head_key_arguments(rule), effects)
+        wide = [
+            rule
+            for rule in rules
+            if effects.is_guarded(rule) and not effects.reads_only_replaced_row(rule)
+        ]
+        if wide:
+            self._add_template(templates.GuardsClash, {}, {}, {})
+            for rule in wide:
+                self._add_tentative_rule(rule, f"{self.path}.guarded", (), effects)
+
+
+def _fresh_ticket_and_part(rule: ir.Rule) -> tuple[ir.Var, ir.Var]:
+    """Return two variables that `rule` does not use: one for the ticket, and one for the part."""
+    used = variables_of(rule)
+    ticket = "ticket_"
+    part = "part_"
+    while ticket in used:
+        ticket += "_"
+    while part in used:
+        part += "_"
+    return ir.Var(ticket), ir.Var(part)
+
+
+def _message_views_read_by(effects: MessageEffects, rules: Iterable[ir.Rule]) -> list[str]:
+    """Return the views of messages that these rules read, directly or through other views."""
+    views: dict[str, None] = {}
+    queue = list(rules)
+    while queue:
+        for literal in queue.pop().body:
+            if isinstance(literal, ir.Atom) and literal.collection in effects.views:
+                if literal.collection not in views:
+                    views[literal.collection] = None
+                    queue += [
+                        rule
+                        for rule in effects.program.rules
+                        if rule.head == literal.collection and rule.op == "<="
+                    ]
+    return list(views)

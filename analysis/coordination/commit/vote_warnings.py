@@ -1,0 +1,125 @@
+"""Where a vote may not do what the author means.
+
+`message_effects.py` says what a node votes on.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
+from bloomish.analysis.coordination.commit.message_effects import MessageEffects
+from bloomish.analysis.coordination.commit.transaction_detection import TransactionAnalysis
+from bloomish.analysis.coordination.declared_intent import assume_line_text, source_name_of
+from bloomish.analysis.coordination.plan import Answer, Guess, Insertion
+
+
+def guesses_about_votes(
+    transactions: TransactionAnalysis, insertions: Sequence[Insertion]
+) -> Iterator[Guess]:
+    """Yield a guess for each role at which one effect of a part may hold without another.
+
+    The rules do not show which effect matters.  If a debit also counts attempts, the effect with
+    the condition must decide.  If a credit also updates a highest amount, the one without must.
+    """
+    ladder = transactions.channel_guarantees
+    doubts: dict[str, list[_PartialEffect]] = {}
+    for role, effects, name, entry in _voting_entries(ladder, insertions):
+        pairs = (
+            [*effects.independent_effect_pairs(name)]
+            if entry in transactions.transaction_channels.channels
+            else []
+        )
+        if pairs:
+            # Propose a rule that tests only the row which it overwrites, as a debit does.
+            guarded, other = max(pairs, key=lambda pair: effects.reads_only_replaced_row(pair[0]))
+            tables = [rule.head for rule in effects.effect_rules_of(name)]
+            doubts.setdefault(role, []).append(_PartialEffect(name, tables, guarded, other))
+    for role, found in doubts.items():
+        yield _vote_guess(role, ladder.system.program(role), found)
+
+
+class _PartialEffect(NamedTuple):
+    """The part `entry` changes some `tables`, and `other` may apply although `guarded` does not."""
+
+    entry: str
+    tables: Sequence[str]
+    guarded: ir.Rule
+    other: ir.Rule
+
+
+def _vote_guess(role: str, program: ir.Program, doubts: Sequence[_PartialEffect]) -> Guess:
+    declared = {
+        collection.name: source_name_of(program, collection) for collection in program.collections
+    }
+
+    def names(collections: Iterable[str]) -> list[str]:
+        return [declared[name] for name in dict.fromkeys(collections)]
+
+    every = names(table for doubt in doubts for table in doubt.tables)
+    guarded = names(doubt.guarded.head for doubt in doubts)
+    first = doubts[0]
+    return Guess(
+        role,
+        program.name,
+        f"which tables must {' and '.join(names(doubt.entry for doubt in doubts))} change, for "
+        f"{role} to vote yes?",
+        f"{first.other.name} may apply although {first.guarded.name} does not. Name the tables "
+        "whose change is the purpose of the message",
+        Answer(
+            assume_line_text("decides", every),
+            f"any of them: the transaction commits even if {first.guarded.name} does not apply",
+        ),
+        Answer(
+            assume_line_text("decides", guarded),
+            f"the transaction aborts unless {first.guarded.name} applies",
+        ),
+    )
+
+
+def diverging_copy_warnings(
+    ladder: ChannelGuarantees, insertions: Sequence[Insertion]
+) -> Iterator[str]:
+    """Yield a warning for each table of copies that a refused part changes.
+
+    Only the nodes that have refused a part take it, and they take it without a lock.
+    """
+    for role, effects, name, entry in _voting_entries(ladder, insertions):
+        is_spread = ladder.message_paths.is_spread(role, entry)
+        if not is_spread:
+            continue
+        for rule in effects.rules_despite_refusal(name):
+            if ladder.stated.declared_kind(table := ladder.system.id(role, rule.head)) == "copies":
+                yield (
+                    f"{rule.name} changes {table} also if {role} refuses {entry}, so its copies "
+                    f"may differ after an abort: give {rule.name} the conditions of the refusal"
+                )
+
+
+def _voting_entries(
+    ladder: ChannelGuarantees, insertions: Sequence[Insertion]
+) -> Iterator[tuple[str, MessageEffects, str, str]]:
+    """Yield each role that votes, its effects, and an entry's name in the role and in the graph."""
+    system = ladder.system
+    entries = {
+        entry
+        for insertion in insertions
+        if insertion.mechanism == "atomic commit"
+        for entry in insertion.entries
+    }
+    if not entries:
+        return
+    for role in system.roles:
+        program = system.program(role)
+        ids = {
+            collection.name: system.id(role, collection.name) for collection in program.collections
+        }
+        voted = [
+            name
+            for name, id in ids.items()
+            if id in entries and ladder.message_paths.visits_at(role, [id])
+        ]
+        effects = MessageEffects(program, frozenset(voted))
+        yield from ((role, effects, name, ids[name]) for name in voted)

@@ -1,0 +1,75 @@
+"""What the author has said about copies and transactions, and what is guessed instead.
+
+The rules do not say whether "store it, and send it to a peer" makes a replica or a spare copy.  So
+the author answers such questions with one line each: see `ir.Intent`.  `commit/message_effects.py`
+reads the lines that say what decides a vote.
+"""
+
+from __future__ import annotations
+
+from bloomish import ir
+from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.ir.errors import ProgramError
+
+
+class DeclaredIntent:
+    """The lines of the author, with the names that collections have in the analyser's graph.
+
+    Raise ProgramError if two lines contradict each other.
+    """
+
+    def __init__(self, system: AnalysisGraph) -> None:
+        self.tables: dict[str, ir.Intent] = {}
+        self.together: list[frozenset[str]] = []
+        self.apart: list[frozenset[str]] = []
+        for name, role in system.roles.items():
+            declared = {collection.name for collection in role.program.collections}
+            for line in role.program.intents:
+                ids = [
+                    system.id(name, collection_name)
+                    for collection_name in line.collections
+                    if collection_name in declared
+                ]
+                if line.kind in ("copies", "varies"):
+                    self._add_tables(ids, line)
+                elif line.kind in ("together", "apart"):
+                    self._add_messages(frozenset(ids), line)
+
+    def declared_kind(self, table: str) -> str:
+        """Return "copies" or "varies", or "" if the author has not said which a table is."""
+        return self.tables[table].kind if table in self.tables else ""
+
+    def _add_tables(self, tables: list[str], line: ir.Intent) -> None:
+        for table in tables:
+            if self.tables.setdefault(table, line).kind != line.kind:
+                raise _contradiction_error(
+                    line, f'{table} is stated to be both "copies" and "varies"'
+                )
+
+    def _add_messages(self, channels: frozenset[str], line: ir.Intent) -> None:
+        (self.together if line.kind == "together" else self.apart).append(channels)
+        for apart in self.apart:
+            if any(apart <= together for together in self.together):
+                names = ", ".join(sorted(apart))
+                raise _contradiction_error(
+                    line, f'{names}: stated to be both "together" and "apart"'
+                )
+
+
+def _contradiction_error(line: ir.Intent, text: str) -> ProgramError:
+    return ProgramError(line.span, text, "remove one of the two lines", code="PRO05")
+
+
+def assume_line_text(kind: str, names: list[str]) -> str:
+    """Return a line as the author would write it."""
+    return f'assume("{kind}", {", ".join(names)})'
+
+
+def source_name_of(program: ir.Program, collection: ir.Collection) -> str:
+    """Return how the class of a program names a collection: `owners`, or `Wire.debit`."""
+    classes = [class_ for class_ in program.classes if class_.span.file == collection.span.file]
+    above = [class_ for class_ in classes if 0 < class_.span.line <= collection.span.line]
+    owner = max(reversed(above), key=lambda class_: class_.span.line, default=None)
+    if owner is None or owner == program.classes[-1] or "." in collection.name:
+        return collection.name
+    return f"{owner.source.rpartition(':')[2].rpartition('.')[2]}.{collection.name}"

@@ -1,0 +1,234 @@
+"""What a plan has guessed about the author's intent, and where it cannot do what was meant."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.coordination.channel_guarantees import (
+    ChannelGuarantees,
+    logged_arrivals_by_role,
+)
+from bloomish.analysis.coordination.commit.transaction_detection import (
+    TransactionAnalysis,
+    TransactionCandidate,
+)
+from bloomish.analysis.coordination.declared_intent import assume_line_text, source_name_of
+from bloomish.analysis.coordination.plan import Answer, Guess, Insertion, InsertionRefusal
+from bloomish.analysis.coordination.replica_group_advice import replicated_role_text
+from bloomish.analysis.coordination.replicated_tables import TableReplication
+from bloomish.analysis.result import Point
+
+TOGETHER = "two-phase commit: they take effect at all nodes or at none, and wait for these nodes"
+APART = "no commit: one may take effect although another is refused"
+
+
+def intent_guesses(
+    transactions: TransactionAnalysis, insertions: Sequence[Insertion]
+) -> Iterator[Guess]:
+    """Yield the questions whose other answer would change the plan."""
+    ladder = transactions.channel_guarantees
+    system = transactions.system
+    logs = logged_arrivals_by_role(insertions)
+    for role in dict.fromkeys(insertion.role for insertion in insertions if insertion.layout):
+        copies = ladder.replication_analysis(logs, role)
+        entries = [
+            entry
+            for insertion in insertions
+            if insertion.role == role and insertion.layout
+            for entry in insertion.entries
+        ]
+        tables = copies.touched_tables(role, entries)
+        tables = [table for table in tables if table.spread or table.rivalry]
+        tables = [table for table in tables if not (table.stated or table.can_follow)]
+        logged = copies.touched_tables(role, logs.get(role, ()))
+        if found := [table for table in tables if table in logged and table.guess == "copies"]:
+            reason = next((table for table in found if table.rivalry), found[0]).reason
+            yield _guess_about_tables(system, role, found, "copies", reason)
+        if found := [table for table in tables if table in logged and table.guess == "varies"]:
+            why = "rules use them together with copies"
+            yield _guess_about_tables(system, role, found, "copies", why)
+        if found := [table for table in tables if table not in logged]:
+            yield _guess_about_tables(system, role, found, "varies", found[0].reason)
+    has_commit = any(insertion.mechanism == "atomic commit" for insertion in insertions)
+    groups = (group for group in transactions.groups if group.guessed)
+    about = (
+        _guess_about_messages(system, group)
+        for group in groups
+        if has_commit or not group.is_transaction
+    )
+    yield from {guess.taken.line: guess for guess in about if insertions}.values()
+
+
+def _guess_about_tables(
+    system: AnalysisGraph, role: str, tables: Sequence[TableReplication], guess: str, why: str
+) -> Guess:
+    program = system.program(role)
+    size = system.sizes[role]
+    names = [source_name_of(program, system.nodes[table.id].collection) for table in tables]
+    nodes_differ = "each takes the rows in its own order, so they may differ for good"
+    if all(table.lead for table in tables):
+        lead = "the node that gets a key first" if tables[0].lead == role else tables[0].lead
+        nodes_differ = f"each follows the order of {lead}, and a lost disk is not restored"
+    answers = {
+        "copies": f"one log: {3 * size - 1} messages per operation, and {size // 2 + 1} of the "
+        f"{size} nodes must be up",
+        "varies": f"a queue at each node: no node waits for another; {nodes_differ}",
+    }
+    taken, other = (
+        Answer(assume_line_text(kind, names), answers[kind])
+        for kind in sorted(answers, key=lambda kind: kind != guess)
+    )
+    question = f"must the nodes of {role} agree on {', '.join(names)}?"
+    return Guess(role, program.name, question, why, taken, other)
+
+
+def _guess_about_messages(system: AnalysisGraph, group: TransactionCandidate) -> Guess:
+    role = group.cause.role
+    program = system.program(role)
+    declared = {system.id(role, collection.name): collection for collection in program.collections}
+    names = [source_name_of(program, declared[id]) for id in group.collections]
+    together = Answer(assume_line_text("together", names), TOGETHER)
+    apart = Answer(assume_line_text("apart", names), APART)
+    trigger = declared[group.cause.arrival].name
+    question = f"must the messages of one {trigger} take effect together?"
+    answers = (together, apart) if group.is_transaction else (apart, together)
+    between = None
+    if records := [source_name_of(program, declared[id]) for id in group.records]:
+        price = f"the same, but {' and '.join(records)} is sent also if the others are refused"
+        between = Answer(
+            assume_line_text("together", [name for name in names if name not in records]), price
+        )
+    return Guess(role, program.name, question, group.guessed, *answers, between)
+
+
+def intent_violations(
+    transactions: TransactionAnalysis, insertions: Sequence[Insertion], forced: str
+) -> Iterator[InsertionRefusal]:
+    """Yield a refusal for each way in which a plan goes against the intent.
+
+    `forced` is the value of `--with`.
+    """
+    ladder = transactions.channel_guarantees
+    logs = logged_arrivals_by_role(insertions)
+    for role in logs:
+        for table, unit in ladder.replication_analysis(logs, role).varying_tables_deciding_copies(
+            role
+        ):
+            rule = unit.rule
+            why = (
+                f"{table} is stated to vary, but it decides what {rule.name} writes to the copies "
+                f"of {unit.head}, so these would differ: let the message bring that value "
+                'along, or state "copies" for both tables'
+            )
+            yield InsertionRefusal("", rule.name, rule.span, why)
+    ordered = {entry for insertion in insertions if insertion.layout for entry in insertion.entries}
+    if not forced:
+        return
+    for group in transactions.groups:
+        if group.is_transaction and not ordered.isdisjoint(group.collections):
+            sender = next(part.sender for part in group.parts if part.sender)
+            apart = _guess_about_messages(ladder.system, group).other.line
+            why = (
+                f"{' and '.join(group.collections)} form a transaction, and with `--with {forced}` "
+                "one part may take effect without the others: leave out `--with`"
+            )
+            why += f", or write `{apart}`" if group.guessed else ""
+            yield InsertionRefusal("", sender.rule.name, sender.rule.span, why)
+
+
+def unvoiced(points: Sequence[Point]) -> Iterator[str]:
+    """Yield a warning for each rule of stated copies that has got no log, and so no one voice."""
+    for point in points:
+        yield f"{point.rule}: {point.why}: give each row an id, and ignore the ids that are known"
+
+
+def same_tick_warnings(points: Sequence[Point], forced: str) -> Iterator[str]:
+    """Yield a warning for each rule that should get its rows one at a time, and does not."""
+    cure = "leave out `--with`" if forced else "store the rows in a table with a key"
+    for point in points:
+        yield f"two rows that reach {point.rule} in one tick do not see each other: {cure}"
+
+
+def rivals_by_role(ladder: ChannelGuarantees) -> dict[str, str]:
+    """Return the tables that are guessed to have copies only because timers decide them.
+
+    The tables of each role are listed as the author would write them in a line.
+    """
+    system = ladder.system
+    names: dict[str, list[str]] = {}
+    for table in ladder.replication_analysis({}).tables.values():
+        if table.has_guessed_rivals:
+            name = source_name_of(system.program(table.role), system.nodes[table.id].collection)
+            names.setdefault(table.role, []).append(name)
+    return {role: ", ".join(tables) for role, tables in names.items()}
+
+
+def split_decisions(ladder: ChannelGuarantees, insertions: Sequence[Insertion]) -> Iterator[str]:
+    """Yield a warning for each decision of timers that does not reach its receivers as one."""
+    logs = logged_arrivals_by_role(insertions)
+    for role, tables in rivals_by_role(ladder).items():
+        if role not in logs and role in ladder.stored_plan.own_timers:
+            yield (
+                f"each node of {role} decides {tables} by its own timer, and no log can be "
+                f'inserted, so they may differ: write `assume("varies", {tables})` if they may, or '
+                f'`assume("copies", {tables})` to see what prevents the log'
+            )
+    for role in logs:
+        for table in ladder.replication_analysis(logs, role).tables.values():
+            if table.role == role and table.has_copies and table.rivalry:
+                for message, write in table.rivalry.signed_overwrites():
+                    yield (
+                        f"each replica of {role} signs {message.arrival} with `here`, so a slow "
+                        f"replica's old row may overwrite a newer one in {write.table}: leave out "
+                        "`here`, or put the sender into the key of that table"
+                    )
+
+
+def plan_warnings(
+    transactions: TransactionAnalysis, insertions: Sequence[Insertion]
+) -> Iterator[str]:
+    """Yield what the author may not expect of a plan."""
+    ladder = transactions.channel_guarantees
+    for commit in insertions:
+        if commit.mechanism != "atomic commit":
+            continue
+        for role in sorted(transactions.transaction_channels.roles):
+            listed = (
+                visit.arrival
+                for visit in ladder.message_paths.visits_at(role, commit.entries)
+                if visit.at.contains_kind("each")
+            )
+            tables = ladder.replication_analysis({}).touched_tables(
+                role, {*commit.entries} - {*listed}
+            )
+            if names := ", ".join(
+                table.id for table in tables if table.has_copies and table.spread
+            ):
+                yield (
+                    f"each copy of {names} votes in the commit, so one node that is down stops all "
+                    "transactions on its rows: each copy makes the commit less available. Send "
+                    "each row to one of n shards instead, and write "
+                    f"`{replicated_role_text(ladder.system.roles[role], 'n')}`"
+                )
+
+
+def copies_without_rows(
+    ladder: ChannelGuarantees, insertions: Sequence[Insertion]
+) -> Iterator[str]:
+    """Yield the stated copies that a row changes at one node only.  A log has its own warning."""
+    ways = ladder.message_paths
+    nodes = ladder.system.nodes
+    logs = logged_arrivals_by_role(insertions)
+    for visit in ways.visits:
+        is_alone = ladder.system.sizes[visit.role] == 1 or nodes[visit.arrival].kind == "periodic"
+        if is_alone or visit.role in logs:
+            continue
+        for touch in visit.writes():
+            if ladder.stated.declared_kind(
+                touch.table
+            ) == "copies" and not ways.why_written_at_two_nodes(visit, touch):
+                yield (
+                    f"{touch.table} is stated to have copies, but a row of {visit.arrival} changes "
+                    "only one of them: send the row to all nodes that hold its key"
+                )

@@ -1,0 +1,855 @@
+"""Insertion of a log: messages that race are delivered in one order, one per tick.
+
+Two clients claim the same user name at the same time.  Each registry gives the name to the claim
+that arrives first, but the claims may reach two registries in different orders.  So the claims go
+through a log: the client submits a claim as a command, and every registry takes the commands in the
+order of the log, one in each tick.
+
+The log is inserted where the fewest rows pass (`log_placement.py`).  The collections there are the
+*entries*.  Rules that read an entry read what the log delivers instead.  All readers of an entry
+are changed, because the effects of one message must happen in one tick.  So each run of the result
+is a run of the original program in which messages arrive one by one.
+
+Only copies share a log: see `replicated_tables.py`.  Any other node takes its own arrivals in turn,
+from a queue.
+
+A table that is derived from delivered rows alone is equal at all replicas (Schneider, "Implementing
+Fault-Tolerant Services Using the State Machine Approach", 1990).  It becomes durable like the log,
+and is part of the snapshots that a replica gets when it was away.  A table that depends on its node
+is in no snapshot: see `checks/behind_logs.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence, Set
+from dataclasses import dataclass, replace
+from functools import partial
+
+import networkx as nx
+
+from bloomish import ir
+from bloomish.analysis.analysis_graph import SOURCES, AnalysisGraph, RuleNode
+from bloomish.analysis.coordination import mechanism_costs
+from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees, Guarantee
+from bloomish.analysis.coordination.log.agreed_time_and_random import (
+    AgreedValueRules,
+    rules_needing_agreed_values,
+    with_agreed_values,
+)
+from bloomish.analysis.coordination.log.command_batching import command_batching_rules
+from bloomish.analysis.coordination.log.command_submission import (
+    FOR_SOME,
+    SHARD_OF,
+    LogEntrySource,
+    RewrittenSenders,
+    delivered_collection_name,
+    restrict_to_shard,
+    send_to_logs,
+)
+from bloomish.analysis.coordination.log.downstream_rules import log_determined_tables
+from bloomish.analysis.coordination.log.log_kinds import (
+    CONTRACT,
+    QUEUES,
+    LogImplementation,
+    log_for,
+)
+from bloomish.analysis.coordination.log.multi_tick_commands import (
+    find_endless_rule,
+    rules_to_wait_for,
+    with_waiting_logs,
+)
+from bloomish.analysis.coordination.log.refusals import (
+    log_refusal,
+    never_quiescent_message,
+    unsettled_point_message,
+)
+from bloomish.analysis.coordination.log.shard_key import ShardKey, find_shard_key
+from bloomish.analysis.coordination.log.sharding_analysis import sharding_obstacle
+from bloomish.analysis.coordination.log.timers import SharedTimer
+from bloomish.analysis.coordination.log_placement import (
+    further_log_entries,
+    is_protocol_owned,
+    minimum_cut,
+    nearest_goal_rule,
+    overtaking_fifo_channels,
+)
+from bloomish.analysis.coordination.message_bundling import with_slot_numbers
+from bloomish.analysis.coordination.message_paths.path_tracing import Logs
+from bloomish.analysis.coordination.plan import (
+    Insertion,
+    InsertionRefusal,
+    InsertionResult,
+    LogKind,
+    Mechanism,
+)
+from bloomish.analysis.coordination.program_editing import (
+    add_to_role,
+    added_rule_names,
+    embed_module,
+    replace_rules,
+    role_of,
+    row_label,
+    unused_module_path,
+    with_channels,
+    with_durable,
+    with_fifo,
+    with_function,
+    with_renamed_reads,
+    with_role,
+)
+from bloomish.analysis.coordination.replicated_tables import (
+    REPLICAS,
+    ReplicationAnalysis,
+    RoleLayout,
+)
+from bloomish.analysis.coordination.same_tick_joins import (
+    chance_join_message,
+    events_joined_by_chance,
+    joined_event_sources,
+)
+from bloomish.analysis.coordination.template_instantiation import (
+    conflict_free_columns,
+    insert_rules,
+    instantiate_template,
+    template_columns,
+)
+from bloomish.analysis.coordination.templates import log as templates
+from bloomish.analysis.coordination.templates.common import Nodes
+from bloomish.analysis.findings import PointKind
+from bloomish.analysis.mode_inference import Inference, infer_modes
+from bloomish.analysis.modes import PART
+from bloomish.analysis.result import Point, Report
+from bloomish.analysis.verdicts.evidence import FLAGGED
+from bloomish.analysis.verdicts.verdict import judged
+from bloomish.checks.behind_logs import UNPROVED, behind_logs, without_own_snapshots
+from bloomish.ir.walk import atoms_of
+from bloomish.notation.cluster import CompiledCluster
+from bloomish.notation.program import Program
+
+ORIGIN = "coordination: order"
+NO_KEY = ShardKey((), ())
+
+
+@dataclass(frozen=True, slots=True)
+class LogOptions:
+    """What kind of logs are inserted."""
+
+    channel_guarantees: ChannelGuarantees
+    logs: Logs
+    """The logs that the deployment already has."""
+    kind: LogKind = "paxos"
+    shards: int = 1
+    """The number of logs that share a role's work, if none of its rules combines two keys."""
+    proved: bool = True
+    """Whether to order every rule that lacks a proof.  If False, only known races count."""
+    forced: Mechanism | None = None
+    """The mechanism that the user forces.  With "consensus", even shards share a log.  With "local
+    order", replicas follow the order of their one sender."""
+
+    def copies(self, role: str) -> ReplicationAnalysis:
+        return self.channel_guarantees.replication_analysis(self.logs, role)
+
+    def wants_log(self, role: str, entries: Collection[str]) -> bool:
+        """Return whether these entries of a role need a log, and not only a queue at each node."""
+        if self.forced in ("consensus", "local order"):
+            return self.forced == "consensus"
+        copies = self.copies(role)
+        # Whoever asks for several logs takes the nodes for replicas.
+        is_split = self.shards > 1 and copies.role_layout(role, [*entries]).kind == "followers"
+        is_kept = role in self.channel_guarantees.stored_plan.logs
+        return is_kept or is_split or not copies.logged(role).isdisjoint(entries)
+
+
+@dataclass(frozen=True, slots=True)
+class OrderedDeployment:
+    """A deployment with the orders that were inserted so far."""
+
+    real: InsertionResult
+    sketch: CompiledCluster
+    """The same with the logs of trials, which the prover judges in a tenth of the time."""
+
+
+def insert_order(
+    before: OrderedDeployment,
+    inference: Inference,
+    role: str,
+    points: Sequence[Point],
+    options: LogOptions,
+    beside: Set[str] = frozenset(),
+) -> OrderedDeployment:
+    """Insert a log or a queue at a role, for points of order whose rules need one there.
+
+    The rules `beside` get an order of their own, so they may stay flagged.  The result has only the
+    insertion and the refusals of this call.
+    """
+
+    def ordering(points: Sequence[Point], options: LogOptions) -> _LogInserter:
+        _, goals = group_points_by_role(inference, points)[role]
+        return _LogInserter(before, inference, role, points, goals, options, beside)
+
+    first = ordering(points, options)
+    step, left = first.insert()
+    if not left:
+        return step
+    # A log would not settle these points, so they are no reason to insert one.
+    refusals = [log_refusal(point, inference, first.goals, left=why) for point, why in left.items()]
+    rest = [point for point in points if point not in left]
+    step = ordering(rest, options).insert()[0] if rest else first.result_with_refusals(())
+    return replace(step, real=replace(step.real, refusals=(*refusals, *step.real.refusals)))
+
+
+def group_points_by_role(
+    inference: Inference, points: Sequence[Point]
+) -> dict[str, tuple[list[Point], list[RuleNode]]]:
+    """Group points by the role that needs a log, with the rules that need an order.
+
+    The order is not always needed at the flagged rule.  If a clock decides what is sent, the
+    receiving rules need it.  If a message comes from a join whose rows meet only by chance, that
+    join needs it.
+    """
+    system = inference.system
+    found: dict[str, tuple[list[Point], list[RuleNode]]] = {}
+    for point in points:
+        units = system.units_of_rule(point.role, point.rule)
+        if point.kind == PointKind.CLOCK.value:
+            sent = {unit.head for unit in units if unit.op == "<~"}
+            units = [reader for node in sent for reader in system.readers[node]] or units
+        if point.kind == PointKind.UNGUARDED_JOIN.value:
+            units = [join for unit in units for join in _joins_needing_order(inference, unit)]
+        for unit in units:
+            mine, goals = found.setdefault(unit.role, ([], []))
+            goals.append(unit)
+            if point not in mine:
+                mine.append(point)
+    return found
+
+
+def _joins_needing_order(inference: Inference, unit: RuleNode) -> list[RuleNode]:
+    """Return the rules that need an order so that `unit` misses no row.
+
+    These are the joins in other roles that feed `unit` and may miss rows.  If there are none, the
+    result is `[unit]`.
+    """
+    system = inference.system
+    partial = {
+        conclusion.unit.id for conclusion in inference.conclusions if conclusion.mode is PART
+    }
+    queue = [unit]
+    elsewhere = []
+    for reader in queue:
+        gaps = [use.node for use in reader.positives if inference.modes[use.node] is PART]
+        makers = [
+            producer
+            for node in gaps
+            for producer in system.producers[node]
+            if producer.id in partial
+        ]
+        if not makers and reader.role != unit.role:
+            elsewhere.append(reader)
+        queue += [maker for maker in makers if maker not in queue]
+    return elsewhere or [unit]
+
+
+def _broken_join_reason(system: AnalysisGraph, role: str, entries: Sequence[str]) -> str:
+    """Return why a log for these entries would keep some rule from ever firing, or ""."""
+    for unit in system.units:
+        if unit.role != role:
+            continue
+        joined = joined_event_sources(system, unit, staged=True)
+        if joined and joined <= {*entries} and (apart := events_joined_by_chance(system, unit)):
+            return f"its log would silence `{unit.rule.name}`, because {chance_join_message(apart)}"
+    return ""
+
+
+@dataclass(frozen=True, slots=True)
+class _TrialLog:
+    """A log that is tried out for some entries, and the analysis of the role with that log."""
+
+    entries: tuple[str, ...]
+    layout: RoleLayout
+    log: LogImplementation
+    agreed: AgreedValueRules
+    key: ShardKey
+    paths: tuple[str, ...]
+    after: Inference
+    unguarded: tuple[Point, ...]
+    is_flagged: bool
+    """Whether the role lacks a proof, whatever the value of `LogOptions.proved`."""
+    going_on: Sequence[RuleNode]
+    restless: RuleNode | None
+    """A rule that may never stop changing the state, so that the log cannot wait for it."""
+    waits: bool
+    sketch: CompiledCluster
+
+
+@dataclass(frozen=True, slots=True)
+class _LogInserter:
+    """The insertion of a log at one role, before the rules `goals`.
+
+    A trial uses the simplified log "contract", which promises the same as Multi-Paxos with a tenth
+    of the rules.  The planner judges the result once more, with the real log.
+    """
+
+    before: OrderedDeployment
+    inference: Inference
+    role: str
+    points: Sequence[Point]
+    goals: Sequence[RuleNode]
+    options: LogOptions
+    beside: Set[str]
+
+    def insert(self) -> tuple[OrderedDeployment, dict[Point, str]]:
+        """Return the insertion, and the points that it leaves flagged, each with the reason."""
+        system = self.inference.system
+        role = self.role
+        points = self.points
+        goals = self.goals
+        cut = minimum_cut(self.inference, role, goals)
+        if cut.uncut or not cut.entries:
+            refusals = (log_refusal(point, self.inference, goals, cut.uncut) for point in points)
+            return self.result_with_refusals(refusals), {}
+        reasons = {
+            entry: f"{nearest_goal_rule(system, entry, goals).rule.name} depends on its order"
+            for entry in cut.entries
+        }
+        trial, reasons = self._close_over_entries(self._stored_entries() | reasons, agrees=False)
+        if trial.unguarded and rules_needing_agreed_values(self.inference, role, trial.entries):
+            # Time stamps change the commands that a log stores.  So only a log that needs them gets
+            # them.
+            stamped, more = self._close_over_entries(reasons, agrees=True)
+            if len(stamped.unguarded) < len(trial.unguarded):
+                trial = stamped
+                reasons = more
+        if why := _broken_join_reason(system, role, trial.entries) or self._why_not_fifo(trial):
+            refusals = (InsertionRefusal(point.id, point.rule, point.span, why) for point in points)
+            return self.result_with_refusals(refusals), {}
+        step = self._insert_final_log(trial, reasons)
+        return OrderedDeployment(step, trial.sketch), self._unsettled_points(trial)
+
+    def result_with_refusals(self, refusals: Iterable[InsertionRefusal]) -> OrderedDeployment:
+        return OrderedDeployment(
+            InsertionResult(self.before.real.deployed, (), tuple(refusals)), self.before.sketch
+        )
+
+    def _close_over_entries(
+        self, reasons: dict[str, str], agrees: bool
+    ) -> tuple[_TrialLog, dict[str, str]]:
+        """Add entries until no rule reads both ordered and unordered rows.
+
+        Return the last trial, and the reason for each of its entries.
+        """
+        system = self.inference.system
+        role = self.role
+        while True:
+            reasons = reasons | overtaking_fifo_channels(system, role, reasons)
+            trial = self._try_log(tuple(reasons), agrees)
+            uncut = further_log_entries(trial.after, [role], trial.unguarded)
+            more = {
+                node: why
+                for (_, node), why in uncut.items()
+                if node not in reasons and node in system.nodes
+            }
+            if not more:
+                break
+            reasons |= more
+        if trial.is_flagged and not trial.restless:
+            patient = self._try_log(trial.entries, agrees, wait=True)
+            helps = len(patient.unguarded) < len(trial.unguarded)
+            # The log waits between commands, unless a proof shows that it need not.
+            trial = patient if helps or trial.going_on else trial
+        return trial, reasons
+
+    def _stored_entries(self) -> dict[str, str]:
+        """Return the arrivals that the node's store has in its log or queue, with that reason."""
+        system = self.inference.system
+        commands = self.options.channel_guarantees.stored_plan.commands
+        declared = (
+            collection
+            for collection in system.program(self.role).collections
+            if collection.kind in SOURCES
+        )
+        ids = (
+            system.id(self.role, collection.name)
+            for collection in declared
+            if row_label(collection) in commands
+        )
+        read = (id for id in ids if any(unit.role == self.role for unit in system.readers[id]))
+        return dict.fromkeys(read, "the stored data has it in this order")
+
+    def _key(self, entries: Sequence[str]) -> ShardKey:
+        """Return the columns within which the order of these entries matters.
+
+        For a single log, only the user's rules count: one voice numbers the rows of all keys.
+        """
+        system = self.inference.system
+        original = self.options.channel_guarantees.system
+        written = self.goals[0].head
+        if self.options.shards == 1 and written in original.nodes:
+            meant = self.options.channel_guarantees.original_channels(system, entries)
+            entries = [entry for entry in meant if entry in original.nodes]
+            system = original
+        return find_shard_key(
+            system, self.role, entries, written, _common_gate_columns(self.points)
+        )
+
+    def _try_log(self, entries: tuple[str, ...], agrees: bool, wait: bool = False) -> _TrialLog:
+        """Insert a trial log for these entries, and analyse the result."""
+        system = self.inference.system
+        role = self.role
+        options = self.options
+        agreed = (
+            rules_needing_agreed_values(self.inference, role, entries)
+            if agrees
+            else AgreedValueRules()
+        )
+        key = self._key(entries)
+        meant = options.channel_guarantees.original_channels(system, entries)
+        layout = options.copies(role).role_layout(role, meant)
+        is_log = options.wants_log(role, meant)
+        log = log_for(system.sizes[role], options.kind) if is_log else QUEUES
+        may_split = key.names and not agreed and not any(map(self._is_fifo, entries))
+        paths = self._log_paths(log, options.shards if may_split else 1)
+        tried = log_for(1, "contract") if log.outbox else log
+        deployed, _ = self._with_logs_inserted(
+            self.before.sketch, tried, entries, agreed, key, paths
+        )
+        after = infer_modes(AnalysisGraph(deployed.deployment))
+        names = (
+            delivered_collection_name(paths[0], system.nodes[entry].collection.name)
+            for entry in entries
+        )
+        rules = rules_to_wait_for(after, role, (after.system.id(role, name) for name in names))
+        if wait:
+            deployed = with_waiting_logs(deployed, after, rules, role, paths, ORIGIN)
+            after = infer_modes(AnalysisGraph(deployed.deployment))
+        report = judged(after)
+        if any(
+            point.kind == PointKind.FORGOTTEN.value
+            for point in self._unguarded_points_of_role(report)
+        ):
+            kept = _with_snapshotted_tables(deployed, after, role, paths, key)
+            report = judged(infer_modes(AnalysisGraph(kept.deployment)))
+        unguarded = self._unguarded_points_of_role(report if options.proved else report.races)
+        flagged = bool(self._unguarded_points_of_role(report))
+        restless = find_endless_rule(after, rules)
+        return _TrialLog(
+            entries,
+            layout,
+            log,
+            agreed,
+            key,
+            paths,
+            after,
+            unguarded,
+            flagged,
+            rules,
+            restless,
+            wait,
+            deployed,
+        )
+
+    def _log_paths(self, log: LogImplementation, shards: int) -> tuple[str, ...]:
+        """Return the path at which each log is embedded."""
+        kept = self.options.channel_guarantees.stored_plan
+        before = self.before.real.deployed
+        reserved = {*kept.logs.values(), *kept.queues.values()}
+        if not log.outbox:
+            return (kept.queues.get(self.role) or unused_module_path(before, "turn", reserved),)
+        base = kept.logs.get(self.role) or unused_module_path(before, "order", reserved)
+        if shards == 1:
+            return (base,)
+        while (
+            unused_module_path(before, f"{base}_1") != f"{base}_1"
+        ):  # another role has these paths
+            base += "_"
+        return tuple(f"{base}_{shard_number}" for shard_number in range(1, shards + 1))
+
+    def _why_not_fifo(self, trial: _TrialLog) -> str:
+        """Return why FIFO channels cannot replace a shared log, as the user asked, or ""."""
+        if self.options.forced != "local order" or trial.layout.kind not in REPLICAS:
+            return ""
+        if not trial.layout.sender:
+            return (
+                f"FIFO channels keep replicas equal only if one node sends them all their rows, "
+                f"and no timer prompts them; here {trial.layout.why}. Leave out `--with fifo`"
+            )
+        if timed := rules_needing_agreed_values(self.inference, self.role, trial.entries).rules:
+            return (
+                f"{timed[0]} asks for now() or random(), which differ between the replicas: ask "
+                f"at {trial.layout.sender}, and send the answer with the row"
+            )
+        return ""
+
+    def _unguarded_points_of_role(self, report: Report) -> tuple[Point, ...]:
+        points = (point for point in report.unguarded if point.role == self.role)
+        points = (point for point in points if point.kind != PointKind.SENT_ONCE.value)
+        return tuple(point for point in points if point.rule not in self.beside)
+
+    def _unsettled_points(self, trial: _TrialLog) -> dict[Point, str]:
+        left = {point.rule: unsettled_point_message(point) for point in trial.unguarded}
+        if trial.restless:
+            late = any(point.kind == PointKind.LATE_EFFECT.value for point in trial.unguarded)
+            rules = [point.rule for point in self.points] if late else [*left]
+            left = dict.fromkeys(rules, never_quiescent_message(trial.restless.rule.name))
+        return {
+            point: left[point.rule]
+            for point in self.points
+            if point.role == self.role and point.rule in left
+        }
+
+    def _with_logs_inserted(
+        self,
+        deployed: CompiledCluster,
+        log: LogImplementation,
+        nodes: Sequence[str],
+        agreed: AgreedValueRules,
+        key: ShardKey,
+        paths: Sequence[str],
+    ) -> tuple[CompiledCluster, RewrittenSenders]:
+        """Insert the logs with these entries: senders submit, replicas keep and deliver."""
+        system = self.inference.system
+        role = self.role
+        entries = [self._make_entry(node, key if len(paths) > 1 else NO_KEY, log) for node in nodes]
+        shared = self._shared_timers(nodes, log)
+        timers = [SharedTimer(entry, paths[0]) for entry in entries if entry.node in shared]
+        entries += (timer.proposals for timer in timers)
+        if agreed.beat:
+            deployed = add_to_role(deployed, role, [agreed.beat.collection])
+            entries.append(agreed.beat)
+        submitted = [entry for entry in entries if entry.node not in shared]
+        sending = send_to_logs(deployed, role, paths, submitted, log, ORIGIN, bool(agreed))
+        # A stored log may still deliver a firing under the timer's own label.
+        sending.forms |= {timer.timer.collection.name: {""} for timer in timers}
+        deployed = sending.deployed
+        if not log.outbox:
+            deployed = _without_queue_channel_keys(deployed, system, role, nodes)
+        for path in paths:
+            roles = {"replica": role} if log.outbox else {}
+            deployed = embed_module(deployed, role, path, sending.keeper, roles, ORIGIN)
+            deployed = _with_submitter_heartbeats(deployed, role, path, sending.submitters)
+        if log.outbox:
+            deployed = with_slot_numbers(deployed, role, paths[0])
+        read = [entry for entry in entries if entry is not agreed.beat]
+        deployed = _redirect_reads_to_log(deployed, role, paths, read, sending)
+        for timer in timers:
+            deployed = timer.insert(deployed, role, ORIGIN)
+        if agreed:
+            forms = [
+                (entry, form)
+                for entry in entries
+                for form in sorted(sending.forms.get(entry.collection.name, ()))
+            ]
+            deployed = with_agreed_values(deployed, role, paths[0], agreed, forms, ORIGIN)
+        return deployed, sending
+
+    def _shared_timers(self, entries: Sequence[str], log: LogImplementation) -> tuple[str, ...]:
+        """Return the timers among some entries, if several replicas share their log."""
+        system = self.inference.system
+        if not log.outbox or system.sizes[self.role] == 1:
+            return ()
+        return tuple(entry for entry in entries if system.nodes[entry].kind == "periodic")
+
+    def _make_entry(self, node: str, key: ShardKey, log: LogImplementation) -> LogEntrySource:
+        """Return the `LogEntrySource` of a collection, with the guarantees that the log must keep.
+
+        A log needs no durable outbox for a channel that only an earlier insertion made durable.
+        """
+        system = self.inference.system
+        role = self.role
+        found = next(
+            collection
+            for collection in system.program(role).collections
+            if system.id(role, collection.name) == node
+        )
+        is_channel = found.kind == "channel"
+        if is_channel and log.outbox:
+            rung = self._entry_guarantee(node)
+            found = replace(found, durable=rung is not None, fifo=rung == "fifo")
+        copies = self.options.copies(role)
+        is_spread = node not in copies.logged(role) and copies.ways.is_spread(role, node)
+        return LogEntrySource(
+            node, found, is_channel and node in system.external, key.column_indices(node), is_spread
+        )
+
+    def _entry_guarantee(self, entry: str) -> Guarantee | None:
+        """Return what the author has declared for an entry of a log, or what its rows need."""
+        ladder = self.options.channel_guarantees
+        declared = (ladder.system.nodes.get(entry) or self.inference.system.nodes[entry]).collection
+        needed = ladder.log_entry_guarantee(self.role, entry, self.options.logs)
+        return "fifo" if declared.fifo else needed or ("once" if declared.durable else None)
+
+    def _insert_final_log(self, trial: _TrialLog, reasons: Mapping[str, str]) -> InsertionResult:
+        """Insert the real log, with the entries and options that a trial has found."""
+        role = self.role
+        options = self.options
+        after = trial.after
+        paths = trial.paths
+        log = trial.log
+        layout = trial.layout
+        before = self.before.real.deployed
+        how = (trial.entries, trial.agreed, trial.key, paths)
+        deployed, sending = self._with_logs_inserted(before, log, *how)
+        if log.module == CONTRACT and any(self._is_fifo(entry) for entry in trial.entries):
+            program = role_of(deployed, role).program
+            sent = [
+                collection
+                for collection in program.collections
+                if collection.name.endswith(".submission")
+            ]
+            deployed = with_fifo(deployed, {*map(row_label, sent)})
+        if trial.waits:
+            deployed = with_waiting_logs(deployed, after, trial.going_on, role, paths, ORIGIN)
+        together: tuple[str, ...] = ()
+        # Commands with agreed values cannot share a tick, because each has its own time stamp.
+        if options.kind != "contract" and not trial.agreed:
+            together, rules = command_batching_rules(after, role, paths)
+            deployed = insert_rules(deployed, role, (), rules, ORIGIN)
+        deployed = _with_snapshotted_tables(deployed, after, role, paths, trial.key)
+        whole = options.shards > 1 and len(paths) == 1
+        follows = bool(layout.sender) and not log.outbox and layout.kind != "shards"
+        system = options.channel_guarantees.system
+        # The plan names only the user's collections.
+        meant = partial(options.channel_guarantees.original_channels, self.inference.system)
+        reasons = {meant_id: reasons[id] for id in trial.entries for meant_id in meant([id])}
+        entries = tuple(entry for entry in reasons if entry in system.nodes)
+        labels = {row_label(system.nodes[entry].collection) for entry in entries}
+        submitted = (
+            entry
+            for entry in entries
+            if log.outbox and any(unit.role not in options.logs for unit in system.producers[entry])
+        )
+        insertion = Insertion(
+            log.mechanism,
+            role,
+            tuple(point.id for point in self.points),
+            tuple(dict.fromkeys(point.rule for point in self.points)),
+            entries,
+            trial.key.names,
+            f"{log.what}, which follows the order of one sender" if follows else log.what,
+            mechanism_costs.queue_cost(follows) if follows else log.price,
+            tuple(dict.fromkeys(added_rule_names(before, deployed))),
+            len(paths),
+            tuple(entry for entry in together if entry.removesuffix(FOR_SOME) in labels),
+            _replica_specific_entries(after, role, paths[0], sending, trial.entries),
+            whole,
+            tuple(reasons[entry] for entry in entries),
+            self._why_unsharded(trial) if whole else "",
+            trial.agreed.rules,
+            trial.waits,
+            layout.kind,
+            layout.why,
+            layout.sender if log.outbox and not trial.agreed else "",
+            has_log=bool(log.outbox),
+            unordered=tuple(entry for entry in submitted if not self._is_fifo(entry)),
+            timers=self._shared_timers(trial.entries, log),
+        )
+        return InsertionResult(deployed, (insertion,))
+
+    def _is_fifo(self, entry: str) -> bool:
+        return self._entry_guarantee(entry) == "fifo"
+
+    def _why_unsharded(self, trial: _TrialLog) -> str:
+        """Return the rule that keeps the log from being sharded, and the reason, as text."""
+        if not trial.log.outbox:
+            return "each of its nodes has a queue of its own, and shares no log"
+        if trial.agreed:
+            return f"{trial.agreed.rules[0]} needs an agreed time or draw, which one log must give"
+        system = self.inference.system
+        if fifo := next(filter(self._is_fifo, trial.entries), None):
+            return f"{fifo} is a FIFO channel, and several logs would not keep its order"
+        names = {
+            system.id(self.role, collection.name): collection.name
+            for collection in system.program(self.role).collections
+        }
+        gateless = min(self.points, key=lambda point: len(point.gate))
+        return sharding_obstacle(
+            system.program(self.role), [names[entry] for entry in trial.entries]
+        ) or (f"{gateless.rule} needs one order for rows that differ in every key: {gateless.why}")
+
+
+def _replica_specific_entries(
+    after: Inference, role: str, path: str, sending: RewrittenSenders, entries: Sequence[str]
+) -> tuple[str, ...]:
+    """Return the entries whose rows change the tables of some replicas and not of the others."""
+    system = after.system
+    if system.roles[role].size == 1:
+        return ()
+    tables = [
+        id
+        for id, node in system.nodes.items()
+        if node.role == role and node.persisted and not is_protocol_owned(system, role, id)
+    ]
+    forwarded = {trigger.collection.name for _, trigger, _ in sending.forwarded}
+    apart = []
+    for entry in entries:
+        name = system.nodes[entry].collection.name
+        if FOR_SOME not in sending.forms.get(name, ()) or name in forwarded:
+            continue
+        ordered = system.id(role, delivered_collection_name(path, name))
+        if any(nx.has_path(system.digraph, ordered, table) for table in tables):
+            apart.append(entry)
+    return tuple(apart)
+
+
+def _common_gate_columns(points: Sequence[Point]) -> tuple[str, ...]:
+    """Return the columns that are in the `gate` of every point.
+
+    The log can be sharded by these columns.
+    """
+    gates = [point.gate for point in points]
+    return tuple(column for column in gates[0] if all(column in gate for gate in gates))
+
+
+# ------------------------------------------------------------------ carrying it out
+
+
+def _without_queue_channel_keys(
+    deployed: CompiledCluster, system: AnalysisGraph, role: str, entries: Sequence[str]
+) -> CompiledCluster:
+    """Remove the keys of the channels that lead into the queues of a role.
+
+    Two rows with one key may now arrive together, because the queue delivers them in turn.
+    """
+    channels = [system.nodes[entry] for entry in entries if system.nodes[entry].kind == "channel"]
+    unkeyed = {
+        row_label(node.collection)
+        for node in channels
+        if not node.lattices and all(unit.role == role for unit in system.readers[node.id])
+    }
+
+    def without_key(channel: ir.Collection) -> ir.Collection:
+        return replace(
+            channel, columns=tuple(replace(column, key=False) for column in channel.columns)
+        )
+
+    return with_channels(deployed, unkeyed, without_key)
+
+
+def _with_submitter_heartbeats(
+    deployed: CompiledCluster, role: str, path: str, submitters: Iterable[str]
+) -> CompiledCluster:
+    """Let the replicas tell the submitters that they are alive, if this log's module does so."""
+    if not any(
+        collection.name == f"{path}.submitters"
+        for collection in role_of(deployed, role).program.collections
+    ):
+        return deployed
+    for name in submitters:
+        if name != role:
+            names = {"nodes": f"{path}.from_{name}", "known": f"{path}.submitters"}
+            roster = instantiate_template(Nodes, path, names, roles={"role": name})
+            deployed = insert_rules(deployed, role, roster.collections, roster.rules, ORIGIN)
+    return deployed
+
+
+def _redirect_reads_to_log(
+    deployed: CompiledCluster,
+    role: str,
+    paths: Sequence[str],
+    entries: Sequence[LogEntrySource],
+    sending: RewrittenSenders,
+) -> CompiledCluster:
+    """Make the rules that read an entry read the rows that the logs deliver instead."""
+    names = {entry.collection.name: entry.delivered_collection(paths[0]) for entry in entries}
+    collections: list[ir.Collection] = []
+    rules: list[ir.Rule] = []
+
+    def fill(template: type[Program], entry: LogEntrySource, into: Mapping[str, str]) -> None:
+        for path in paths:
+            program = instantiate_template(
+                template, path, into, template_columns(entry.collection), entry.command_labels
+            )
+            collections.extend(program.collections)
+            rules.extend(program.rules)
+
+    for entry in entries:
+        own = entry.collection
+        name = names[entry.collection.name]
+        doc = f"{own.name}, in the log's order"
+        collections.append(
+            ir.Collection(name, "scratch", conflict_free_columns(own.columns), doc=doc)
+        )
+        for form in sorted(sending.forms.get(own.name, ())):
+            template = templates.DeliveredToSome if form == FOR_SOME else templates.Delivered
+            fill(template, entry, {"ordered": name})
+    for entry, trigger, forward in sending.forwarded:
+        seen = f"{paths[0]}.at_{trigger.collection.name.replace('.', '_')}"
+        fill(templates.SeenByAll, trigger, {"seen": seen})
+        rules.append(forward.rule_at_other_replicas(names[entry.collection.name], seen))
+    deployed = insert_rules(deployed, role, collections, rules, ORIGIN)
+    submit = {f"{path}.submit" for path in paths}
+    changed = {
+        rule.name: (with_renamed_reads(rule, names),)
+        for rule in role_of(deployed, role).program.rules
+        if rule.head not in submit  # the rules that submit must still read the entry itself
+    }
+    return replace_rules(deployed, role, changed)
+
+
+def _with_snapshotted_tables(
+    deployed: CompiledCluster, inference: Inference, role: str, paths: Sequence[str], key: ShardKey
+) -> CompiledCluster:
+    """Make the tables that depend on the log alone durable, and part of its snapshots."""
+    modules = tuple(f"{path}." for path in paths)
+    state = {
+        name for name in log_determined_tables(inference, role) if not name.startswith(modules)
+    }
+    deployed = with_durable(deployed, role, state)
+    program = role_of(deployed, role).program
+    if not any(collection.name == f"{paths[0]}.imaged" for collection in program.collections):
+        return deployed
+    if len(paths) > 1:
+        deployed = with_function(deployed, role, SHARD_OF)
+    rules: list[ir.Rule] = []
+    for table in program.collections:
+        if table.name not in state:
+            continue
+        places = key.column_indices(inference.system.id(role, table.name)) if len(paths) > 1 else ()
+        for number, path in enumerate(paths):
+            saved = instantiate_template(
+                templates.Saved,
+                path,
+                {"state": table.name},
+                {"row": table.columns},
+                {"entry": ir.Const(table.name)},
+            )
+            for rule in saved.rules:
+                for part in rule.body:
+                    if isinstance(part, ir.Atom) and part.collection == table.name:
+                        key_values = [part.args[place] for place in places]
+                        rule = restrict_to_shard(rule, key_values, number, len(paths))
+                rules.append(rule)
+    deployed = insert_rules(deployed, role, (), rules, ORIGIN)
+    program = without_own_snapshots(role_of(deployed, role).program)
+    return with_role(deployed, role, program, deployed.externals[role])
+
+
+def with_unproved_tables(
+    deployed: CompiledCluster, system: AnalysisGraph, report: Report
+) -> CompiledCluster:
+    """Tell each log which tables in its snapshots are not proved to be equal at all replicas."""
+    doubted = {
+        verdict.collection for verdict in report.verdicts if verdict.own or verdict.word == FLAGGED
+    }
+    for role in deployed.deployment.roles:
+        for path in behind_logs(role.program):
+            program = role_of(deployed, role.name).program
+            saved = (
+                atom
+                for rule in program.rules
+                if rule.head == f"{path}.part"
+                for atom in atoms_of(rule)
+            )
+            names = {atom.collection for atom in saved if atom.collection != f"{path}.imaged"}
+            tables = sorted(name for name in names if system.id(role.name, name) in doubted)
+            if tables:
+                column = ir.Column("table", ir.Plain("str"))
+                listing = ir.Collection(f"{path}.{UNPROVED}", "const", (column,))
+                facts = ir.Facts(listing.name, tuple((table,) for table in tables))
+                program = replace(
+                    program,
+                    collections=(*program.collections, listing),
+                    facts=(*program.facts, facts),
+                )
+                deployed = with_role(deployed, role.name, program, deployed.externals[role.name])
+    return deployed

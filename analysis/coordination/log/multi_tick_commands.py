@@ -1,0 +1,224 @@
+"""Let a log wait until a command has taken full effect, if that takes several ticks.
+
+Without the wait, a replica that applies the next command at once would see a different state than a
+replica that pauses in between.  The wait costs a tick per command.  It is left out only if the
+prover shows that a pause changes nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.analysis.analysis_graph import RuleNode
+from bloomish.analysis.coordination.log.downstream_rules import (
+    effect_rules,
+    may_delay_effects,
+    multi_tick_rules,
+    rules_behind_log,
+)
+from bloomish.analysis.coordination.program_editing import role_of, with_role
+from bloomish.analysis.coordination.template_instantiation import insert_rules, instantiate_template
+from bloomish.analysis.coordination.templates import log as templates
+from bloomish.analysis.logic.clauses import PICKING
+from bloomish.analysis.mode_inference import Inference
+from bloomish.ir.walk import atoms_of, conjuncts
+from bloomish.notation.cluster import CompiledCluster
+from bloomish.notation.program import Program
+
+
+def rules_to_wait_for(after: Inference, role: str, commands: Iterable[str]) -> list[RuleNode]:
+    """Return the rules for which a log waits, because they may change the state in a later tick.
+
+    `commands` are the collections with the rows that the log delivers.  A command's own changes of
+    tables are complete in the next tick.  So are the rows that a table gets from constants at the
+    start.
+    """
+    system = after.system
+    behind = (*rules_behind_log(system, role, commands), *multi_tick_rules(after, role))
+    staged = {unit.id: unit for unit in behind if may_delay_effects(after, unit)}
+    later = {unit.id for unit in effect_rules(after, role)}
+
+    def is_done_at_once(unit: RuleNode) -> bool:
+        if unit.id in later or not system.nodes[unit.head].persisted:
+            return False
+        reached = system.downstream([unit.head])
+        others = (other for other in staged.values() if other is not unit)
+        return not any(use.node in reached for other in others for use in other.uses)
+
+    return [staged[id] for id in sorted(staged) if not is_done_at_once(staged[id])]
+
+
+def find_endless_rule(after: Inference, rules: Iterable[RuleNode]) -> RuleNode | None:
+    """Return one of these rules that may change the state again and again without any message.
+
+    A log that waited for such a rule would never deliver again.  A cycle of rules is assumed to end
+    if it only moves rows, counts up to a limit, or empties a queue.  A cycle that computes other
+    values may never end.
+    """
+    system = after.system
+    for unit in rules:
+        if _refills_emptied_table(after, unit):
+            return unit
+        if not any(system.is_recursive_use(unit, use) for use in unit.positives):
+            continue
+        # The rule passes on a one-tick row.  It is endless only if no other literal can stop it.
+        if after.known.lineage.is_prompted(unit):
+            if len(unit.body) == 1 and unit.positives[0].node == unit.head:
+                return unit
+        elif not all(_is_bounded(unit, arg) for arg in unit.rule.args):
+            if not any(_is_consumed_from_queue(after, use.node) for use in unit.positives):
+                return unit
+    return None
+
+
+def _refills_emptied_table(after: Inference, unit: RuleNode) -> bool:
+    """Return whether a rule puts back the missing rows of a table that each tick empties."""
+    misses = any(use.node == unit.head for use in unit.negatives)
+    if not misses or unit.op == "<-" or after.known.lineage.is_prompted(unit):
+        return False
+    if any(_is_consumed_from_queue(after, use.node) for use in unit.positives):
+        return False
+    removing = (rule for rule in after.system.producers[unit.head] if rule.op == "<-")
+    return any(
+        len(rule.body) == 1 and after.system.is_own_row(rule, rule.uses[0])
+        for rule in removing
+        if rule.uses
+    )
+
+
+def _is_consumed_from_queue(after: Inference, node: str) -> bool:
+    """Return whether the rows of `node` come from a queue, and are then deleted from that queue.
+
+    Only commands add rows to a queue, so it is empty in the end.
+    """
+    system = after.system
+    for taking in system.readers[node]:
+        queue = taking.head
+        read = {use.node for use in taking.positives}
+        if taking.op != "<-" or len(taking.positives) < len(taking.body) or read - {node, queue}:
+            continue
+        makers = [] if node == queue else system.producers[node]
+        adding = (unit for unit in system.producers[queue] if unit.op != "<-")
+        if all(map(after.known.lineage.is_prompted, adding)) and all(
+            not system.nodes[node].persisted and any(use.node == queue for use in maker.positives)
+            for maker in makers
+        ):
+            return True
+    return False
+
+
+def _is_bounded(unit: RuleNode, arg: ir.HeadArg) -> bool:
+    """Return whether a rule only moves a value, or counts it towards a limit."""
+    match arg:
+        case ir.Var() | ir.Const():
+            return True
+        case ir.Aggregate(name, value) if name in PICKING and value is not None:
+            return _is_bounded(unit, value)
+        case ir.Binary("+" | "-" as op, ir.Var() as number, ir.Const(int(step))) if step > 0:
+            tests = (test for condition in unit.conditions for test in conjuncts(condition.test))
+            limits = (_bound_from_test(test, number, op == "+") for test in tests)
+            own = {
+                expr for use in unit.positives if use.node == unit.head for expr in use.atom.args
+            }
+            fixed = {*unit.rule.args} | {
+                expr for use in unit.positives for expr in use.atom.args if expr not in own
+            }
+            return any(isinstance(limit, ir.Const) or limit in fixed for limit in limits)
+    return False
+
+
+def _bound_from_test(test: ir.Expr, number: ir.Var, above: bool) -> ir.Expr | None:
+    """Return the upper limit that a test sets for `number`, or the lower one if not `above`."""
+    if isinstance(test, ir.Binary) and test.op in ("<", "<=", ">", ">="):
+        low, high = (test.left, test.right) if "<" in test.op else (test.right, test.left)
+        mine, limit = (low, high) if above else (high, low)
+        if mine == number != limit and isinstance(limit, (ir.Var, ir.Const)):
+            return limit
+    return None
+
+
+def with_waiting_logs(
+    deployed: CompiledCluster,
+    after: Inference,
+    rules: Sequence[RuleNode],
+    role: str,
+    paths: Sequence[str],
+    origin: str,
+) -> CompiledCluster:
+    """Return the deployment with logs that wait until these rules change nothing any more."""
+    for path in paths:
+        deployed = _with_one_waiting_log(deployed, after, rules, role, path, origin)
+    return deployed
+
+
+def _with_one_waiting_log(
+    deployed: CompiledCluster,
+    after: Inference,
+    rules: Sequence[RuleNode],
+    role: str,
+    path: str,
+    origin: str,
+) -> CompiledCluster:
+    """Let one log wait for these rules."""
+    program = role_of(deployed, role).program
+    declared = {collection.name: collection for collection in program.collections}
+    parts = [instantiate_template(templates.Settled, path, {})]
+    if f"{path}.installed" in declared:
+        parts.append(instantiate_template(templates.SettledImage, path, {}))
+    own: list[ir.Rule] = []
+    for number, unit in enumerate(rules, 1):
+        head = declared[unit.rule.head]
+        if head.kind != "table" and after.known.lineage.is_prompted(unit):
+            parts.append(
+                instantiate_template(
+                    templates.Passing, path, {"passing": head.name}, {"row": head.columns}
+                )
+            )
+            continue
+        template: type[Program] = templates.Removing if unit.op == "<-" else templates.Adding
+        template = template if head.kind == "table" else templates.Copying
+        following = f"{path}.next_{number}"
+        names = {"next": following, "last": f"{path}.last_{number}", "state": head.name}
+        parts.append(instantiate_template(template, path, names, {"row": head.columns}))
+        merges = any(isinstance(column.type, ir.Lattice) for column in head.columns)
+        if template is templates.Removing and not merges:
+            again = (
+                rule_number
+                for rule_number, other in enumerate(rules, 1)
+                if other.head == unit.head and other.op != "<-"
+            )
+            parts[-1] = _deletion_skipping_readded_rows(
+                parts[-1], [f"{path}.next_{rule_number}" for rule_number in again]
+            )
+        own.append(replace(unit.rule, head=following, op="<="))
+        if template is templates.Adding and unit.op == "<+" and merges:
+            row = tuple(ir.Var(column.name) for column in head.columns)
+            own.append(
+                replace(
+                    unit.rule, head=following, op="<=", args=row, body=(ir.Atom(head.name, row),)
+                )
+            )
+    deployed = insert_rules(
+        deployed,
+        role,
+        [collection for part in parts for collection in part.collections],
+        [*(rule for part in parts for rule in part.rules), *own],
+        origin,
+    )
+    program = role_of(deployed, role).program
+    first = ir.Facts(f"{path}.phase", ((0, 2),))
+    return with_role(
+        deployed,
+        role,
+        replace(program, facts=(*program.facts, first)),
+        deployed.externals[role],
+    )
+
+
+def _deletion_skipping_readded_rows(removing: ir.Program, added: Sequence[str]) -> ir.Program:
+    """Return the template for a deletion, changed to skip rows that the same tick adds again."""
+    (rule,) = removing.rules
+    absent = (replace(atoms_of(rule)[0], collection=name, negated=True) for name in added)
+    return replace(removing, rules=(replace(rule, body=(*rule.body, *absent)),))

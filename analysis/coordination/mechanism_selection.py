@@ -1,0 +1,313 @@
+"""Which points of order each mechanism is wanted for, and its insertion for these points.
+
+The mechanism depends on what the rule asks:
+
+- Does a rule send a row once that must not be lost?  The channel keeps the row until it arrives.
+- Does the rule need all rows, as a negation or a total does?  A seal, if all producers are known
+  and each can say that it has finished.  Otherwise an order.
+- Does a read with a parameter need all rows?  An order, if a seal would wait for all clients.
+- Does an output declared `final=True` need all rows?  Only a seal, because the next command of a
+  log could take back rows that the output has shown.
+- Which of two competing messages comes first, if more may always come?  An order.  If one trigger
+  sends messages to several nodes, and a node may refuse its message: atomic commit.
+- Does a rule pass on only the first of several messages?  An order, even if all replicas agree
+  without one: two messages of one tick would both be the first.
+- Does each of several stated copies send a row that must count once?  A log, for its one voice.
+- Do two messages meet in one tick?  Nothing is inserted: the author must say how long one waits
+  for the other.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence, Set
+
+from bloomish.analysis.coordination.channel_guarantees import logged_arrivals_by_role
+from bloomish.analysis.coordination.commit.commit_insertion import insert_transactions
+from bloomish.analysis.coordination.commit.replicated_submitters import with_one_submitter
+from bloomish.analysis.coordination.commit.torn_transactions import uncommitted
+from bloomish.analysis.coordination.log.insertion_order import insert_orders
+from bloomish.analysis.coordination.log.log_insertion import LogOptions, group_points_by_role
+from bloomish.analysis.coordination.log_placement import is_protocol_owned, minimum_cut
+from bloomish.analysis.coordination.plan import InsertionResult
+from bloomish.analysis.coordination.plan_attempt import LOSSES, PlanAttempt, role_and_rule_of
+from bloomish.analysis.coordination.reliable_delivery import insert_deliveries
+from bloomish.analysis.coordination.same_tick_joins import (
+    chance_join_message,
+    messages_separated_by_log,
+)
+from bloomish.analysis.coordination.seal.blocked_reads import would_wait_for_ever
+from bloomish.analysis.coordination.seal.seal_insertion import (
+    insert_seals,
+    too_fine_columns,
+    why_not_sealable,
+)
+from bloomish.analysis.findings import PointKind
+from bloomish.analysis.mode_inference import Inference
+from bloomish.analysis.result import Point
+
+QUESTIONS = (PointKind.LATCH.value, PointKind.EXPORT.value, PointKind.FINAL_OUTPUT.value)
+"""Kinds of points that ask whether all rows have come."""
+
+
+# ------------------------------------------------------------------ delivery
+
+
+def points_needing_delivery(attempt: PlanAttempt) -> list[Point]:
+    return [point for point in attempt.open_points if point.kind in LOSSES]
+
+
+def with_deliveries(attempt: PlanAttempt) -> PlanAttempt:
+    """Make channels durable.  A table that must be durable is left to the author."""
+    for point in points_needing_delivery(attempt):
+        if point.kind == PointKind.FORGOTTEN.value:
+            attempt.refuse(point, "a table must be durable: see `check`")
+    if points := points_needing_delivery(attempt):
+        now = attempt.result
+        attempt.accept_if_helpful(
+            insert_deliveries(now.deployed, now.inference.system, points), points
+        )
+    return attempt
+
+
+# ------------------------------------------------------------------ seals
+
+
+def points_needing_seals(attempt: PlanAttempt) -> list[Point]:
+    """Return the points that get a seal."""
+    points = [point for point in attempt.open_points if point.kind not in LOSSES]
+    if attempt.request.mechanism:
+        return points if attempt.request.mechanism == "seal" else []
+    inference = attempt.result.inference
+    report = attempt.result.report
+    sealed = [
+        point
+        for point in points
+        if _is_final_view(inference, point)
+        or (_may_wait(attempt, point) and not why_not_sealable(inference, report, point))
+    ]
+    ordered = {
+        point.role for point in points if point not in sealed and not _why_no_order(attempt, point)
+    }
+    # If the role gets an order anyway, that also settles a total over one tick.
+    return [
+        point
+        for point in sealed
+        if not (_is_batch(point) and point.role in ordered) or _is_final_view(inference, point)
+    ]
+
+
+def _may_wait(attempt: PlanAttempt, point: Point) -> bool:
+    """Return whether a point asks for all rows, and its author can wait for them."""
+    inference = attempt.result.inference
+    return (
+        point.role not in attempt.unsealed
+        and not attempt.transactions.is_needed_by(point)
+        and (
+            point.kind in QUESTIONS
+            or (_is_batch(point) and not _is_replaced_by_later_total(inference, point))
+        )
+        and not would_wait_for_ever(inference, point)
+    )
+
+
+def with_seals(attempt: PlanAttempt) -> PlanAttempt:
+    """Insert all seals.  Two mistakes show only behind a seal, and are then corrected:
+
+    - A stream is sealed hour by hour, so nobody can say when a day is complete.  Then the stream
+      is sealed day by day.
+    - Another rule of the role needs an order, but a log cannot deliver what a seal holds back.
+      Then the role gets no seal, and the order serves both rules.
+    """
+    coarse: Set[str] = frozenset()
+    sealed = _insert_seals_in_turn(attempt, coarse)
+    while not (columns := _too_fine_seal_columns(sealed)) <= coarse:
+        coarse |= columns
+        if not _is_better(wider := _insert_seals_in_turn(attempt, coarse), sealed):
+            break
+        sealed = wider
+    if not attempt.request.mechanism and (
+        held := _sealed_roles_needing_order(sealed) - attempt.unsealed
+    ):
+        attempt.unsealed |= held
+        return attempt
+    return sealed
+
+
+def _insert_seals_in_turn(start: PlanAttempt, coarse: Set[str]) -> PlanAttempt:
+    """Seal one question after the other.  No stream is divided by a column in `coarse`."""
+    attempt = start.copy()
+    while points := points_needing_seals(attempt):
+        now = attempt.result
+        attempt.accept_if_helpful(
+            insert_seals(now.deployed, now.inference, now.report, points, coarse), points
+        )
+        if not attempt.request.mechanism:
+            for point in points:
+                if role_and_rule_of(point) in attempt.given_up and not _is_final_view(
+                    now.inference, point
+                ):
+                    attempt.given_up.remove(role_and_rule_of(point))
+                    attempt.unsealed.add(point.role)
+    return attempt
+
+
+def _too_fine_seal_columns(attempt: PlanAttempt) -> set[str]:
+    """Return the columns that divide sealed streams into parts too small for some question."""
+    questions = (point for point in attempt.unguarded if point.kind in QUESTIONS)
+    return {
+        name for point in questions for name in too_fine_columns(attempt.result.inference, point)
+    }
+
+
+def _is_better(wider: PlanAttempt, narrower: PlanAttempt) -> bool:
+    """Return whether larger parts settle more rules, and let all streams go on that did.
+
+    A stream that ends as a whole can never go on.  Only a `final=True` output is worth that.
+    """
+
+    def ending(attempt: PlanAttempt) -> int:
+        seals = (
+            insertion
+            for insertion in attempt.insertions
+            if insertion.mechanism == "seal" and insertion.entries
+        )
+        return sum(not seal.gate for seal in seals)
+
+    is_final = any(point.kind == PointKind.FINAL_OUTPUT.value for point in narrower.unguarded)
+    settles_more = len(wider.unguarded) < len(narrower.unguarded)
+    return settles_more and (is_final or ending(wider) <= ending(narrower))
+
+
+def _sealed_roles_needing_order(attempt: PlanAttempt) -> set[str]:
+    """Return the sealed roles at which a rule needs an order of the sealed rows."""
+    inference = attempt.result.inference
+    roles = {insertion.role for insertion in attempt.insertions if insertion.mechanism == "seal"}
+    points = [
+        point for point in attempt.open_points if point.role in roles and point.kind not in LOSSES
+    ]
+    return {
+        role
+        for role, (_, goals) in group_points_by_role(inference, points).items()
+        if role in roles and (uncut := minimum_cut(inference, role, goals).uncut)
+        if is_protocol_owned(inference.system, role, uncut)
+    }
+
+
+def _is_final_view(inference: Inference, point: Point) -> bool:
+    """Return whether a point is the rule of a view that must never take back a row."""
+    system = inference.system
+    return any(
+        system.is_final_view(unit.head) for unit in system.units_of_rule(point.role, point.rule)
+    )
+
+
+def _is_batch(point: Point) -> bool:
+    """Return whether a point aggregates the rows of one tick, but may be meant for all ticks."""
+    return point.kind == PointKind.PARTIAL_TOTAL.value
+
+
+def _is_replaced_by_later_total(inference: Inference, point: Point) -> bool:
+    """Return whether a point's total feeds a `<-` or `<+-`, so that a later total replaces it."""
+    system = inference.system
+    queue = [unit.head for unit in system.units_of_rule(point.role, point.rule)]
+    for node in queue:
+        for unit in system.readers[node]:
+            if unit.op in ("<-", "<+-"):
+                return True
+            if unit.op == "<=" and not system.nodes[unit.head].persisted and unit.head not in queue:
+                queue.append(unit.head)
+    return False
+
+
+# ------------------------------------------------------------------ queues and logs
+
+
+def points_needing_order(attempt: PlanAttempt) -> list[Point]:
+    """Return the points that get a queue or a log.  `ChannelGuarantees` says which."""
+    if forced := attempt.request.mechanism:
+        return attempt.open_points if forced in ("local order", "consensus") else []
+    points = [
+        *attempt.open_points,
+        *(
+            point
+            for point in (*attempt.interfering_points, *attempt.echoing)
+            if role_and_rule_of(point) not in attempt.given_up
+        ),
+    ]
+    return [point for point in points if not attempt.transactions.is_needed_by(point)]
+
+
+def with_orders(attempt: PlanAttempt) -> PlanAttempt:
+    now = attempt.result
+    request = attempt.request
+    if not request.mechanism:
+        for point in points_needing_order(attempt):
+            if why := _why_no_order(attempt, point):
+                attempt.refuse(point, why)
+    if points := points_needing_order(attempt):
+        logs = logged_arrivals_by_role(attempt.insertions)
+        options = LogOptions(
+            attempt.channel_guarantees,
+            logs,
+            request.log,
+            request.shards,
+            request.proved,
+            request.mechanism,
+        )
+        parts = attempt.transactions.transaction_channels.channels
+        attempt.accept_if_helpful(
+            insert_orders(now.deployed, now.inference, points, options, parts), points
+        )
+    return attempt
+
+
+def _why_no_order(attempt: PlanAttempt, point: Point) -> str:
+    """Return why an order would change what a rule means, or ""."""
+    inference = attempt.result.inference
+    report = attempt.result.report
+    if attempt.transactions.is_needed_by(point):
+        return "it belongs to a transaction"
+    if any(fix.detects_termination for fix in point.fixes) and _may_wait(attempt, point):
+        # No log can tell when a cycle of messages ends, so its result would not be final.
+        if any(_is_final_view(inference, other) for other in attempt.start.report.unguarded):
+            return why_not_sealable(inference, report, point)
+    for unit in inference.system.units_of_rule(point.role, point.rule):
+        if apart := messages_separated_by_log(inference, unit):
+            return chance_join_message(apart)
+    return ""
+
+
+# ------------------------------------------------------------------ atomic commit
+
+
+def points_needing_commit(attempt: PlanAttempt) -> list[Point]:
+    if forced := attempt.request.mechanism:
+        return attempt.open_points if forced == "atomic commit" else []
+    return [point for point in attempt.open_points if attempt.transactions.is_needed_by(point)]
+
+
+def with_commits(attempt: PlanAttempt) -> PlanAttempt:
+    points = points_needing_commit(attempt)
+    attempt.accept_if_helpful(_commit_for(attempt, points), points)
+    return attempt
+
+
+def for_stated_commits(attempt: PlanAttempt) -> bool:
+    """Return whether a stated transaction needs a commit, although no rule depends on an order."""
+    if attempt.request.mechanism not in (None, "atomic commit") or attempt.unguarded:
+        return False
+    return any(uncommitted(attempt.transactions, attempt.insertions))
+
+
+def with_stated_commits(attempt: PlanAttempt) -> PlanAttempt:
+    attempt.accept_if_helpful(_commit_for(attempt, ()), ())
+    return attempt
+
+
+def _commit_for(attempt: PlanAttempt, points: Sequence[Point]) -> InsertionResult:
+    now = attempt.result
+    request = attempt.request
+    step = insert_transactions(
+        now.deployed, now.inference, points, attempt.transactions, request.log, request.proved
+    )
+    return with_one_submitter(step, now.inference, attempt.channel_guarantees, attempt.insertions)

@@ -1,0 +1,336 @@
+"""Inserts messages with the rows of several channels: deduplicated output, and atomic messages.
+
+Both come before a log or a queue, which then orders the new channel like any other.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Set
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
+from bloomish.analysis.coordination import mechanism_costs
+from bloomish.analysis.coordination.log.command_effects import REPLY, REPLY_SENDER
+from bloomish.analysis.coordination.log.command_submission import LogEntrySource, send_as_view_rule
+from bloomish.analysis.coordination.log_placement import PACKER
+from bloomish.analysis.coordination.plan import Insertion, InsertionResult, Price
+from bloomish.analysis.coordination.program_editing import (
+    added_rule_names,
+    embed_module,
+    replace_rules,
+    role_of,
+    row_label,
+    unused_module_path,
+    with_fifo,
+    with_renamed_reads,
+    without_unused_channels,
+)
+from bloomish.analysis.coordination.replicated_sends import ReplicatedSend
+from bloomish.analysis.coordination.template_instantiation import (
+    insert_rules,
+    instantiate_template,
+    template_columns,
+)
+from bloomish.analysis.coordination.templates import bundles as templates
+from bloomish.analysis.coordination.templates import log as log_templates
+from bloomish.checks.ephemeral import is_ephemeral
+from bloomish.ir.walk import atoms_of
+from bloomish.notation.cluster import CompiledCluster
+from bloomish.notation.program import Program
+
+VOICE = "bloomish.programs.log.voice"
+WHOLE_MODULE = "bloomish.programs.log.whole"
+SENDER = f"{VOICE}:Voice"
+RECEIVER = f"{VOICE}:Ear"
+REPLY_RECEIVER = f"{VOICE}:ReplyReceiver"
+GATE = "bloomish.programs.log.gate"
+SIEVE = "bloomish.programs.log.sieve"
+ONE_VOICE = "coordination: one voice"
+WHOLE = "coordination: whole messages"
+BACKLOG = "bloomish.programs.log.backlog"
+TO_A_COORDINATOR = f"{SIEVE}:StampingForEach", f"{SIEVE}:SievingEar"
+"""The modules that carry transactions.  They have no limit, because no transaction may be lost."""
+MODULES = {
+    (True, True): (f"{GATE}:Numbering", f"{GATE}:Gate"),
+    (False, True): (f"{SIEVE}:StampingForAll", f"{SIEVE}:SievingGate"),
+    (False, False): (f"{BACKLOG}:Limited", f"{BACKLOG}:NotingEar"),
+}
+"""The modules at both ends of a send, by its `is_from_all_replicas` and `is_to_a_log`."""
+STAMPING = {MODULES[False, True][0], MODULES[False, False][0], TO_A_COORDINATOR[0]}
+"""The modules that stamp rows with the slot of their command."""
+
+
+def insert_output_dedup(
+    before: CompiledCluster,
+    system: AnalysisGraph,
+    speaker: str,
+    reasons: Mapping[str, str],
+    replies: Set[str],
+) -> InsertionResult:
+    """Deduplicate what a role's replicas send on some channels.  `reasons` says why, for each.
+
+    On the channels `replies`, each row returns to the node that has asked for it.
+    """
+    path = unused_module_path(before, f"voice_{speaker}")
+    unasked = [channel for channel in reasons if channel not in replies]
+    asked = [channel for channel in reasons if channel in replies]
+    deployed = embed_module(before, speaker, path, REPLY_SENDER if asked else SENDER, {}, ONE_VOICE)
+    deployed = _redirect_sends(deployed, system, speaker, unasked, path, ONE_VOICE)
+    deployed = _redirect_sends(deployed, system, speaker, asked, path, ONE_VOICE, entrance=REPLY)
+    for role in _reading_roles(system, reasons):
+        receiver = RECEIVER if role in _reading_roles(system, unasked) else REPLY_RECEIVER
+        deployed = embed_module(deployed, role, path, receiver, {"speaker": speaker}, ONE_VOICE)
+        deployed = _with_self_delivery(deployed, system, role, reasons, path)
+    size = system.sizes[speaker]
+    what = f"what the {size} replicas send arrives once, in the order of their log"
+    return output_dedup_insertion(
+        before, deployed, speaker, reasons, what, mechanism_costs.output_dedup_cost(size)
+    )
+
+
+def deduplicate_replicated_send(
+    before: CompiledCluster, system: AnalysisGraph, speech: ReplicatedSend
+) -> InsertionResult:
+    """Deduplicate the rows that the replicas of a role send to another role."""
+    speaker = speech.sender_role
+    listener = speech.receiver_role
+    path = unused_module_path(before, f"voice_{speaker}_to_{listener}")
+    sending, taking = MODULES[speech.is_from_all_replicas, speech.is_to_a_log]
+    if speech.is_reply and not speech.is_to_a_log:
+        taking = f"{BACKLOG}:StampedReplyReceiver"
+    speakers = {} if speech.is_from_all_replicas else {"speaker": speaker}
+    deployed = embed_module(before, speaker, path, sending, {"listener": listener}, ONE_VOICE)
+    deployed = embed_module(deployed, listener, path, taking, speakers, ONE_VOICE)
+    units = {system.units_of_rule(speaker, rule)[0]: why for rule, why in speech.reasons.items()}
+    channels = {unit.head: why for unit, why in units.items()}
+    size = system.sizes[speaker]
+    carried = {}
+    if speech.is_to_a_log:
+        deployed = _route_into_log(deployed, system, listener, units, path)
+        deployed = without_unused_channels(before, deployed)
+        carried[_carrier_channel_label(deployed, listener, f"{path}.copy")] = tuple(channels)
+    else:
+        deployed = _redirect_sends(
+            deployed, system, speaker, channels, path, ONE_VOICE, speech.reasons
+        )
+        deployed = _with_self_delivery(deployed, system, listener, channels, path)
+    to = f"the log of {listener}" if speech.is_to_a_log else listener
+    what = f"what the {size} replicas send to {to} counts once, and keeps its order"
+    if not speech.is_from_all_replicas:
+        what = f"what some of the {size} replicas send to {to} counts once"
+    if speech.is_to_a_log:
+        price = mechanism_costs.output_dedup_cost(size, listener)
+    else:
+        price = mechanism_costs.slot_dedup_cost(size, is_limited=True)
+    return replace(
+        output_dedup_insertion(before, deployed, speaker, channels, what, price), carried=carried
+    )
+
+
+def with_slot_numbers(deployed: CompiledCluster, role: str, log: str) -> CompiledCluster:
+    """Tell the modules that stamp a role's rows which slot the log at the path `log` delivers."""
+    program = role_of(deployed, role).program
+    for module in program.modules:
+        is_told = any(rule.head == f"{module.path}.delivered" for rule in program.rules)
+        if module.source in STAMPING and not is_told:
+            slots = instantiate_template(
+                templates.Slots, module.path, {"deliver": f"{log}.deliver"}
+            )
+            deployed = insert_rules(deployed, role, (), slots.rules, ONE_VOICE)
+    return deployed
+
+
+def output_dedup_insertion(
+    before: CompiledCluster,
+    after: CompiledCluster,
+    speaker: str,
+    reasons: Mapping[str, str],
+    what: str,
+    price: Price,
+) -> InsertionResult:
+    """Return the insertion that has made `after` of `before`.  `reasons` has its channels."""
+    rules = tuple(dict.fromkeys(added_rule_names(before, after)))
+    insertion = Insertion("one voice", speaker, (), (), tuple(reasons), (), what, price, rules)
+    return InsertionResult(after, (replace(insertion, reasons=tuple(reasons.values())),))
+
+
+def _with_self_delivery(
+    deployed: CompiledCluster,
+    system: AnalysisGraph,
+    role: str,
+    channels: Collection[str],
+    path: str,
+) -> CompiledCluster:
+    """Let a role send each row that it takes to itself, on the row's channel."""
+    for channel in _channels_read_by(system, role, channels):
+        names = {"entry": channel.name}
+        deployed = _with_template_rules(
+            deployed, role, templates.Heard, path, channel, names, ONE_VOICE
+        )
+    return with_fifo(deployed, {row_label(system.nodes[id].collection) for id in channels})
+
+
+def _route_into_log(
+    deployed: CompiledCluster,
+    system: AnalysisGraph,
+    listener: str,
+    senders: Collection[RuleNode],
+    path: str,
+) -> CompiledCluster:
+    """Lead the rows of some sending rules through the modules at `path`, into a role's log."""
+    channels = {unit.head for unit in senders}
+    taken = {
+        collection.name: f"{path}.taken_{_flat_channel_name(collection)}"
+        for collection in _channels_read_by(system, listener, channels)
+    }
+    rules = role_of(deployed, listener).program.rules
+    deployed = replace_rules(
+        deployed, listener, {rule.name: [with_renamed_reads(rule, taken)] for rule in rules}
+    )
+    for unit in senders:
+        (channel,) = _channels_read_by(system, listener, [unit.head])
+        texts = LogEntrySource(unit.head, channel, False).command_labels
+        moved, is_for_all = send_as_view_rule(system.program(unit.role), unit.rule, listener)
+        moved = replace(
+            moved, head=f"{path}.{'all' if is_for_all else 'some'}_{_flat_channel_name(channel)}"
+        )
+        names = {
+            "sent": moved.head,
+            "sent_to": f"{path}.nodes_{_flat_channel_name(channel)}",
+            "submit": f"{path}.{'say_whole' if channel.fifo else 'say'}",
+            "deliver": f"{path}.take",
+            "ordered": taken[channel.name],
+            "taken": taken[channel.name],
+            "entry": channel.name,
+        }
+        sending = log_templates.Submitted if is_for_all else log_templates.SubmittedForSome
+        taking = log_templates.Delivered if is_for_all else log_templates.DeliveredToSome
+        parts: list[tuple[str, type[Program]]] = [(unit.role, sending), (listener, taking)]
+        if any(other not in senders for other in system.producers[unit.head]):
+            parts.append((listener, templates.Beside))
+        for role, template in parts:
+            deployed = _with_template_rules(
+                deployed, role, template, path, channel, names, ONE_VOICE, texts
+            )
+        deployed = replace_rules(deployed, unit.role, {unit.rule.name: [moved]})
+    return _without_idle_rules(deployed, unit.role, {f"{path}.say", f"{path}.say_whole"})
+
+
+def _without_idle_rules(deployed: CompiledCluster, role: str, views: Set[str]) -> CompiledCluster:
+    """Remove the rules that read one of these views, if no rule fills that view.
+
+    Otherwise the analyser would assume that the view has rows at any time, and not only in the tick
+    of a command.
+    """
+    rules = role_of(deployed, role).program.rules
+    empty = views - {rule.head for rule in rules}
+    idle = (rule for rule in rules if any(atom.collection in empty for atom in atoms_of(rule)))
+    return replace_rules(deployed, role, {rule.name: [] for rule in idle})
+
+
+def insert_atomic_messages(
+    before: CompiledCluster, system: AnalysisGraph, channels: Collection[str]
+) -> InsertionResult:
+    """Send all rows that a tick has for one node, on these FIFO channels, as one row."""
+    deployed = before
+    path = unused_module_path(deployed, "whole")
+    for role in dict.fromkeys(unit.role for id in channels for unit in system.producers[id]):
+        deployed = embed_module(deployed, role, path, PACKER, {}, WHOLE)
+        deployed = _redirect_sends(deployed, system, role, channels, path, WHOLE)
+    for role in _reading_roles(system, channels):
+        deployed = embed_module(deployed, role, path, f"{WHOLE_MODULE}:Unpacker", {}, WHOLE)
+        taken = {}
+        for channel in _channels_read_by(system, role, channels):
+            taken[channel.name] = f"{path}.taken_{_flat_channel_name(channel)}"
+            names = {"taken": taken[channel.name]}
+            deployed = _with_template_rules(
+                deployed, role, templates.Unpacked, path, channel, names, WHOLE
+            )
+        rules = role_of(deployed, role).program.rules
+        deployed = replace_rules(
+            deployed, role, {rule.name: [with_renamed_reads(rule, taken)] for rule in rules}
+        )
+    carried = {_carrier_channel_label(deployed, role, f"{path}.message"): tuple(channels)}
+    return InsertionResult(without_unused_channels(before, deployed), carried=carried)
+
+
+def _carrier_channel_label(deployed: CompiledCluster, role: str, channel: str) -> str:
+    """Return the label of an inserted channel."""
+    declared = role_of(deployed, role).program.collections
+    return row_label(next(collection for collection in declared if collection.name == channel))
+
+
+def _redirect_sends(
+    deployed: CompiledCluster,
+    system: AnalysisGraph,
+    role: str,
+    channels: Collection[str],
+    path: str,
+    origin: str,
+    rules: Collection[str] | None = None,
+    entrance: str = "say",
+) -> CompiledCluster:
+    """Let the rules that send events on some channels derive `entrance` instead.
+
+    This changes all such rules, or only `rules`.
+    """
+    program = role_of(deployed, role).program  # unlike in `system`, it may have its order by now
+    declared = {collection.name: collection for collection in program.collections}
+    labels = {row_label(system.nodes[id].collection) for id in channels}
+    for rule in program.rules:
+        if rules is not None and rule.name not in rules:
+            continue
+        is_moved = rule.op == "<~" and row_label(declared[rule.head]) in labels
+        if is_moved and (origin == WHOLE or is_ephemeral(program, rule)):
+            channel = declared[rule.head]
+            sent = f"{path}.{REPLY if entrance == REPLY else 'sent'}_{_flat_channel_name(channel)}"
+            names = {"sent": sent, "say": f"{path}.{entrance}"}
+            deployed = _with_template_rules(
+                deployed, role, templates.Said, path, channel, names, origin
+            )
+            moved = replace(rule, head=sent, op="<=")
+            deployed = replace_rules(deployed, role, {rule.name: [moved]})
+    return deployed
+
+
+def _with_template_rules(
+    deployed: CompiledCluster,
+    role: str,
+    template: type[Program],
+    path: str,
+    channel: ir.Collection,
+    names: Mapping[str, str],
+    origin: str,
+    texts: Mapping[str, ir.Expr] | None = None,
+) -> CompiledCluster:
+    """Add the rules of a template for one channel, unless the role has them."""
+    columns = {
+        "row": tuple(replace(column, key=False) for column in template_columns(channel)["row"])
+    }
+    part = instantiate_template(
+        template, path, names, columns, texts or {"entry": ir.Const(row_label(channel))}
+    )
+    known = {replace(rule, name="", origin="") for rule in role_of(deployed, role).program.rules}
+    rules = [rule for rule in part.rules if replace(rule, name="") not in known]
+    return insert_rules(deployed, role, part.collections, rules, origin)
+
+
+def _reading_roles(system: AnalysisGraph, channels: Collection[str]) -> list[str]:
+    return [*dict.fromkeys(unit.role for id in channels for unit in system.readers[id])]
+
+
+def _channels_read_by(
+    system: AnalysisGraph, role: str, channels: Collection[str]
+) -> list[ir.Collection]:
+    """Return how a role declares those of the channels that it reads."""
+    read = {id for id in channels if any(unit.role == role for unit in system.readers[id])}
+    return [
+        collection
+        for collection in system.program(role).collections
+        if system.id(role, collection.name) in read
+    ]
+
+
+def _flat_channel_name(channel: ir.Collection) -> str:
+    return channel.name.replace(".", "_")

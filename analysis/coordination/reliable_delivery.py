@@ -1,0 +1,102 @@
+"""Insertion of certain delivery: a channel keeps each row until its receiver has committed it.
+
+A row that is sent once is lost if its sender dies too early, and the network may repeat it.  A
+durable channel prevents both.  A FIFO channel also keeps the order of each sender, at the same
+price.  `bloomish.runtime.node.step.durable_delivery` is such a channel.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.coordination import mechanism_costs
+from bloomish.analysis.coordination.channel_guarantees import RequiredGuarantee
+from bloomish.analysis.coordination.log_placement import RowRateEstimator
+from bloomish.analysis.coordination.plan import Insertion, InsertionResult
+from bloomish.analysis.coordination.plan_attempt import PlanAttempt, analyse_deployment
+from bloomish.analysis.coordination.program_editing import row_label, with_channels, with_fifo
+from bloomish.analysis.result import Point
+from bloomish.notation.cluster import CompiledCluster
+
+WHAT = {
+    "once": "keeps each row until its receiver has committed it",
+    "fifo": "becomes FIFO: each row arrives once, in the order of its sender",
+}
+
+
+def insert_deliveries(
+    before: CompiledCluster, system: AnalysisGraph, points: Sequence[Point]
+) -> InsertionResult:
+    """Make each channel durable if the rule of one of these points sends on it."""
+    rules: dict[tuple[str, str], dict[str, Point]] = {}
+    for point in points:
+        for unit in system.units_of_rule(point.role, point.rule):
+            rules.setdefault((point.role, unit.head), {})[point.rule] = point
+    step = _strengthen_channels(
+        before, system, (RequiredGuarantee(id, role, "once", "") for role, id in rules)
+    )
+    insertions = tuple(
+        replace(insertion, points=tuple(point.id for point in sent.values()), rules=tuple(sent))
+        for insertion, sent in zip(step.insertions, rules.values(), strict=True)
+    )
+    return InsertionResult(step.deployed, insertions)
+
+
+def missing_guarantees(attempt: PlanAttempt) -> list[RequiredGuarantee]:
+    """Return what the inserted orders and the durable tables need, and their channels lack."""
+    system = attempt.result.inference.system
+    return [
+        need
+        for need in attempt.channel_guarantees.required_guarantees(
+            attempt.insertions, attempt.result.whole.notes
+        )
+        if need.channel in system.nodes and system.producers[need.channel]
+        for declared in (system.nodes[need.channel].collection,)
+        if not (declared.fifo if need.guarantee == "fifo" else declared.durable)
+    ]
+
+
+def with_guarantees(attempt: PlanAttempt) -> PlanAttempt:
+    """Give the channels what they lack.  A channel that was made durable before is listed once."""
+    needs = missing_guarantees(attempt)
+    old = attempt.insertions
+    step = _strengthen_channels(attempt.result.deployed, attempt.channel_guarantees.system, needs)
+    raised = {need.channel for need in needs}
+    earlier = {
+        insertion.entries[0]: insertion for insertion in old if insertion.mechanism == "delivery"
+    }
+    rest = (
+        insertion
+        for insertion in old
+        if insertion.mechanism != "delivery" or insertion.entries[0] not in raised
+    )
+    added = (
+        replace(insertion, points=before.points, rules=before.rules)
+        for insertion in step.insertions
+        for before in (earlier.get(insertion.entries[0], insertion),)
+    )
+    result = analyse_deployment(step.deployed, attempt.request.proved)
+    return replace(attempt, result=result, insertions=[*rest, *added])
+
+
+def _strengthen_channels(
+    deployed: CompiledCluster, system: AnalysisGraph, needs: Iterable[RequiredGuarantee]
+) -> InsertionResult:
+    """Make channels durable or FIFO."""
+    rates = RowRateEstimator(system)
+    insertions = []
+    for need in needs:
+        wire = {row_label(system.nodes[need.channel].collection)}
+        if need.guarantee == "fifo":
+            deployed = with_fifo(deployed, wire)
+        else:
+            deployed = with_channels(
+                deployed, wire, lambda collection: replace(collection, durable=True)
+            )
+        price = mechanism_costs.delivery_cost(rates.rows_per_operation(need.channel))
+        what = f"{need.channel} {WHAT[need.guarantee]}"
+        insertion = Insertion("delivery", need.sender, (), (), (need.channel,), (), what, price)
+        insertions.append(replace(insertion, reasons=(need.why,) if need.why else ()))
+    return InsertionResult(deployed, tuple(insertions))

@@ -1,0 +1,147 @@
+"""Which messages must share a tick, although a log delivers them one by one.
+
+A rule joins an order and its payment while both arrive.  Behind a log they never arrive together,
+so the rule would never find a pair.  If the order were stored until its payment comes, it would
+also match all later payments.  That changes the program, so its author has to decide.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+import networkx as nx
+
+from bloomish import ir
+from bloomish.analysis.analysis_graph import SOURCES, AnalysisGraph, RuleNode
+from bloomish.analysis.coordination.single_message_ticks import needs_two_messages
+from bloomish.analysis.mode_inference import Inference
+
+Triggers = frozenset[tuple[str, int]]
+"""Messages and timers, each with the number of ticks until its arrival has an effect."""
+
+
+def messages_separated_by_log(inference: Inference, unit: RuleNode) -> tuple[str, ...]:
+    """Return the messages that a rule joins, if a log would keep the rule from ever firing."""
+    apart = events_joined_by_chance(inference.system, unit)
+    return apart if apart and not inference.known.lineage.is_clocked(unit) else ()
+
+
+def chance_join_message(names: Sequence[str]) -> str:
+    """Return why no log is inserted before a join of several messages."""
+    joined = " and ".join(names) if names[1:] else f"two rows of {names[0]}"
+    return (
+        f"{joined} meet only if they arrive in one tick, and a log delivers one "
+        "message per tick: store them in tables, and join the tables"
+    )
+
+
+def events_joined_by_chance(system: AnalysisGraph, unit: RuleNode) -> tuple[str, ...]:
+    """Return the messages and timers that a rule joins, if they only meet by chance."""
+    passing = [use.node for use in unit.positives if _triggers_of(system, use.node, ()) is not None]
+    prompts = _common_triggers(system, passing, ())
+    if prompts is None:
+        return ()
+    common = frozenset(source for source, _ in prompts)
+    if common and not (
+        _may_need_two_events(system, unit) and needs_two_messages(system, unit, common)
+    ):
+        # A view may mix stored rows with messages that no table stores.  A join can miss those
+        # messages, so such a view counts as well.
+        lost = [
+            use.node
+            for use in unit.positives
+            if use.node not in passing
+            and (brought := _one_tick_sources(system, use.node, True)).isdisjoint(common)
+            and not all(_is_stored(system, source, use.node) for source in brought)
+        ]
+        passing = [*passing, *lost] if lost else []
+    return tuple(dict.fromkeys(system.nodes[node].collection.name for node in passing))
+
+
+def _may_need_two_events(system: AnalysisGraph, unit: RuleNode) -> bool:
+    """Return whether a rule may need two one-tick rows at once.
+
+    That is so if it joins such rows, or tests the result of a join or a count of them.  Merging
+    such rows in a lattice is a way of counting them, too.
+    """
+    queue = [unit]
+    for rule in queue:
+        passing = [use.node for use in rule.positives if _triggers_of(system, use.node, ())]
+        counts = any(aggregate.name == "count" for _, aggregate in rule.aggregates)
+        merges = rule is not unit and system.nodes[rule.head].lattices
+        if passing[1:] or (passing and (counts or merges)):
+            constants = (
+                isinstance(arg, ir.Const) for use in unit.positives for arg in use.atom.args
+            )
+            return (rule is unit and bool(passing[1:])) or bool(unit.conditions) or any(constants)
+        views = (node for node in passing if system.nodes[node].kind not in SOURCES)
+        queue += [maker for view in views for maker in system.producers[view] if maker not in queue]
+    return False
+
+
+def joined_event_sources(
+    system: AnalysisGraph, unit: RuleNode, staged: bool = False
+) -> frozenset[str]:
+    """Return the messages and timers whose rows a rule joins in their own tick.
+
+    With `staged`, also count the rows that reach the rule in a later tick, through `<+`.
+    """
+    return frozenset[str]().union(
+        *(_one_tick_sources(system, use.node, staged) for use in unit.positives)
+    )
+
+
+def _one_tick_sources(system: AnalysisGraph, node: str, staged: bool = False) -> frozenset[str]:
+    """Return the messages and timers whose rows are in a collection for one tick only."""
+    queue = [node]
+    for id in queue:
+        if not system.nodes[id].persisted and system.nodes[id].kind not in SOURCES:
+            makers = (unit for unit in system.producers[id] if staged or unit.op == "<=")
+            read = dict.fromkeys(use.node for unit in makers for use in unit.positives)
+            queue += [source for source in read if source not in queue]
+    return frozenset(id for id in queue if system.nodes[id].kind in SOURCES)
+
+
+def _is_stored(system: AnalysisGraph, source: str, view: str) -> bool:
+    """Return whether the rows of a source also reach a view through a table."""
+    between = nx.descendants(system.digraph, source) & nx.ancestors(system.digraph, view)
+    return any(system.nodes[id].persisted for id in between)
+
+
+def _common_triggers(
+    system: AnalysisGraph, nodes: Iterable[str], above: tuple[str, ...]
+) -> Triggers | None:
+    """Return each message or timer that alone, with one row, can put a row into all `nodes`.
+
+    Return None if all `nodes` may have rows without any arrival.
+    """
+    common: Triggers | None = None
+    for node in nodes:
+        prompts = _triggers_of(system, node, above)
+        if prompts is not None:
+            common = prompts if common is None else common & prompts
+    return common
+
+
+def _triggers_of(system: AnalysisGraph, node: str, above: tuple[str, ...]) -> Triggers | None:
+    """Return each message or timer that alone, with one row, can put a row into `node`.
+
+    Return None if `node` may have rows without any arrival.
+
+    `above` has the collections that the recursion has visited, because views may be recursive.
+    """
+    kind = system.nodes[node].kind
+    if kind in SOURCES:
+        return frozenset([(node, 0)])
+    if system.nodes[node].persisted or kind in ("const", "roster") or node in system.facts:
+        return None
+    found: Triggers = frozenset()
+    for unit in system.producers[node]:
+        if unit.temporal and node in above:
+            return None  # the rule's rows may circulate for any number of ticks
+        if node not in above:
+            prompts = _common_triggers(system, (use.node for use in unit.positives), (*above, node))
+            if prompts is None:
+                return None
+            found |= {(source, ticks + unit.temporal) for source, ticks in prompts}
+    return found

@@ -1,0 +1,118 @@
+"""Can a rule hold in a tick that has only one message?  The solver decides.
+
+Two players are matched if `seek(game, a) & seek(game, b) & (a < b)`.  Both atoms read one channel,
+but no single message satisfies them.  So this rule would never fire behind a log.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
+from bloomish.analysis.logic.clauses import EMPTY, PICKING, Clause, Moment, SymbolicRelation
+from bloomish.analysis.logic.formulas import TRUE
+from bloomish.analysis.logic.integers import IntegerEncoder
+from bloomish.analysis.logic.solver import solve
+from bloomish.analysis.logic.values import Unsupported
+from bloomish.checks.ephemeral import SOURCES
+from bloomish.checks.types import RuleChecker
+
+RLIMIT = 100_000
+
+
+def needs_two_messages(system: AnalysisGraph, unit: RuleNode, sources: frozenset[str]) -> bool:
+    """Return whether a rule is proved to need two rows of its sources in one tick."""
+    try:
+        alone = (
+            _SingleMessageTick(system, unit.role, source).never_matches(unit)
+            for source in sorted(sources)
+        )
+        return all(alone) and not _SingleMessageTick(system, unit.role, None).never_matches(unit)
+    except Unsupported:
+        return False
+
+
+class _SingleMessageTick:
+    """A tick in any state, in which only one row of `source` arrives.
+
+    If `source` is None, any messages arrive.
+    """
+
+    def __init__(self, system: AnalysisGraph, role: str, source: str | None) -> None:
+        self.system = system
+        self.role = role
+        self.source = source
+        self.encoder = IntegerEncoder()
+        checker = RuleChecker(system.program(role))
+        self.moment = Moment(checker, self._relation_for_atom, self.encoder.theory.constant(), 0)
+        self._relations: dict[str, SymbolicRelation] = {}
+
+    def never_matches(self, unit: RuleNode) -> bool:
+        """Return whether a rule is proved to have no match."""
+        goal = self.encoder.clause(unit.rule, self.moment).some()
+        self.encoder.values.bound_singletons()
+        return solve(self.encoder.theory, goal, RLIMIT).result == "unsat"
+
+    def _relation_for_atom(self, atom: ir.Atom) -> SymbolicRelation:
+        id = self.system.id(self.role, atom.collection)
+        if id not in self._relations:
+            self._relations[id] = self._build_relation(id)
+        return self._relations[id]
+
+    def _build_relation(self, id: str) -> SymbolicRelation:
+        system = self.system
+        encoder = self.encoder
+        node = system.nodes[id]
+        makers = system.producers[id]
+        collection = node.collection
+        if node.kind in SOURCES and self.source is not None:
+            row = [
+                encoder.values.of_type(column.type, encoder.theory.constant)
+                for column in node.columns
+            ]
+            return (
+                encoder.union(collection, [Clause((), TRUE, row)]) if id == self.source else EMPTY
+            )
+        is_view = (
+            node.kind in ("scratch", "output") and not node.persisted and id not in system.facts
+        )
+        if is_view and not any(
+            self._is_cyclic(maker) or self._breaks_ties(maker) for maker in makers
+        ):
+            clauses = [
+                encoder.clause(self._with_counts_of_one(unit), self.moment) for unit in makers
+            ]
+            return encoder.union(collection, clauses)
+        return SymbolicRelation(encoder.theory.function(encoder.sorts(collection), "Bool"))
+
+    def _is_cyclic(self, unit: RuleNode) -> bool:
+        """Return whether a view depends on itself by way of other views."""
+        system = self.system
+        queue = [use.node for use in unit.uses]
+        for id in queue:
+            if not system.nodes[id].persisted and system.nodes[id].kind not in SOURCES:
+                read = dict.fromkeys(
+                    use.node for producer in system.producers[id] for use in producer.uses
+                )
+                queue += [source for source in read if source not in queue]
+        return unit.head in queue
+
+    def _breaks_ties(self, unit: RuleNode) -> bool:
+        """Return whether a rule picks a winner among messages that compete for the same state.
+
+        Behind a log there are no such ties.  So it does no harm if the rule for the losers of a tie
+        never fires.
+        """
+        picks = any(aggregate.name in PICKING for _, aggregate in unit.aggregates)
+        return picks and any(self.system.is_recursive_use(unit, use) for use in unit.uses)
+
+    def _with_counts_of_one(self, unit: RuleNode) -> ir.Rule:
+        """Return a rule in which each count over the tick's only message is replaced by 1."""
+        if self.source is None or {use.node for use in unit.positives} != {self.source}:
+            return unit.rule
+        if any(isinstance(part, ir.Each) for part in unit.body):
+            return unit.rule
+        counts = {place for place, aggregate in unit.aggregates if aggregate.name == "count"}
+        args = (ir.Const(1) if place in counts else arg for place, arg in enumerate(unit.rule.args))
+        return replace(unit.rule, args=tuple(args))

@@ -1,0 +1,502 @@
+"""Chooses the waits for windows and rounds, and says in a plan what they do.
+
+`analysis/streams` inserts them.  A program with a watermark always gets its waits, before any other
+mechanism, and the order of time before the order of arrival.
+
+Rounds wait for the end of all input.  So rounds replace a log, whose results depend on
+timing, only if the program has no input or says when its input ends.  Otherwise rounds are a last
+resort.  So is rest, for a final output that no seal and no rounds can settle.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
+from dataclasses import replace
+from functools import partial
+
+from bloomish import ir
+from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.coordination import mechanism_costs
+from bloomish.analysis.coordination.channel_rewrites import apply_one_rewrite
+from bloomish.analysis.coordination.final_output_lookups import final_lookups
+from bloomish.analysis.coordination.plan import Insertion, InsertionRefusal, Proposal
+from bloomish.analysis.coordination.plan_attempt import (
+    AnalysedDeployment,
+    PlanAttempt,
+    PlanRequest,
+    analyse_deployment,
+)
+from bloomish.analysis.coordination.program_editing import added_rule_names
+from bloomish.analysis.dependency_graph import RuleNode
+from bloomish.analysis.streams.checked_keys import with_checked_keys
+from bloomish.analysis.streams.earliest import with_earliest_rows
+from bloomish.analysis.streams.expressions import choice_names
+from bloomish.analysis.streams.flow import Flow, Name
+from bloomish.analysis.streams.guards import Guarded
+from bloomish.analysis.streams.ordered import ordering_rules
+from bloomish.analysis.streams.rest import with_merging_channels, with_rest
+from bloomish.analysis.streams.rounds import END, with_rounds
+from bloomish.analysis.streams.splice import Waiting
+from bloomish.analysis.streams.survey import Column, Queue, Survey, Untimed, Wait
+from bloomish.analysis.streams.time_order import keys_of
+from bloomish.analysis.streams.watermarks import marked_columns, survey_of, with_watermarks
+from bloomish.analysis.verdicts.evidence import FLAGGED
+from bloomish.checks.watermarks import is_time, watermarks
+from bloomish.ir.text import expr_text, type_text
+from bloomish.ir.waits import inserted_paths
+from bloomish.notation.cluster import CompiledCluster
+
+Search = Callable[[AnalysedDeployment, PlanRequest], PlanAttempt]
+ORDERS = ("local order", "consensus")
+ROUNDS = (
+    "a rule may act on a round before all its rows have come. If the input ends, declare `done = "
+    'input(yes=bool)` and `assume("ends", done)`: then each round waits for the one before'
+)
+LIVE = (
+    "a live view shows each window while it fills, so the rows that it reads are never deleted. "
+    "With `final=True`, it gets each window once, and these rows can go"
+)
+ARRIVAL = "rows are taken in the order of arrival, so the results are not final: runs may differ"
+GIVE_A_TIME = (
+    ". Give it a time column, and insert it where the watermark is. If it only asks for rows, "
+    "show these in an output instead"
+)
+IN_A_CYCLE = (
+    ". In a cycle, merge the values into a table such as `table(vertex=Key(int), best=Min(int))`, "
+    "and send what that table has"
+)
+NO_ORDER = "Its rows cannot have the order of time"
+NO_REST = "It cannot wait for the cluster to rest"
+ENDLESS = (
+    "it reads all earlier rows, so these are never deleted. Give the condition a second bound, as "
+    "in `time - 86400 <= since`. Or keep one row for each key, and replace it with `<+-` when a "
+    "row of the stream arrives: such rules get their rows in the order of time"
+)
+
+
+def _may_wait(attempt: PlanAttempt) -> bool:
+    """Return whether waits may be inserted.  A program that was printed already has its waits."""
+    roles = attempt.start.deployed.deployment.roles
+    return attempt.request.may_wait and not any(inserted_paths(role.program) for role in roles)
+
+
+def wants_windows(attempt: PlanAttempt) -> bool:
+    roles = attempt.start.deployed.deployment.roles
+    return _may_wait(attempt) and any(watermarks(role.program) for role in roles)
+
+
+def _is_a_batch(attempt: PlanAttempt) -> bool:
+    """Return whether a program may wait for the end of its input."""
+    return _may_wait(attempt) and not (attempt.request.mechanism or wants_windows(attempt))
+
+
+def wants_rounds(attempt: PlanAttempt) -> bool:
+    return _is_a_batch(attempt) and bool(
+        attempt.result.whole.status or _count_order_insertions(attempt)
+    )
+
+
+def with_warnings(attempt: PlanAttempt) -> list[Insertion]:
+    """Return the insertions, with a warning for each seal that a watermark would improve on."""
+    if not _may_wait(attempt) or wants_windows(attempt):
+        return attempt.insertions
+    return [_with_watermark_hint(insertion, attempt.start) for insertion in attempt.insertions]
+
+
+def with_windows(empty: PlanAttempt, search: Search) -> PlanAttempt:
+    """Return the best attempt for a program with a watermark.  The order of time comes first.
+
+    `search` inserts all mechanisms except waits.
+    """
+    start = empty.start
+    request = empty.request
+    is_narrow = empty.request.earlier_windows
+    flow = Flow(start.deployed.deployment)
+    unordered = dict[str, str]()
+    survey = survey_of(flow, marked_columns(flow))
+    if not is_narrow and (earliest := with_earliest_rows(start.deployed, survey)):
+        changed = Flow(earliest.deployment)
+        if len(survey_of(changed, marked_columns(changed)).waits()) > len(survey.waits()):
+            start = replace(start, deployed=earliest)
+            flow = changed
+    stream = flow.downstream(column.of for column in marked_columns(flow))
+
+    def best_with(ordered: Sequence[str]) -> PlanAttempt:
+        attempts = []
+        insert = partial(with_watermarks, is_narrow=is_narrow, ordered=ordered)
+        for waiting, keys in _programs_with_waits(start, insert):
+            unordered.update(waiting.unordered)
+            attempts.append(_best_attempt_after_waits(start, waiting, request, search, keys))
+            if not attempts[-1].result.whole.status:
+                break
+        return min(attempts, key=_count_remaining_races)
+
+    flagged = {(point.role, point.rule) for point in start.report.unguarded}
+    may_order = not (is_narrow or request.mechanism)
+    racing = _roles_needing_order(flow, stream, flagged) if may_order else []
+    lookups = final_lookups(flow) if may_order and request.lookups_wait else ()
+    looking_up = (lookup.unit.role for lookup in lookups if lookup.event in stream)
+    roles = [*dict.fromkeys((*racing, *looking_up))]
+    best = best_with(roles)
+    if best.result.whole.status and roles != racing:
+        # A missing row must not get a program refused.  Without the wait, the plan warns.
+        impatient = replace(empty, request=replace(request, lookups_wait=False))
+        if _count_remaining_races(
+            earlier := with_windows(impatient, search)
+        ) < _count_remaining_races(best):
+            return earlier
+    if best.result.whole.status and len(unordered) < len(roles):
+        if _count_remaining_races(plain := best_with(())) < _count_remaining_races(
+            best
+        ) and not _final_outputs_with_verdict(plain.result, FLAGGED):
+            left = "; ".join(f"{refusal.rule}: {refusal.why}" for refusal in best.all_refusals())
+            best = plain
+            unordered = dict.fromkeys(roles, left) | unordered
+    ids = {flow.ids[name] for name in stream}
+    for place, insertion in enumerate(best.insertions):
+        if insertion.mechanism in ORDERS and not ids.isdisjoint(insertion.entries):
+            timeless = ", ".join(entry for entry in insertion.entries if entry not in ids)
+            why = f"{timeless} has no time" if timeless else unordered.get(insertion.role, "")
+            warning = ARRIVAL + (f". They cannot have the order of time: {why}" if why else "")
+            best.insertions[place] = replace(
+                insertion, warning=warning + GIVE_A_TIME * bool(timeless)
+            )
+    _add_refusal_reasons(best, {role: f"{NO_ORDER}: {why}" for role, why in unordered.items()})
+    return best
+
+
+def _add_refusal_reasons(attempt: PlanAttempt, reasons: Mapping[str, str]) -> None:
+    """Add a reason to each refusal of these roles."""
+    roles = {point.id: point.role for point in attempt.unguarded}
+    for refusal in attempt.all_refusals():
+        if (role := roles[refusal.point]) in reasons:
+            attempt.refusals[role, refusal.rule] = replace(
+                refusal, why=f"{refusal.why}. {reasons[role]}"
+            )
+
+
+def _roles_needing_order(flow: Flow, stream: Set[Name], flagged: Set[tuple[str, str]]) -> list[str]:
+    """Return the roles whose rules depend on order, if a flagged rule shows that this matters."""
+
+    def matters(unit: RuleNode) -> bool:
+        near = flow.downstream([flow.head(unit)]) | {*flow.reads(unit)}
+        rules = (
+            other for other in flow.rules if other.role == unit.role and flow.head(other) in near
+        )
+        return any((other.role, other.rule.name) in flagged for other in rules)
+
+    return [*dict.fromkeys(unit.role for unit in ordering_rules(flow, stream) if matters(unit))]
+
+
+def with_rounds_if_better(best: PlanAttempt, search: Search) -> PlanAttempt:
+    """Return an attempt with rounds if it is better than `best`; otherwise return `best`."""
+    start = best.start
+    request = best.request
+    is_narrow = best.request.earlier_windows
+    for waiting, keys in _programs_with_waits(start, partial(with_rounds, is_narrow=is_narrow)):
+        if not best.result.whole.status and any(name.name == END for name in waiting.ends):
+            rules = {wait.stated.rule.name for wait in waiting.waits}
+            for place, insertion in enumerate(best.insertions):
+                if insertion.mechanism in ORDERS and not rules.isdisjoint(insertion.rules):
+                    best.insertions[place] = replace(insertion, warning=ROUNDS)
+            break
+        rounds = _best_attempt_after_waits(start, waiting, request, search, keys)
+        if (*_count_remaining_races(rounds), _count_order_insertions(rounds)) < (
+            *_count_remaining_races(best),
+            _count_order_insertions(best),
+        ):
+            best = rounds
+        if not (best.result.whole.status or _count_order_insertions(best)):
+            break
+    return best
+
+
+def wants_quiescence(best: PlanAttempt) -> bool:
+    """Return whether a final output is flagged, or depends on order although all inputs end."""
+    if not _is_a_batch(best) or best.request.earlier_windows:
+        return False
+    if _final_outputs_with_verdict(best.result, FLAGGED):
+        return True
+    programs = [role.program for role in best.start.deployed.deployment.roles]
+    with_inputs = (
+        program
+        for program in programs
+        if any(collection.kind == "input" for collection in program.collections)
+    )
+    have_ends = all(
+        any(assumption.kind == "ends" for assumption in program.assumptions)
+        for program in with_inputs
+    )
+    return have_ends and bool(_final_outputs_with_verdict(best.result, "ordered"))
+
+
+def _final_outputs_with_verdict(result: AnalysedDeployment, word: str) -> list[str]:
+    """Return the final outputs that have this verdict."""
+    nodes = result.inference.system.nodes
+    found = (verdict.collection for verdict in result.whole.verdicts if verdict.word == word)
+    return [id for id in found if id in nodes and nodes[id].collection.final]
+
+
+def with_quiescence_if_better(best: PlanAttempt, search: Search) -> PlanAttempt:
+    """Return an attempt that waits for rest if it is better than `best`; otherwise `best`."""
+    start = best.start
+    request = best.request
+    roles = start.deployed.deployment.roles
+    if any(
+        assumption.kind == "ends" and assumption.key
+        for role in roles
+        for assumption in role.program.assumptions
+    ):
+        return best  # the input ends job by job, and rest comes only once
+    deployed = with_merging_channels(
+        _with_end_of_stream_inputs(start.deployed, best.result.deployed)
+    )
+    try:
+        # A rewrite may change a view, so it must come before the copies of that view.
+        waits = analyse_deployment(with_rest(deployed).deployed)
+        rewrites = []
+        while found := apply_one_rewrite(deployed, waits.inference.system, waits.report):
+            deployed, waits = found[0], analyse_deployment(with_rest(found[0]).deployed)
+            rewrites.append(found[1])
+        start = replace(start, deployed=deployed)
+        attempts = []
+        for waiting, keys in _programs_with_waits(start, with_rest):
+            attempts.append(_best_attempt_after_waits(start, waiting, request, search, keys))
+            if not attempts[-1].result.whole.status:
+                break
+        rest = min(attempts, key=_count_remaining_races)
+        rest.insertions[1:1] = rewrites
+        if (*_count_remaining_races(rest), _count_order_insertions(rest)) < (
+            *_count_remaining_races(best),
+            _count_order_insertions(best),
+        ):
+            return rest
+        if _count_remaining_races(rest) == _count_remaining_races(
+            best
+        ) and _final_outputs_with_verdict(best.result, FLAGGED):
+            return rest  # it is not proved either, but it hands out no row too early
+        why = "; ".join(f"{point.rule}: {point.why}" for point in rest.unguarded) + IN_A_CYCLE
+    except Untimed as fault:
+        why = str(fault)
+    _add_refusal_reasons(best, {role.name: f"{NO_REST}: {why}" for role in roles})
+    return best
+
+
+def _with_end_of_stream_inputs(
+    deployed: CompiledCluster, sealed: CompiledCluster
+) -> CompiledCluster:
+    """Declare the inputs with which clients would end the streams of a seal.
+
+    So a client ends its input in the same way, whichever of the two mechanisms is inserted.
+    """
+    splice = Guarded(deployed, Flow(deployed.deployment))
+    for role in sealed.deployment.roles:
+        declared = {collection.name: collection for collection in role.program.collections}
+        for assumption in role.program.assumptions:
+            if (
+                assumption.kind == "ends"
+                and not assumption.key
+                and not splice.has(role.name, assumption.collection)
+            ):
+                splice.declare(role.name, declared[assumption.collection])
+                splice.state(role.name, assumptions=(assumption,))
+    return splice.deployed
+
+
+def _count_order_insertions(attempt: PlanAttempt) -> int:
+    return sum(insertion.mechanism in ORDERS for insertion in attempt.insertions)
+
+
+def _count_remaining_races(attempt: PlanAttempt) -> tuple[int, int]:
+    """Count the known races that an attempt leaves, and all flagged rules."""
+    whole = attempt.result.whole
+    return len(whole.races.unguarded), len(whole.unguarded)
+
+
+def _programs_with_waits(
+    start: AnalysedDeployment, insert: Callable[[CompiledCluster], Waiting | None]
+) -> Iterator[tuple[Waiting, list[Name]]]:
+    """Yield the program with its waits, and the keys that were turned into invariants.
+
+    The first form keeps all keys.  The second checks the keys of intermediate collections by
+    invariants instead.
+    """
+    if waiting := insert(start.deployed):
+        yield waiting, []
+        deployed, keys = with_checked_keys(start.deployed, waiting)
+        if keys and (waiting := insert(deployed)):
+            yield waiting, keys
+
+
+def _best_attempt_after_waits(
+    start: AnalysedDeployment,
+    waiting: Waiting,
+    request: PlanRequest,
+    search: Search,
+    keys: list[Name],
+) -> PlanAttempt:
+    """Return the best attempt that starts from the program with the waits of `waiting`."""
+    ordered = (unit for queue in waiting.queues for unit in queue.rules)
+    feeding = (*waiting.feeding, *ordered, *(wait.stated for wait in waiting.waits))
+    refused = {(unit.role, unit.rule.name): "" for unit in feeding}
+    refused |= {(unit.role, unit.rule.name): why for unit, why in waiting.hindrances.items()}
+    waits = analyse_deployment(waiting.deployed) if waiting.waits or waiting.queues else start
+    best = search(waits, replace(request, refused=refused))
+    own = [_wait_insertion(start, waiting, keys)] if waiting.waits else []
+    best.insertions[:0] = [
+        *(_time_order_insertion(start, waiting, queue) for queue in waiting.queues),
+        *own,
+    ]
+    for point in best.unguarded:
+        if why := refused.get(at := (point.role, point.rule)):
+            best.refusals[at] = InsertionRefusal(point.id, point.rule, point.span, why)
+    if waiting.mechanism == "watermark":
+        flow = Flow(start.deployed.deployment)
+        live = (maker for view in waiting.live_views for maker in flow.makers[view])
+        endless = dict.fromkeys(rule for wait in waiting.waits for rule in wait.endless_reads)
+        best.proposals += (Proposal("", unit.rule.name, LIVE) for unit in live)
+        best.proposals += (Proposal("", unit.rule.name, ENDLESS) for unit in endless)
+    return best
+
+
+def _time_order_insertion(start: AnalysedDeployment, waiting: Waiting, queue: Queue) -> Insertion:
+    """Describe a queue in the order of time."""
+    flow = Flow(start.deployed.deployment)
+    role = queue.role
+    rules = [unit.rule.name for unit in flow.rules if unit in queue.rules]
+    points = [
+        point for point in start.report.unguarded if point.role == role and point.rule in rules
+    ]
+    entries = [flow.local(role, name) for name in queue.entries]
+    times = (
+        f"{entry.name}.{entry.columns[queue.times[name]].name}"
+        for entry, name in zip(entries, queue.entries, strict=True)
+    )
+    keys = keys_of(flow, queue)
+    arriving = (name for name in queue.entries if not name.role and name not in queue.timers)
+    pairs = sum(
+        _count_producer_consumer_pairs(start.inference.system, flow, channel)
+        for channel in arriving
+    )
+    lookups = [
+        lookup.unit.rule.name for lookup in final_lookups(flow) if lookup.unit in queue.rules
+    ]
+    is_alone = not waiting.waits and queue == waiting.queues[-1]
+    return Insertion(
+        "time order",
+        role,
+        tuple(point.id for point in points),
+        tuple(dict.fromkeys([point.rule for point in points] or lookups)),
+        tuple(flow.ids[name] for name in queue.entries),
+        tuple(dict.fromkeys(entry.columns[keys[entry.name]].name for entry in entries if keys)),
+        f"each row waits for the watermark, and is delivered by its time: {', then '.join(times)}",
+        mechanism_costs.time_order_cost(pairs),
+        tuple(dict.fromkeys(added_rule_names(start.deployed, waiting.deployed)))
+        if is_alone
+        else (),
+        growing=tuple(flow.ids[name] for name in waiting.growing) if is_alone else (),
+    )
+
+
+def _wait_insertion(start: AnalysedDeployment, waiting: Waiting, keys: list[Name]) -> Insertion:
+    system = start.inference.system
+    stated = [(wait.stated.role, wait.stated.rule.name) for wait in waiting.waits]
+    points = (point.id for point in start.report.unguarded if (point.role, point.rule) in stated)
+    rules = tuple(dict.fromkeys(rule for _, rule in stated))
+    who = f"{', '.join(rules)} {'waits' if len(rules) == 1 else 'wait'}"
+    ends = " and ".join(f"{role}:{name}" for role, name in waiting.ends)
+    flow = Flow(start.deployed.deployment)
+
+    def named(names: Iterable[Name]) -> tuple[str, ...]:
+        return tuple(flow.ids[name] for name in names)
+
+    windows = map(
+        partial(_window_text, flow), waiting.waits if waiting.mechanism == "watermark" else ()
+    )
+    nodes = sum(system.sizes[role] for role in {unit.role for unit in waiting.feeding})
+    if waiting.mechanism == "rest":
+        what = f"{who} until no node has work and no row is on its way"
+        what += f"; first, a client must insert {ends}" if ends else ""
+        price = mechanism_costs.quiescence_cost(nodes)
+    elif waiting.mechanism == "rounds":
+        what = f"{who} until all nodes have finished the round before"
+        what += f"; the first round waits until a client inserts {ends}" if ends else ""
+        price = mechanism_costs.rounds_cost(nodes)
+    else:
+        what = f"{who} until each window is behind {ends} at all nodes"
+        pairs = sum(
+            _count_producer_consumer_pairs(system, flow, channel) for channel in waiting.channels
+        )
+        price = mechanism_costs.watermark_cost(pairs)
+    return Insertion(
+        waiting.mechanism,
+        ", ".join(dict.fromkeys(role for role, _ in stated)),
+        tuple(points),
+        rules,
+        named(waiting.channels),
+        (),
+        what,
+        price,
+        tuple(dict.fromkeys(added_rule_names(start.deployed, waiting.deployed))),
+        reclaimed=named(waiting.reclaimed),
+        growing=named(waiting.growing),
+        checked_keys=named(keys),
+        windows=tuple(dict.fromkeys(windows)),
+    )
+
+
+def _window_text(flow: Flow, wait: Wait) -> str:
+    """Return a rule's window.  For a mere variable, add how it follows from a table."""
+    text = f"{wait.stated.rule.name} by `{expr_text(wait.window)}`"
+    if not (isinstance(wait.window, ir.Var) and wait.paths):
+        return text
+    (table, place), rise = min(
+        wait.paths, key=lambda path: (path.rise.is_endless, len(path.rise.choices))
+    )
+    column = ir.Var(f"{table.name}.{flow.declared[table].columns[place].name}")
+    return f"{text}, from `{expr_text(rise.at(column, choice_names()).value)}`"
+
+
+def _count_producer_consumer_pairs(system: AnalysisGraph, flow: Flow, channel: Name) -> int:
+    """Count the pairs of a producer and a consumer of a channel."""
+    sides = (flow.makers[channel], flow.readers[channel])
+    producers, consumers = (
+        sum(system.sizes[role] for role in {unit.role for unit in side}) for side in sides
+    )
+    return producers * consumers
+
+
+def _with_watermark_hint(insertion: Insertion, start: AnalysedDeployment) -> Insertion:
+    """Warn if a seal waits for the end of all input, and name a column that could end it sooner."""
+    if insertion.mechanism != "seal" or not insertion.entries or insertion.gate:
+        return insertion
+    warning = "it waits for the end of all input, so it gives no result while a stream goes on"
+    flow = Flow(start.deployed.deployment)
+    inputs = {
+        name: collection for name, collection in flow.declared.items() if collection.kind == "input"
+    }
+    columns = [
+        (Column(name, i), column)
+        for name, collection in inputs.items()
+        for i, column in enumerate(collection.columns)
+    ]
+    for column in dict.fromkeys(
+        replace(column, key=False) for _, column in columns if is_time(column.type)
+    ):
+        marked = [at for at, other in columns if replace(other, key=False) == column]
+        if _has_windows(survey_of(flow, marked), insertion):
+            warning += (
+                f". If the rows come roughly in the order of `{column.name}`, declare `watermark = "
+                f'input({column.name}={type_text(column.type)})` and `assume("ends", watermark, '
+                f'below="{column.name}")`: then each window ends on its own'
+            )
+            break
+    return replace(insertion, warning=warning)
+
+
+def _has_windows(survey: Survey, seal: Insertion) -> bool:
+    """Return whether the rules of a seal could wait for windows, or some table has windows."""
+    if {wait.stated.rule.name for wait in survey.waits()} >= {*seal.rules}:
+        return True
+    stored = (column for column in survey.timed if survey.flow.kind(column.of) == "table")
+    return any(feeder.rise.shift is None for column in stored for feeder in survey.feeders(column))
