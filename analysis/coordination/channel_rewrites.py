@@ -14,9 +14,9 @@ from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination import mechanism_costs
 from bloomish.analysis.coordination.plan import Insertion
-from bloomish.analysis.fixes.candidates import candidates
-from bloomish.analysis.fixes.edits import apply
-from bloomish.analysis.fixes.tried import settles
+from bloomish.analysis.fixes.candidates import candidate_fixes
+from bloomish.analysis.fixes.edits import apply_edits
+from bloomish.analysis.fixes.fix_verification import settles_point
 from bloomish.analysis.result import Fix, Report
 from bloomish.notation.cluster import CompiledCluster
 
@@ -26,10 +26,12 @@ def apply_one_rewrite(
 ) -> tuple[CompiledCluster, Insertion] | None:
     """Return the deployment after one rewrite that settles a point of order, if there is one."""
     for point in report.unguarded:
-        for fix in dict.fromkeys(candidates(system, point)):
-            if not (_preserves_semantics(system, fix) and settles(system, report, point, fix)):
+        for fix in dict.fromkeys(candidate_fixes(system, point)):
+            if not (
+                _preserves_semantics(system, fix) and settles_point(system, report, point, fix)
+            ):
                 continue
-            deployment = apply(before.deployment, fix.edits)
+            deployment = apply_edits(before.deployment, fix.edits)
             assert isinstance(deployment, ir.Deployment)
             edited = tuple(dict.fromkeys(edit.name for edit in fix.edits))
             insertion = Insertion(

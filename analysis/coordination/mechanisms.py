@@ -143,7 +143,7 @@ MECHANISMS = (
         ),
         _with_rewrites,
         mechanism_costs.rewrite_cost,
-        proof="fixes.tried",
+        proof="fixes.fix_verification",
         judge="shadow",
         is_once=True,
     ),

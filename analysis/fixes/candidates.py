@@ -1,6 +1,7 @@
 """Proposes edits that may settle a point of order.  Edits that keep the meaning come first.
 
-Whether an edit helps is not decided here: `tried.py` applies it and checks the program again.
+Whether an edit helps is not decided here: `fix_verification.py` applies it and checks the program
+again.
 """
 
 from __future__ import annotations
@@ -9,33 +10,41 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
-from bloomish.analysis.fixes.acknowledgement import acknowledge_whole_row
-from bloomish.analysis.fixes.declarations import with_key, with_lattices
-from bloomish.analysis.fixes.growth import compare_for_good, keep_deletions, merge_all
-from bloomish.analysis.fixes.promises import declare_key, state_sign, state_value
+from bloomish.analysis.fixes.assumption_fixes import (
+    fixed_value_fixes,
+    key_declaration_fixes,
+    non_negative_fixes,
+)
+from bloomish.analysis.fixes.declaration_edits import with_key, with_lattices
+from bloomish.analysis.fixes.full_row_acks import acknowledge_whole_row
+from bloomish.analysis.fixes.monotone_rewrites import (
+    lattice_merge_fixes,
+    threshold_test_fixes,
+    tombstone_fixes,
+)
 from bloomish.analysis.result import Edit, Fix, Point
 from bloomish.ir.text import type_text
 
 RISING = {"count": "Max", "max": "Max", "min": "Min"}
 """Maps an aggregate to the lattice in which its result grows as more rows arrive."""
-Place = tuple[str, int]
+ColumnPosition = tuple[str, int]
 """A collection, and the number of one of its columns."""
 
 
-def candidates(system: AnalysisGraph, point: Point) -> Iterator[Fix]:
+def candidate_fixes(system: AnalysisGraph, point: Point) -> Iterator[Fix]:
     """Yield fixes with edits."""
     for unit in system.units_of_rule(point.role, point.rule):
         yield from _declare_lattices(system, unit)
-        merging = [*merge_all(system, unit)]
+        merging = [*lattice_merge_fixes(system, unit)]
         yield from merging
-        yield from compare_for_good(unit)
-        yield from keep_deletions(system, unit)
+        yield from threshold_test_fixes(unit)
+        yield from tombstone_fixes(system, unit)
         if unit.op == "<~":
             yield from acknowledge_whole_row(system, unit)
-        yield from state_sign(system, unit)
-        yield from state_value(system, unit)
+        yield from non_negative_fixes(system, unit)
+        yield from fixed_value_fixes(system, unit)
         if not merging and unit.op != "<-":
-            yield from declare_key(system, unit)
+            yield from key_declaration_fixes(system, unit)
 
 
 def can_drop_key(system: AnalysisGraph, id: str) -> bool:
@@ -49,8 +58,8 @@ def drop_keys(system: AnalysisGraph, ids: Sequence[str]) -> Fix:
     """Return the fix that declares these collections without a key."""
     return Fix(
         "rewrite",
-        f"drop `Key` from {' and '.join(_name(system, id) for id in ids)}; this changes the "
-        "program if two rows ever differ and have the same key: both then stay",
+        f"drop `Key` from {' and '.join(_collection_name(system, id) for id in ids)}; this "
+        "changes the program if two rows ever differ and have the same key: both then stay",
         edits=tuple(edit for id in ids for edit in with_key(system, id, frozenset())),
         changes=True,
     )
@@ -65,18 +74,21 @@ def _declare_lattices(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     The first fix changes the columns between the origin of the values and this rule.  The second
     fix also changes all columns to which the values are copied from here.
     """
-    here: dict[Place, ir.Lattice] = {}
+    here: dict[ColumnPosition, ir.Lattice] = {}
     for column in range(len(system.nodes[unit.head].columns)):
-        _find_rising(system, (unit.head, column), here, frozenset())
-    everywhere = _copies(system, here)
+        _find_column_lattice(system, (unit.head, column), here, frozenset())
+    everywhere = _columns_copied_to(system, here)
     place_sets = (here, everywhere) if everywhere != here else (here,)
     for places in place_sets:
         if places and all(_is_rising(system, place, places) for place in places):
-            yield _declaring(system, places)
+            yield _lattice_declaration_fix(system, places)
 
 
-def _find_rising(
-    system: AnalysisGraph, place: Place, found: dict[Place, ir.Lattice], above: frozenset[Place]
+def _find_column_lattice(
+    system: AnalysisGraph,
+    place: ColumnPosition,
+    found: dict[ColumnPosition, ir.Lattice],
+    above: frozenset[ColumnPosition],
 ) -> ir.Lattice | None:
     """Return the lattice whose values a column holds.
 
@@ -91,25 +103,25 @@ def _find_rising(
     for unit in system.producers[id]:
         arg = unit.rule.args[number]
         lattice = None
-        if rising := _rising(arg):
+        if rising := _lattice_of_argument(arg):
             lattice = ir.Lattice(rising, (column.type,))
         else:
-            for source in _bound_at(unit, arg):
-                lattice = lattice or _find_rising(system, source, found, above | {place})
+            for source in _binding_columns(unit, arg):
+                lattice = lattice or _find_column_lattice(system, source, found, above | {place})
         if lattice is not None:
             found[place] = lattice
             return lattice
     return None
 
 
-def _rising(arg: ir.HeadArg) -> str:
+def _lattice_of_argument(arg: ir.HeadArg) -> str:
     """Return the lattice in which the value of `arg` grows as more rows arrive, or ""."""
     if isinstance(arg, ir.Size):
         return "Max"
     return RISING.get(arg.name, "") if isinstance(arg, ir.Aggregate) else ""
 
 
-def _bound_at(unit: RuleNode, variable: ir.HeadArg) -> Iterator[Place]:
+def _binding_columns(unit: RuleNode, variable: ir.HeadArg) -> Iterator[ColumnPosition]:
     """Yield `(collection, column index)` for each place where the body binds `variable`.
 
     Yield nothing if the argument is not a variable.
@@ -122,7 +134,9 @@ def _bound_at(unit: RuleNode, variable: ir.HeadArg) -> Iterator[Place]:
                 yield use.node, number
 
 
-def _copies(system: AnalysisGraph, places: Mapping[Place, ir.Lattice]) -> dict[Place, ir.Lattice]:
+def _columns_copied_to(
+    system: AnalysisGraph, places: Mapping[ColumnPosition, ir.Lattice]
+) -> dict[ColumnPosition, ir.Lattice]:
     """Return the columns `places`, and every plain column to which rules copy their values."""
     found = dict(places)
     queue = list(places)
@@ -131,7 +145,7 @@ def _copies(system: AnalysisGraph, places: Mapping[Place, ir.Lattice]) -> dict[P
         for unit in system.readers[place[0]]:
             for number, arg in enumerate(unit.rule.args):
                 column = system.nodes[unit.head].columns[number]
-                copied = place in _bound_at(unit, arg)
+                copied = place in _binding_columns(unit, arg)
                 target = (unit.head, number)
                 plain = not column.key and not isinstance(column.type, ir.Lattice)
                 if copied and plain and target not in found:
@@ -140,13 +154,15 @@ def _copies(system: AnalysisGraph, places: Mapping[Place, ir.Lattice]) -> dict[P
     return found
 
 
-def _is_rising(system: AnalysisGraph, place: Place, places: Mapping[Place, ir.Lattice]) -> bool:
+def _is_rising(
+    system: AnalysisGraph, place: ColumnPosition, places: Mapping[ColumnPosition, ir.Lattice]
+) -> bool:
     """Return whether a column gets only rising values, if the columns `places` are lattices."""
     id, number = place
     for unit in system.producers[id]:
         arg = unit.rule.args[number]
-        rising = bool(_rising(arg))
-        for source, column in _bound_at(unit, arg):
+        rising = bool(_lattice_of_argument(arg))
+        for source, column in _binding_columns(unit, arg):
             lattice = isinstance(system.nodes[source].columns[column].type, ir.Lattice)
             rising = rising or lattice or (source, column) in places
         if not rising:
@@ -154,9 +170,12 @@ def _is_rising(system: AnalysisGraph, place: Place, places: Mapping[Place, ir.La
     return id not in system.facts
 
 
-def _declaring(system: AnalysisGraph, places: Mapping[Place, ir.Lattice]) -> Fix:
+def _lattice_declaration_fix(
+    system: AnalysisGraph, places: Mapping[ColumnPosition, ir.Lattice]
+) -> Fix:
     texts = [
-        f"`{system.nodes[id].columns[number].name}={type_text(lattice)}` in {_name(system, id)}"
+        f"`{system.nodes[id].columns[number].name}={type_text(lattice)}` in "
+        f"{_collection_name(system, id)}"
         for (id, number), lattice in places.items()
     ]
     edits: list[Edit] = []
@@ -166,9 +185,9 @@ def _declaring(system: AnalysisGraph, places: Mapping[Place, ir.Lattice]) -> Fix
     text = f"declare {' and '.join(texts)}"
     sets = [id for id, _ in places if system.nodes[id].persisted and not system.nodes[id].keys]
     if sets:
-        names = " and ".join(_name(system, id) for id in sets)
+        names = " and ".join(_collection_name(system, id) for id in sets)
         text += f"; this changes the program: {names} then keeps a single value"
-    final = [_name(system, id) for id, _ in places if system.nodes[id].collection.final]
+    final = [_collection_name(system, id) for id, _ in places if system.nodes[id].collection.final]
     if final:
         text += (
             f"; readers of {' and '.join(final)} then get each value on the way, and none is final"
@@ -176,5 +195,5 @@ def _declaring(system: AnalysisGraph, places: Mapping[Place, ir.Lattice]) -> Fix
     return Fix("rewrite", text, edits=tuple(edits), changes=bool(sets or final))
 
 
-def _name(system: AnalysisGraph, id: str) -> str:
+def _collection_name(system: AnalysisGraph, id: str) -> str:
     return system.nodes[id].collection.name

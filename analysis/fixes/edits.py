@@ -9,20 +9,25 @@ from bloomish import ir
 from bloomish.analysis.result import Edit
 
 
-def apply(target: ir.Program | ir.Deployment, edits: Sequence[Edit]) -> ir.Program | ir.Deployment:
+def apply_edits(
+    target: ir.Program | ir.Deployment, edits: Sequence[Edit]
+) -> ir.Program | ir.Deployment:
     """Return the program or deployment with the edits.  A single program is its own role."""
     if isinstance(target, ir.Program):
-        return _edited(target, edits)
+        return _apply_to_program(target, edits)
     roles = (
         replace(
-            role, program=_edited(role.program, (edit for edit in edits if edit.role == role.name))
+            role,
+            program=_apply_to_program(
+                role.program, (edit for edit in edits if edit.role == role.name)
+            ),
         )
         for role in target.roles
     )
     return replace(target, roles=tuple(roles))
 
 
-def _edited(program: ir.Program, edits: Iterable[Edit]) -> ir.Program:
+def _apply_to_program(program: ir.Program, edits: Iterable[Edit]) -> ir.Program:
     collections = {collection.name: collection for collection in program.collections}
     rules = {rule.name: rule for rule in program.rules}
     assumptions = [*program.assumptions]

@@ -8,8 +8,8 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
 from bloomish.analysis.findings import CHOOSING, OrderFinding, PointKind, RetractionOrigin
-from bloomish.analysis.fixes.declarations import with_durability, with_lattices
-from bloomish.analysis.fixes.growth import is_refilled
+from bloomish.analysis.fixes.declaration_edits import with_durability, with_lattices
+from bloomish.analysis.fixes.monotone_rewrites import is_refilled
 from bloomish.analysis.result import COSTS, Edit, Fix
 from bloomish.analysis.streams.advice import CANNOT, advice
 from bloomish.checks.ephemeral import is_ephemeral

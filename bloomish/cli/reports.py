@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from bloomish.analysis.fixes.tried import with_tried_fixes
+from bloomish.analysis.fixes.fix_verification import with_verified_fixes
 from bloomish.analysis.report import full, json, sarif, service, text
 from bloomish.analysis.report.commands import Commands
 from bloomish.analysis.result import Report
@@ -43,10 +43,10 @@ def _verdicts(program: Checkable, asked: Asked) -> Report:
     explain = asked.explain or asked.form == "sarif"
     report, _ = quick_check(program, asked.replicas, explain, asked.explore)
     if asked.is_whole:
-        return with_tried_fixes(report, load_for_analysis(program).data)
+        return with_verified_fixes(report, load_for_analysis(program).data)
     if asked.why:
         ids = {cause.point.id for cause in full.selected(report, asked.why) if cause.point}
-        return with_tried_fixes(report, load_for_analysis(program).data, ids)
+        return with_verified_fixes(report, load_for_analysis(program).data, ids)
     return report
 
 

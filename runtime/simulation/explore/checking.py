@@ -14,7 +14,7 @@ from pathlib import Path
 from bloomish import ir
 from bloomish.analysis.checking import Checkable, as_deployment, load_for_analysis
 from bloomish.analysis.checking import check as infer
-from bloomish.analysis.fixes.tried import with_tried_fixes
+from bloomish.analysis.fixes.fix_verification import with_verified_fixes
 from bloomish.analysis.report.service import with_verdicts
 from bloomish.analysis.result import (
     HARMS,
@@ -139,7 +139,7 @@ def check_with_races(
 ) -> tuple[Report, list[Race]]:
     """Return the report on a target without services, and its races as data."""
     report, races = quick_check(target, replicas, explain, explore)
-    return with_tried_fixes(report, load_for_analysis(target).data), races
+    return with_verified_fixes(report, load_for_analysis(target).data), races
 
 
 def quick_check(

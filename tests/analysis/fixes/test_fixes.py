@@ -22,8 +22,8 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.checking import load_for_analysis
-from bloomish.analysis.fixes.edits import apply
-from bloomish.analysis.fixes.promises import ONLY_A_PROMISE
+from bloomish.analysis.fixes.assumption_fixes import ONLY_A_PROMISE
+from bloomish.analysis.fixes.edits import apply_edits
 from bloomish.analysis.result import Fix
 from bloomish.ir.externals import Externals
 from bloomish.notation.elaborate import Compiled
@@ -214,7 +214,7 @@ def test_each_point_has_a_fix_and_a_fixed_program_ends_as_the_original_can(
 
 def _try(program: type[Program], fix: Fix) -> None:
     before = cast(ir.Program, load_for_analysis(program).data)
-    after = cast(ir.Program, apply(before, fix.edits))
+    after = cast(ir.Program, apply_edits(before, fix.edits))
     old = {collection.name: len(collection.columns) for collection in before.collections}
     same = {one.name for one in after.collections if old.get(one.name) == len(one.columns)}
     unique = len(after.assumptions) > len(before.assumptions)

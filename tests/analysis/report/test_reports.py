@@ -91,7 +91,7 @@ def test_why_lists_the_names_if_it_gets_a_wrong_one(capsys: Any) -> None:
 
 
 def test_the_short_report_tries_no_fix(monkeypatch: pytest.MonkeyPatch, capsys: Any) -> None:
-    monkeypatch.setattr(reports, "with_tried_fixes", None)
+    monkeypatch.setattr(reports, "with_verified_fixes", None)
     assert run(["check", KVS]) == 1
     said = capsys.readouterr().out
     assert said.count("\n    fix  ") == 1 and f"more: bloomish check {KVS} --why P1" in said

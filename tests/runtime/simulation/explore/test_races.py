@@ -33,7 +33,7 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.checking import load_for_analysis
-from bloomish.analysis.fixes.edits import apply
+from bloomish.analysis.fixes.edits import apply_edits
 from bloomish.analysis.report.text import render
 from bloomish.cli.main import run
 from bloomish.runtime.simulation.explore import races
@@ -102,7 +102,7 @@ def test_dropping_a_key_is_tried_and_marked_as_a_change():
     (point,) = check(Harmless).points
     (fix,) = [fix for fix in point.fixes if fix.text.startswith("drop `Key` from store")]
     assert fix.confirmed and fix.changes and "this changes the program" in fix.text
-    assert not check(apply(load_for_analysis(Harmless).data, fix.edits)).needs_coordination
+    assert not check(apply_edits(load_for_analysis(Harmless).data, fix.edits)).needs_coordination
     assert "drop `Key`" not in check(Register).why()  # `<+-` needs its key
 
 

@@ -76,13 +76,13 @@ def judge(asked: Mapping[str, Any]) -> dict[str, Any]:
     """
     # Late, because it takes a second to load.
     from bloomish.analysis.checking import analyse, load_for_analysis
-    from bloomish.analysis.fixes.tried import with_tried_fixes
+    from bloomish.analysis.fixes.fix_verification import with_verified_fixes
     from bloomish.analysis.report.text import render
 
     texts, original = _texts(asked["texts"]), _texts(asked["original"])
     target = _target(asked["target"], texts)
     inference, report = analyse(target)
-    report = with_tried_fixes(report, load_for_analysis(target).data)
+    report = with_verified_fixes(report, load_for_analysis(target).data)
     failed = set(asked["failed"])
     changed = False
     if failed and texts != original:

@@ -24,31 +24,31 @@ def with_lattices(
             for position, column in enumerate(columns)
             if not isinstance(column.type, ir.Lattice)
         )
-        columns = _keyed(columns, frozenset(plain))
+        columns = _with_key_columns(columns, frozenset(plain))
     yield from _with_columns(system, id, columns)
 
 
 def with_key(system: AnalysisGraph, id: str, key: frozenset[int]) -> Iterator[Edit]:
     """Yield the edits that make these columns the key."""
-    yield from _with_columns(system, id, _keyed(system.nodes[id].columns, key))
+    yield from _with_columns(system, id, _with_key_columns(system.nodes[id].columns, key))
 
 
 def with_durability(system: AnalysisGraph, id: str) -> Iterator[Edit]:
     """Yield the edits that let a table keep its rows on disk, or a channel until they arrive."""
-    for role, collection in _declared(system, id):
+    for role, collection in _declarations_by_role(system, id):
         yield Edit(role, replace(collection, durable=True))
 
 
-def _keyed(columns: tuple[ir.Column, ...], key: frozenset[int]) -> tuple[ir.Column, ...]:
+def _with_key_columns(columns: tuple[ir.Column, ...], key: frozenset[int]) -> tuple[ir.Column, ...]:
     return tuple(replace(column, key=number in key) for number, column in enumerate(columns))
 
 
 def _with_columns(system: AnalysisGraph, id: str, columns: tuple[ir.Column, ...]) -> Iterator[Edit]:
-    for role, collection in _declared(system, id):
+    for role, collection in _declarations_by_role(system, id):
         yield Edit(role, replace(collection, columns=columns))
 
 
-def _declared(system: AnalysisGraph, id: str) -> Iterator[tuple[str, ir.Collection]]:
+def _declarations_by_role(system: AnalysisGraph, id: str) -> Iterator[tuple[str, ir.Collection]]:
     for role in system.roles.values():
         for collection in role.program.collections:
             if system.id(role.name, collection.name) == id:

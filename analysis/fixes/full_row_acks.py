@@ -32,7 +32,7 @@ def acknowledge_whole_row(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix
             if isinstance(arg, ir.Var) and arg not in negative.atom.args
         ]
         for added in dict.fromkeys((tuple(missing[: missing[:1] == [0]]), tuple(missing))):
-            widening = _Widening(system, unit, [*added])
+            widening = _AckWidening(system, unit, [*added])
             if added and widening.widen(negative.node):
                 columns = system.nodes[unit.head].columns
                 names = " and ".join(f"`{columns[number].name}`" for number in added)
@@ -47,7 +47,7 @@ def acknowledge_whole_row(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix
 
 
 @dataclass
-class _Widening:
+class _AckWidening:
     """Adds the `missing` columns to the collections that acknowledge the rule `sending`."""
 
     system: AnalysisGraph
@@ -66,15 +66,15 @@ class _Widening:
         if node.keys or id in self.system.facts or not self.system.producers[id]:
             return False
         self.widened[id] = None
-        return all(self._can_name(unit) for unit in self.system.producers[id])
+        return all(self._can_fill_missing_columns(unit) for unit in self.system.producers[id])
 
-    def _can_name(self, unit: RuleNode) -> bool:
+    def _can_fill_missing_columns(self, unit: RuleNode) -> bool:
         """Return whether a rule can fill the missing columns, perhaps from widened inputs."""
         if any(use.node == self.sending.head for use in unit.positives):
             return True
         return any(self.widen(use.node) for use in unit.positives)
 
-    def names(self, taken: Collection[str]) -> list[str]:
+    def missing_column_names(self, taken: Collection[str]) -> list[str]:
         """Return a name for each missing column.  A name that is in `taken` gets an underscore."""
         names = [
             self.system.nodes[self.sending.head].columns[position].name for position in self.missing
@@ -87,7 +87,9 @@ class _Widening:
         for role in self.system.roles.values():
             for collection in role.program.collections:
                 if self.system.id(role.name, collection.name) in self.widened:
-                    names = self.names([column.name for column in collection.columns])
+                    names = self.missing_column_names(
+                        [column.name for column in collection.columns]
+                    )
                     added = (
                         replace(head.columns[number], name=name, key=False)
                         for number, name in zip(self.missing, names, strict=True)
@@ -95,12 +97,12 @@ class _Widening:
                     columns = (*collection.columns, *added)
                     yield Edit(role.name, replace(collection, columns=columns))
         for unit in self.system.units:
-            rule = self._rewritten(unit)
+            rule = self._widened_rule(unit)
             if rule != unit.rule:
                 yield Edit(unit.role, rule)
 
-    def _rewritten(self, unit: RuleNode) -> ir.Rule:
-        variables = tuple(map(ir.Var, self.names(variables_of(unit.rule))))
+    def _widened_rule(self, unit: RuleNode) -> ir.Rule:
+        variables = tuple(map(ir.Var, self.missing_column_names(variables_of(unit.rule))))
         values: tuple[ir.Expr, ...] = variables
         derives = unit.head in self.widened
         body = list(unit.rule.body)
@@ -118,7 +120,7 @@ class _Widening:
             elif use.node in self.widened:
                 added: tuple[ir.Expr, ...] = tuple(ir.Wild() for _ in self.missing)
                 if unit.id == self.sending.id:
-                    added = tuple(_expr(unit.rule.args[number]) for number in self.missing)
+                    added = tuple(_as_expression(unit.rule.args[number]) for number in self.missing)
                 elif derives and not named and not atom.negated:
                     added = variables
                     named = True
@@ -127,6 +129,6 @@ class _Widening:
         return replace(unit.rule, args=head, body=tuple(body))
 
 
-def _expr(arg: ir.HeadArg) -> ir.Expr:
+def _as_expression(arg: ir.HeadArg) -> ir.Expr:
     assert not isinstance(arg, ir.Aggregate), "only variables are acknowledged"
     return arg

@@ -13,8 +13,8 @@ from functools import cache, partial
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.findings import PointKind
-from bloomish.analysis.fixes.candidates import can_drop_key, candidates, drop_keys
-from bloomish.analysis.fixes.edits import apply
+from bloomish.analysis.fixes.candidates import can_drop_key, candidate_fixes, drop_keys
+from bloomish.analysis.fixes.edits import apply_edits
 from bloomish.analysis.mode_inference import Inference, infer_modes
 from bloomish.analysis.result import Fix, Point, Report
 from bloomish.analysis.verdicts.deliveries import Deliveries
@@ -26,11 +26,11 @@ from bloomish.ir.errors import ProgramError
 RULES = 1_000
 """The maximum number of rules that all trials of fixes together may judge.  Further points get only
 general advice."""
-Kind = tuple[str, str, str]
+PointSignature = tuple[str, str, str]
 """What names a point of order in an edited program, too: its role, its rule and its kind."""
 
 
-def with_tried_fixes(
+def with_verified_fixes(
     report: Report, target: ir.Program | ir.Deployment, only: Container[str] | None = None
 ) -> Report:
     """Return the report with fixes that are proved to settle its points of order.
@@ -45,15 +45,17 @@ def with_tried_fixes(
     for point in report.unguarded:
         if only is not None and point.id not in only:
             continue
-        found = _found(system, point, partial(_tried, system, report, point), tries)
+        found = _find_working_fixes(
+            system, point, partial(_verify_fix, system, report, point), tries
+        )
         certain = any(not fix.promises and not fix.changes for fix in found)
         general = (
-            _delivering(system, report, point, fix, tries) if fix.edits else fix
+            _confirm_delivery_fix(system, report, point, fix, tries) if fix.edits else fix
             for fix in point.fixes
             if fix.edits or fix.cost != "rewrite" or not certain
         )
         points[point.id] = replace(point, fixes=(*found, *general))
-    for id, fix in _without_keys(system, report, points, tries):
+    for id, fix in _key_removal_fixes(system, report, points, tries):
         points[id] = replace(points[id], fixes=(*points[id].fixes, fix))
     return report.with_points(
         {
@@ -63,7 +65,7 @@ def with_tried_fixes(
     )
 
 
-def _without_keys(
+def _key_removal_fixes(
     system: AnalysisGraph, report: Report, asked: Container[str], tries: Iterator[int]
 ) -> Iterator[tuple[str, Fix]]:
     """Yield each key race that disappears if a `Key` is dropped, with that fix.
@@ -78,55 +80,61 @@ def _without_keys(
             races.setdefault(head, []).append(point)
 
     @cache
-    def left(heads: tuple[str, ...]) -> set[Kind]:
+    def left(heads: tuple[str, ...]) -> set[PointSignature]:
         """Return the points of order that remain if the collections `heads` lose their keys.
 
         If dropping the keys adds a new point, return all the original points.
         """
         edited = (
-            _edited(system, drop_keys(system, heads)) if next(tries, None) is not None else None
+            _infer_with_fix(system, drop_keys(system, heads))
+            if next(tries, None) is not None
+            else None
         )
         if edited is None:
-            return _kinds(report)
+            return _unguarded_signatures(report)
         evidence = Evidence(edited.system, report.replicas)
-        after = _kinds(Judge(edited, evidence, labelled=False).report())
-        return after if after <= _kinds(report) else _kinds(report)
+        after = _unguarded_signatures(Judge(edited, evidence, labelled=False).report())
+        return after if after <= _unguarded_signatures(report) else _unguarded_signatures(report)
 
     for head, points in races.items():
         for point in points:
             if point.id not in asked:
                 continue
             choices = dict.fromkeys([(head,), tuple(races)])
-            settled = (choice for choice in choices if _kind(point) not in left(choice))
+            settled = (choice for choice in choices if _point_signature(point) not in left(choice))
             if heads := next(settled, None):
-                yield point.id, _confirmed(drop_keys(system, heads), report, point, left(heads))
+                yield point.id, _as_confirmed(drop_keys(system, heads), report, point, left(heads))
 
 
-def _confirmed(fix: Fix, report: Report, point: Point, left: Container[Kind]) -> Fix:
+def _as_confirmed(fix: Fix, report: Report, point: Point, left: Container[PointSignature]) -> Fix:
     """Return a fix that settles a point, with the other points that are `left` after it."""
-    leaves = (rival.id for rival in report.rivals(point) if _kind(rival) in left)
+    leaves = (rival.id for rival in report.rivals(point) if _point_signature(rival) in left)
     return replace(fix, confirmed=True, leaves=tuple(leaves))
 
 
-def _delivering(
+def _confirm_delivery_fix(
     system: AnalysisGraph, report: Report, point: Point, fix: Fix, tries: Iterator[int]
 ) -> Fix:
     """Confirm a fix if, with it, a crash can lose no row of the rule.
 
     This is checked separately, because the proofs do not model crashes.
     """
-    after = _edited(system, fix) if next(tries, None) is not None else None
+    after = _infer_with_fix(system, fix) if next(tries, None) is not None else None
     if after is None:
         return fix
     units = (loss.unit for loss in Deliveries(after).losses.values() if loss.differs)
     losing = {(unit.role, unit.rule.name) for unit in units}
     if (point.role, point.rule) in losing:
         return fix
-    left = {kind for kind in _kinds(report) if kind[2] != point.kind or kind[:2] in losing}
-    return _confirmed(fix, report, point, left)
+    left = {
+        kind
+        for kind in _unguarded_signatures(report)
+        if kind[2] != point.kind or kind[:2] in losing
+    }
+    return _as_confirmed(fix, report, point, left)
 
 
-def _found(
+def _find_working_fixes(
     system: AnalysisGraph, point: Point, works: Callable[[Fix], Fix | None], tries: Iterator[int]
 ) -> list[Fix]:
     """Return the fixes that settle a point.  If none does, return pairs that settle it together.
@@ -134,22 +142,22 @@ def _found(
     Of the fixes that rely on an assumption about the data, only the first is kept.  Of the fixes
     that edit the same declarations or rules, only the first is kept too.
     """
-    proposed = [*dict.fromkeys(candidates(system, point))]
+    proposed = [*dict.fromkeys(candidate_fixes(system, point))]
     pairs = [
-        _both(first, second)
+        _combine_fixes(first, second)
         for first in proposed
         for second in proposed
         if second.promises and not first.promises and not first.changes
     ]
-    return _settling(proposed, works, tries) or _settling(pairs, works, tries)
+    return _settling_fixes(proposed, works, tries) or _settling_fixes(pairs, works, tries)
 
 
-def _both(first: Fix, second: Fix) -> Fix:
+def _combine_fixes(first: Fix, second: Fix) -> Fix:
     text = f"{first.text}; and {second.text}"
     return Fix("rewrite", text, edits=(*first.edits, *second.edits), promises=True)
 
 
-def _settling(
+def _settling_fixes(
     proposed: list[Fix], works: Callable[[Fix], Fix | None], tries: Iterator[int]
 ) -> list[Fix]:
     found: list[Fix] = []
@@ -166,9 +174,9 @@ def _settling(
     return found
 
 
-def _edited(system: AnalysisGraph, fix: Fix) -> Inference | None:
+def _infer_with_fix(system: AnalysisGraph, fix: Fix) -> Inference | None:
     """Return the inference for the program with a fix, or None if that is not well formed."""
-    edited = apply(system.target, fix.edits)
+    edited = apply_edits(system.target, fix.edits)
     roles = [edited] if isinstance(edited, ir.Program) else [role.program for role in edited.roles]
     try:
         for program in roles:
@@ -178,15 +186,15 @@ def _edited(system: AnalysisGraph, fix: Fix) -> Inference | None:
     return infer_modes(AnalysisGraph(edited))
 
 
-def settles(system: AnalysisGraph, report: Report, point: Point, fix: Fix) -> bool:
+def settles_point(system: AnalysisGraph, report: Report, point: Point, fix: Fix) -> bool:
     """Return whether a fix removes the point, and adds no other point."""
-    return _tried(system, report, point, fix) is not None
+    return _verify_fix(system, report, point, fix) is not None
 
 
-def _tried(system: AnalysisGraph, report: Report, point: Point, fix: Fix) -> Fix | None:
+def _verify_fix(system: AnalysisGraph, report: Report, point: Point, fix: Fix) -> Fix | None:
     """Return a fix as confirmed if it settles a point, and else None."""
-    after = _edited(system, fix)
-    settled = _kind(point)
+    after = _infer_with_fix(system, fix)
+    settled = _point_signature(point)
     if after is None:
         return None
     evidence = Evidence(after.system, report.replicas)
@@ -199,13 +207,17 @@ def _tried(system: AnalysisGraph, report: Report, point: Point, fix: Fix) -> Fix
             may_be_proved = conclusion.unit.op == "<~" or (fix.promises and len(fix.edits) == 1)
             if not (may_be_proved and evidence.mode(conclusion.unit.head)):
                 return None
-    left = _kinds(Judge(after, evidence, labelled=False).report())
-    return _confirmed(fix, report, point, left) if left <= _kinds(report) - {settled} else None
+    left = _unguarded_signatures(Judge(after, evidence, labelled=False).report())
+    return (
+        _as_confirmed(fix, report, point, left)
+        if left <= _unguarded_signatures(report) - {settled}
+        else None
+    )
 
 
-def _kinds(report: Report) -> set[Kind]:
-    return set(map(_kind, report.unguarded))
+def _unguarded_signatures(report: Report) -> set[PointSignature]:
+    return set(map(_point_signature, report.unguarded))
 
 
-def _kind(point: Point) -> Kind:
+def _point_signature(point: Point) -> PointSignature:
     return point.role, point.rule, point.kind

@@ -15,7 +15,7 @@ from bloomish.ir.text import Writer
 from bloomish.ir.walk import variables_of
 
 
-def merge_all(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
+def lattice_merge_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     """Yield the fix that lets a rule merge all its rows into lattice columns, with `<=`.
 
     It applies if the rule uses `<+` or `<+-`, or if it negates its own head.
@@ -40,7 +40,7 @@ def merge_all(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     )
 
 
-def compare_for_good(unit: RuleNode) -> Iterator[Fix]:
+def threshold_test_fixes(unit: RuleNode) -> Iterator[Fix]:
     """Yield fixes that replace `==` by a comparison that stays true while a value grows."""
     for index, part in enumerate(unit.body):
         if not (isinstance(part, ir.Condition) and isinstance(part.test, ir.Binary)):
@@ -59,7 +59,7 @@ def compare_for_good(unit: RuleNode) -> Iterator[Fix]:
             )
 
 
-def keep_deletions(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
+def tombstone_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     """Yield the fix that stores each deletion, so that a deletion may arrive before its row."""
     table = system.nodes[unit.head].collection
     own = ir.Atom(table.name, tuple(arg for arg in unit.rule.args if isinstance(arg, ir.Var)))

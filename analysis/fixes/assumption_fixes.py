@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
-from bloomish.analysis.fixes.declarations import with_key
+from bloomish.analysis.fixes.declaration_edits import with_key
 from bloomish.analysis.result import Edit, Fix, assumption_text
 from bloomish.ir.text import type_text
 from bloomish.ir.walk import mentions, variables_of
@@ -19,7 +19,7 @@ from bloomish.ir.walk import mentions, variables_of
 ONLY_A_PROMISE = "this only tells `check` so: if such rows do come, the race stays"
 
 
-def declare_key(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
+def key_declaration_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     """Yield fixes for a rule that treats a part of a row as if it were the whole row.
 
     Such a rule negates some columns of a row, stores one row for them, or looks a row up by them.
@@ -27,22 +27,24 @@ def declare_key(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     """
     places = dict.fromkeys(
         place
-        for named in _parts(system, unit)
+        for named in _implied_key_variables(system, unit)
         for use in unit.positives
-        for place in _sources(system, use.node, _places(use.atom.args, named))
+        for place in _key_declaration_sites(
+            system, use.node, _argument_indices(use.atom.args, named)
+        )
     )
     for id, keys in places:
         address = {0} if system.nodes[id].kind == "channel" else set[int]()
         if keys | address == set(range(len(keys | address))) and not system.nodes[id].keys:
-            yield _with_key(system, id, len(keys | address))
+            yield _key_fix(system, id, len(keys | address))
     for id, keys in places:
         node = system.nodes[id]
         if id in system.external or (node.keys and not (node.lattices or _is_updated(system, id))):
-            yield _assuming(system, unit.role, id, keys)
+            yield _dependency_assumption_fix(system, unit.role, id, keys)
     head = system.nodes[unit.head]
     is_computed = any(_is_computed(system, head.id, place) for place in head.plain_values)
     if is_computed and not _is_updated(system, head.id):
-        yield _assuming(system, unit.role, head.id, frozenset(head.keys))
+        yield _dependency_assumption_fix(system, unit.role, head.id, frozenset(head.keys))
 
 
 def _is_updated(system: AnalysisGraph, id: str) -> bool:
@@ -51,7 +53,7 @@ def _is_updated(system: AnalysisGraph, id: str) -> bool:
     return any(use.node == id for unit in replacing for use in unit.positives)
 
 
-def state_value(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
+def fixed_value_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     """Yield fixes for a rule that tests a lattice value as if the value never grew.
 
     Each fix assumes that all messages with the same key carry the same value.
@@ -62,15 +64,15 @@ def state_value(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
         for place in system.nodes[use.node].lattices:
             if not variables_of(use.atom.args[place]) & tested:
                 continue
-            id, number = _origin(system, use.node, place)
+            id, number = _source_column(system, use.node, place)
             node = system.nodes[id]
             if node.kind in ("input", "channel") and number in node.lattices:
                 first = 1 if node.kind == "channel" else 0
                 keys = frozenset(range(first, len(node.columns))) - frozenset(node.lattices)
-                yield _assuming(system, unit.role, id, keys)
+                yield _dependency_assumption_fix(system, unit.role, id, keys)
 
 
-def _origin(system: AnalysisGraph, id: str, place: int) -> tuple[str, int]:
+def _source_column(system: AnalysisGraph, id: str, place: int) -> tuple[str, int]:
     """Follow a column's values back to the column that they are copied from, and return it.
 
     The search stops at an input or a channel.
@@ -97,23 +99,23 @@ def _is_computed(system: AnalysisGraph, id: str, place: int) -> bool:
 
     Such a rule does not show which columns determine the values.
     """
-    id, place = _origin(system, id, place)
+    id, place = _source_column(system, id, place)
     args = [unit.rule.args[place] for unit in system.producers[id]]
     moving = (ir.Aggregate, ir.Now, ir.Random, ir.TickNumber)
     messages = system.nodes[id].kind in ("input", "channel")
     return bool(args) and not messages and not any(mentions(arg, *moving) for arg in args)
 
 
-def _parts(system: AnalysisGraph, unit: RuleNode) -> Iterator[frozenset[str]]:
+def _implied_key_variables(system: AnalysisGraph, unit: RuleNode) -> Iterator[frozenset[str]]:
     """Yield each set of variables that a rule uses as if they identified a whole row."""
     # If rules replace rows, a key is meant to have several rows, one after the other.
     replaced = any(other.op in ("<-", "<+-") for other in system.producers[unit.head])
     guards = [use for use in unit.negatives if not (replaced and use.node == unit.head)]
-    yield _names(arg for use in guards for arg in use.atom.args)
+    yield _variable_names(arg for use in guards for arg in use.atom.args)
     if not replaced:
-        yield _names(unit.rule.args[key] for key in system.nodes[unit.head].keys)
+        yield _variable_names(unit.rule.args[key] for key in system.nodes[unit.head].keys)
     if len(unit.positives) > 1:
-        yield from (_names(use.atom.args) for use in unit.positives)
+        yield from (_variable_names(use.atom.args) for use in unit.positives)
     steps = (reader for reader in system.readers[unit.head] if reader.op == "<+-" != unit.op)
     for step in steps:
         for use in step.positives:
@@ -121,14 +123,14 @@ def _parts(system: AnalysisGraph, unit: RuleNode) -> Iterator[frozenset[str]]:
                 continue
             # A lookup, such as that of a cursor.
             looked_up = zip(unit.rule.args, use.atom.args, strict=True)
-            yield _names(own for own, arg in looked_up if not isinstance(arg, ir.Wild))
+            yield _variable_names(own for own, arg in looked_up if not isinstance(arg, ir.Wild))
 
 
-def _names(args: Iterable[ir.HeadArg]) -> frozenset[str]:
+def _variable_names(args: Iterable[ir.HeadArg]) -> frozenset[str]:
     return frozenset(arg.name for arg in args if isinstance(arg, ir.Var))
 
 
-def _places(args: Iterable[ir.HeadArg], names: frozenset[str]) -> set[int]:
+def _argument_indices(args: Iterable[ir.HeadArg], names: frozenset[str]) -> set[int]:
     """Return the indices of the arguments in `args` that are among the variables `names`."""
     return {
         position
@@ -137,7 +139,7 @@ def _places(args: Iterable[ir.HeadArg], names: frozenset[str]) -> set[int]:
     }
 
 
-def _sources(
+def _key_declaration_sites(
     system: AnalysisGraph, id: str, keys: set[int], copies: frozenset[str] = frozenset()
 ) -> Iterator[tuple[str, frozenset[int]]]:
     """Yield `(collection, column indices)` for each collection where the key could be declared.
@@ -148,12 +150,14 @@ def _sources(
     node = system.nodes[id]
     if node.kind in ("table", "scratch", "channel") and len(system.producers[id]) == 1:
         (unit,) = system.producers[id]
-        named = _names(unit.rule.args[key] for key in keys)
+        named = _variable_names(unit.rule.args[key] for key in keys)
         copies |= {id}
         for use in unit.positives:
             arrives = system.nodes[use.node].kind in ("input", "channel")
             if use.node not in copies and (arrives or node.kind == "channel"):
-                found = _sources(system, use.node, _places(use.atom.args, named), copies)
+                found = _key_declaration_sites(
+                    system, use.node, _argument_indices(use.atom.args, named), copies
+                )
                 yield from (
                     declaration
                     for declaration in found
@@ -165,7 +169,7 @@ def _sources(
         yield id, frozenset(keys)
 
 
-def _with_key(system: AnalysisGraph, id: str, count: int) -> Fix:
+def _key_fix(system: AnalysisGraph, id: str, count: int) -> Fix:
     node = system.nodes[id]
     columns = node.columns[1 if node.kind == "channel" else 0 : count]
     declared = ", ".join(f"{column.name}=Key({type_text(column.type)})" for column in columns)
@@ -179,7 +183,9 @@ def _with_key(system: AnalysisGraph, id: str, count: int) -> Fix:
     )
 
 
-def _assuming(system: AnalysisGraph, role: str, id: str, keys: frozenset[int]) -> Fix:
+def _dependency_assumption_fix(
+    system: AnalysisGraph, role: str, id: str, keys: frozenset[int]
+) -> Fix:
     """Return the fix that states a key with `assume("fd", ...)`.
 
     That is needed if the key's columns do not come first, or if the key must hold across nodes.
@@ -199,7 +205,7 @@ def _assuming(system: AnalysisGraph, role: str, id: str, keys: frozenset[int]) -
     )
 
 
-def state_sign(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
+def non_negative_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     """Yield fixes for a rule that compares a sum, which only grows if no summand is negative."""
     for use in unit.positives:
         for source in system.producers[use.node]:
