@@ -6,15 +6,18 @@ start, and if each step keeps them.  The method is that of Ivy (Padon et al., PL
 
 From the bottom up:
 
-- `sorts` says which columns hold the same kind of value, and how each column is translated.
-- `theory` has the symbols and axioms of one step, and chooses those that a question needs.
-- `opaque`, `values`, `sizes`, `functions`, `calls` and `expressions` translate values.
-- `relations`, `matches` and `moment` translate the rules of one program in one tick.
-- `system` and `steps` translate the cluster and its claims.
-- `counterexamples` looks for a small state in which a step breaks an invariant.
-- `sketches` and `partial_values` show a part of such a state, if there is no small one.
-- `prover` asks the questions, or `lemmas` if the claims name their premises.
-- `result`, `report` and `picture` give the answers.
+- `sort_inference.py`: which columns hold the same kind of value, and how each is translated.
+- `theory.py`: the symbols and axioms of one step, and those that a question needs.
+- `quantifiers.py`: quantified formulas, their triggers and their expansion.
+- `values.py`, `opaque_values.py`, `cardinalities.py`, `expressions.py`: translate values.
+- `function_inlining.py`, `function_contracts.py`: translate the user's functions.
+- `relations.py`, `rule_translation.py`, `tick_translation.py`: translate one program in one tick.
+- `cluster_model.py`, `transitions.py`: translate the cluster and its claims.
+- `counterexamples.py`: looks for a small state in which a step breaks an invariant.
+- `partial_counterexamples.py`, `partial_models.py`: show a part of such a state, if none is small.
+- `prover.py`: asks the questions.
+- `lemmas.py`: asks them if the claims name their premises.
+- `result.py`, `report.py`, `html_report.py`: give the answers.
 
 Every axiom must be true of every real step.  A construct without a translation becomes a symbol
 without axioms, which may stand for any rows.  So a gap loses proofs, and never makes a wrong one.

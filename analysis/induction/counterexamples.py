@@ -13,13 +13,13 @@ from string import ascii_lowercase
 from typing import Any, NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.induction.quantifiers import Expansion, every
+from bloomish.analysis.induction.cluster_model import ClusterModel
+from bloomish.analysis.induction.quantifiers import QuantifierExpander, universal_formula
 from bloomish.analysis.induction.relations import SymbolicRows
-from bloomish.analysis.induction.result import Candidate, Row, Tables
-from bloomish.analysis.induction.sorts import NODE, TEXT, Column, sorts_in
-from bloomish.analysis.induction.steps import Transition
-from bloomish.analysis.induction.system import System
-from bloomish.analysis.induction.values import Members, Value, shaped
+from bloomish.analysis.induction.result import CounterexampleCandidate, Row, Tables
+from bloomish.analysis.induction.sort_inference import NODE, TEXT, ColumnEncoding, sorts_in
+from bloomish.analysis.induction.transitions import Transition
+from bloomish.analysis.induction.values import SymbolicSet, Value, nest_terms
 from bloomish.analysis.logic.formulas import (
     TRUE,
     Sort,
@@ -45,7 +45,7 @@ DROP_STEPS = 400_000
 """The step limit for one try to make a model smaller."""
 
 
-class Size(NamedTuple):
+class SearchBounds(NamedTuple):
     """The bounds of one search: the number of nodes, and the number of values in each sort.
 
     Sorts with an order and sorts without an order have separate bounds.  The method `bounds` adds
@@ -56,32 +56,32 @@ class Size(NamedTuple):
     ordered: int
     unordered: int
 
-    def bounds(self, system: System) -> dict[Sort, int]:
+    def bounds(self, system: ClusterModel) -> dict[Sort, int]:
         """Return the number of values of each sort."""
         sorts = system.sorts
         bounds = {
-            sort: self.ordered + max(sorts.constants(sort) - 1, 0)
+            sort: self.ordered + max(sorts.constant_count(sort) - 1, 0)
             if sorts.is_ordered(sort)
             else self.unordered
-            for sort in sorts.all()
+            for sort in sorts.all_sorts()
         }
-        return bounds | {NODE: self.nodes + len(system.roles) - 1 + sorts.constants(NODE)}
+        return bounds | {NODE: self.nodes + len(system.roles) - 1 + sorts.constant_count(NODE)}
 
 
-class Search:
+class CounterexampleSearch:
     """The solver for one bounded step and its premises.  Goals are added and removed in turn."""
 
     def __init__(self, transition: Transition, premises: Sequence[Term]) -> None:
         self.transition = transition
         theory = transition.theory
-        elements = {sort: theory.elements(sort) for sort in (*theory.sorts.all(), "Bool")}
-        self._expansion = Expansion(elements, theory.variable_sorts)
+        elements = {sort: theory.elements(sort) for sort in (*theory.sorts.all_sorts(), "Bool")}
+        self._expansion = QuantifierExpander(elements, theory.variable_sorts)
         formulas = [
             *(axiom.formula for axiom in theory.known),
-            *_named_in_order(transition),
+            *_node_order_formulas(transition),
             *premises,
         ]
-        expanded = [self._expansion.commands(formula) for formula in dict.fromkeys(formulas)]
+        expanded = [self._expansion.assert_commands(formula) for formula in dict.fromkeys(formulas)]
         self._commands = [command for commands, _ in expanded for command in commands]
         self.size = sum(size for _, size in expanded)
         """The size of the formulas once their quantifiers are expanded."""
@@ -93,16 +93,16 @@ class Search:
 
     def add(self, formula: Term, steps: int = DROP_STEPS) -> bool:
         """Add a formula if some model satisfies it, too.  Return whether one does."""
-        commands, _ = self._expansion.commands(formula)
+        commands, _ = self._expansion.assert_commands(formula)
         return self.solver.add("\n".join(commands), steps)
 
-    def find(self, goal: Term, steps: int) -> Candidate | None:
+    def find(self, goal: Term, steps: int) -> CounterexampleCandidate | None:
         """Return a state and a step that satisfy a goal, with few rows and small numbers."""
         with self.solver.scope():
             if not self.add(goal, steps):
                 return None
             self._shrink()
-            return _Reader(self.transition, self.solver).candidate()
+            return _ModelDecoder(self.transition, self.solver).candidate()
 
     def _shrink(self) -> None:
         transition = self.transition
@@ -110,47 +110,47 @@ class Search:
         groups = [transition.arrivals, transition.before, transition.local]
         relations = [relation for group in groups for relation in group.values()]
         for relation in relations:
-            self.add(self._only(relation, []))
+            self.add(self._only_these_rows_formula(relation, []))
         for relation in relations:
-            keys = _keys(transition, self.solver, relation)
-            while (fewer := self._fewer(relation, keys)) is not None:
+            keys = _row_keys_in_model(transition, self.solver, relation)
+            while (fewer := self._find_model_with_fewer_rows(relation, keys)) is not None:
                 keys = fewer
-            self.add(self._only(relation, keys))
+            self.add(self._only_these_rows_formula(relation, keys))
         for role, node in product(transition.system.roles, reversed(theory.elements(NODE))):
-            self.add(not_(theory.role(role)(node)))
+            self.add(not_(theory.role_predicate(role)(node)))
         for sort, rank in theory.ranks.items():
             if theory.sorts.kind(sort) == "int":
                 ranks = [rank(element) for element in theory.elements(sort)]
                 self.add(compare(">=", ranks[0], number(0, "Int")))
                 self.add(compare("<=", ranks[-1], number(max(SMALL_INT, len(ranks)), "Int")))
 
-    def _fewer(self, relation: SymbolicRows, keys: Keys) -> Keys | None:
+    def _find_model_with_fewer_rows(self, relation: SymbolicRows, keys: Keys) -> Keys | None:
         """Look for a model in which `relation` has only some of the rows `keys`.
 
         Return the rows that remain, or None if all are needed.
         """
         lacks_one = not_(and_(*(relation.has(*key) for key in keys)))
-        if not keys or not self.add(and_(self._only(relation, keys), lacks_one)):
+        if not keys or not self.add(and_(self._only_these_rows_formula(relation, keys), lacks_one)):
             return None
-        return _keys(self.transition, self.solver, relation)
+        return _row_keys_in_model(self.transition, self.solver, relation)
 
-    def _only(self, relation: SymbolicRows, keys: Keys) -> Term:
-        key = self.transition.relations.key_of(relation.layout)
-        return every(
+    def _only_these_rows_formula(self, relation: SymbolicRows, keys: Keys) -> Term:
+        key = self.transition.relations.fresh_key_variables(relation.layout)
+        return universal_formula(
             key,
             implies(relation.has(*key), or_(*(all_equal(key, other_key) for other_key in keys))),
         )
 
 
-def _named_in_order(transition: Transition) -> Iterator[Term]:
+def _node_order_formulas(transition: Transition) -> Iterator[Term]:
     """Yield formulas that order the nodes by their names, which begin with their roles."""
     theory = transition.theory
     roles = transition.system.roles
 
     def is_a(role: str, node: Term) -> Term:
         if role in roles:
-            return theory.role(role)(node)
-        return not_(or_(*(theory.role(name)(node) for name in roles)))
+            return theory.role_predicate(role)(node)
+        return not_(or_(*(theory.role_predicate(name)(node) for name in roles)))
 
     nodes = theory.elements(NODE)
     if "" in theory.literals.get(NODE, {}):
@@ -160,14 +160,14 @@ def _named_in_order(transition: Transition) -> Iterator[Term]:
             yield not_(and_(is_a(late, low), is_a(early, high)))
 
 
-def _keys(transition: Transition, solver: ModelSearch, relation: SymbolicRows) -> Keys:
+def _row_keys_in_model(transition: Transition, solver: ModelSearch, relation: SymbolicRows) -> Keys:
     """Return the plain columns of the rows that a relation has in the model."""
-    sorts = [term.sort for term in transition.relations.key_of(relation.layout)]
+    sorts = [term.sort for term in transition.relations.fresh_key_variables(relation.layout)]
     possible = product(*map(transition.theory.elements, sorts))
     return [key for key in possible if solver.value(relation.has(*key)) == TRUE.text]
 
 
-class _Reader:
+class _ModelDecoder:
     """Turns a model into the rows of a real cluster."""
 
     def __init__(self, transition: Transition, solver: ModelSearch) -> None:
@@ -177,13 +177,13 @@ class _Reader:
         self._rosters: dict[str, list[str]] = {role: [] for role in transition.system.roles}
         self._values: dict[str, Any] = {"true": True, "false": False}
         """Maps the solver's name for each element of a sort to a Python value."""
-        for sort in self._theory.sorts.all():
+        for sort in self._theory.sorts.all_sorts():
             names = (element.text for element in self._theory.elements(sort))
-            self._values |= zip(names, self._named(sort), strict=True)
+            self._values |= zip(names, self._concrete_values(sort), strict=True)
 
-    def candidate(self) -> Candidate:
+    def candidate(self) -> CounterexampleCandidate:
         transition = self._transition
-        return Candidate(
+        return CounterexampleCandidate(
             transition.step,
             self._rosters,
             self._value(transition.here),
@@ -196,21 +196,21 @@ class _Reader:
         return {name: list(self._rows(relation)) for name, relation in relations.items()}
 
     def _rows(self, relation: SymbolicRows) -> Iterator[Row]:
-        for key in _keys(self._transition, self._solver, relation):
+        for key in _row_keys_in_model(self._transition, self._solver, relation):
             terms = iter(key)
             yield tuple(
-                self._value(shaped(column.shape, terms))
+                self._value(nest_terms(column.shape, terms))
                 if column.form == "plain"
                 else self._cell(column, relation.cells[place](key))
                 for place, column in enumerate(relation.layout)
             )
 
-    def _cell(self, column: Column, value: Value) -> Any:
-        if isinstance(value, Members):
+    def _cell(self, column: ColumnEncoding, value: Value) -> Any:
+        if isinstance(value, SymbolicSet):
             possible = product(*map(self._theory.elements, sorts_in(value.shape)))
             elements = (candidate for candidate in possible if self._value(value.has(candidate)))
             return frozenset(
-                self._value(shaped(value.shape, iter(element))) for element in elements
+                self._value(nest_terms(value.shape, iter(element))) for element in elements
             )
         if column.form in ("chain", "container"):
             return self._value(value)
@@ -232,17 +232,17 @@ class _Reader:
         sorts = self._theory.sorts
         if sorts.type_of(value.sort) is None:
             return self._values[self._solver.value(value)]
-        if sorts.fields(value.sort):
-            return self._value(values.opened(value))
-        shape = sorts.keys(value.sort)
-        entries = sorts.entries(value.sort)
+        if sorts.field_sorts(value.sort):
+            return self._value(values.unpack_record(value))
+        shape = sorts.key_sorts(value.sort)
+        entries = sorts.map_value_sorts(value.sort)
         possible = product(*map(self._theory.elements, sorts_in(shape)))
         found = {
-            self._value(shaped(shape, iter(key))): shaped(
-                entries, iter(values.opaque.entry(value, key))
+            self._value(nest_terms(shape, iter(key))): nest_terms(
+                entries, iter(values.opaque.map_value(value, key))
             )
             for key in possible
-            if self._value(values.opaque.has(value, key))
+            if self._value(values.opaque.contains(value, key))
         }
         if not entries:
             return frozenset(found)
@@ -253,7 +253,7 @@ class _Reader:
             )
         )
 
-    def _named(self, sort: Sort) -> list[Any]:
+    def _concrete_values(self, sort: Sort) -> list[Any]:
         """Return real values for the elements of a sort, in the same order if that is possible."""
         theory = self._theory
         solver = self._solver
@@ -267,7 +267,7 @@ class _Reader:
         for place, element in enumerate(elements):
             later = [written[term.text] for term in elements[place:] if term.text in written]
             if sort == NODE:
-                values.append(self._node(element, written, [*values, *literals]))
+                values.append(self._node_name(element, written, [*values, *literals]))
             elif element.text in written:
                 values.append(written[element.text])
             elif kind in (TEXT, "Any"):
@@ -279,8 +279,12 @@ class _Reader:
                 values.append({"int": place, "bytes": bytes([place])}.get(kind))
         return values
 
-    def _node(self, element: Term, written: Mapping[str, str], taken: Sequence[str]) -> str:
-        holds = (role for role in self._rosters if self._value(self._theory.role(role)(element)))
+    def _node_name(self, element: Term, written: Mapping[str, str], taken: Sequence[str]) -> str:
+        holds = (
+            role
+            for role in self._rosters
+            if self._value(self._theory.role_predicate(role)(element))
+        )
         role = next(holds, STRANGER)
         names = (f"{role}-{place}" for place in count())
         name = written.get(

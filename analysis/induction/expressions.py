@@ -9,23 +9,23 @@ from collections.abc import Mapping, Sequence
 from copy import copy
 
 from bloomish import ir
-from bloomish.analysis.induction.calls import Calls
-from bloomish.analysis.induction.functions import body_of
-from bloomish.analysis.induction.quantifiers import every, some
-from bloomish.analysis.induction.sizes import Sizes
-from bloomish.analysis.induction.sorts import Shape, Untranslatable
+from bloomish.analysis.induction.cardinalities import SymbolicCardinalities
+from bloomish.analysis.induction.function_contracts import ContractedFunctions
+from bloomish.analysis.induction.function_inlining import function_as_expression
+from bloomish.analysis.induction.quantifiers import existential_formula, universal_formula
+from bloomish.analysis.induction.sort_inference import Shape, Untranslatable
 from bloomish.analysis.induction.values import (
     Constant,
-    Hidden,
-    Listed,
-    ListedMap,
-    Members,
+    MapLiteral,
+    SetLiteral,
+    SymbolicSet,
+    UntranslatedValue,
     Value,
-    Values,
+    ValueOperations,
     constant,
-    refusal,
-    shaped,
+    nest_terms,
     terms_in,
+    untranslatable_error,
 )
 from bloomish.analysis.logic.formulas import Term, and_, apply, compare, implies, not_, number, or_
 from bloomish.checks.types import RuleChecker
@@ -41,14 +41,14 @@ EXACT = 2**50
 """Each proof assumes that the ints which are divided with `/` are below this bound."""
 
 
-class Expressions:
+class ExpressionTranslator:
     """Translates the expressions of one rule.  `here` is None in the rules of claims."""
 
     def __init__(
         self,
-        values: Values,
-        sizes: Sizes,
-        calls: Calls,
+        values: ValueOperations,
+        sizes: SymbolicCardinalities,
+        calls: ContractedFunctions,
         source: Compiled,
         rule: ir.Rule,
         here: Term | None,
@@ -68,75 +68,92 @@ class Expressions:
         """Maps each term `x / c` to its divisor `c`.  Sums that contain such a term are not
         listed."""
 
-    def maybe(self) -> Expressions:
+    def lazy_translator(self) -> ExpressionTranslator:
         """Return a translator for expressions that the evaluator may never compute."""
         other = copy(self)
         other.returned = []
         return other
 
-    def test(self, expr: ir.Expr, bound: Bindings) -> Term:
+    def translate_condition(self, expr: ir.Expr, bound: Bindings) -> Term:
         """Return a condition as a formula."""
-        value = self.value(expr, bound)
+        value = self.translate_value(expr, bound)
         if not (isinstance(value, Term) and value.sort == "Bool"):
-            raise refusal(value)
+            raise untranslatable_error(value)
         return value
 
-    def value(self, expr: ir.Expr, bound: Bindings) -> Value:
+    def translate_value(self, expr: ir.Expr, bound: Bindings) -> Value:
         """Return the value of an expression; raise Untranslatable."""
         match expr:
             case ir.Var(name):
-                if isinstance(value := bound[name], Hidden):
-                    raise refusal(value)
+                if isinstance(value := bound[name], UntranslatedValue):
+                    raise untranslatable_error(value)
                 return value
             case ir.Const(written):
                 return constant(written)
             case ir.Here() if self._here is not None:
                 return self._here
             case ir.TupleExpr(items):
-                return [self.value(item, bound) for item in items]
+                return [self.translate_value(item, bound) for item in items]
             case ir.SetExpr(items):
-                return Listed([self.value(item, bound) for item in items])
+                return SetLiteral([self.translate_value(item, bound) for item in items])
             case ir.MapExpr(pairs):
-                return ListedMap(
+                return MapLiteral(
                     [
-                        (self.value(key_expr, bound), self.value(value_expr, bound))
+                        (
+                            self.translate_value(key_expr, bound),
+                            self.translate_value(value_expr, bound),
+                        )
                         for key_expr, value_expr in pairs
                     ]
                 )
             case ir.Field(of, place, type_):
-                whole = self._values.opened(self.value(of, bound))
+                whole = self._values.unpack_record(self.translate_value(of, bound))
                 if self._values.is_any(whole) and place >= 0 and not self._is_python:
                     assert isinstance(whole, Term)
-                    return self._unconverted(self._values.opaque.item(whole, place), type_)
+                    return self._read_as_type(self._values.opaque.tuple_item(whole, place), type_)
                 if isinstance(whole, list) and 0 <= place < len(whole):
-                    return self._unconverted(whole[place], type_)
+                    return self._read_as_type(whole[place], type_)
             case ir.Unary("not", operand):
-                return not_(self.test(operand, bound))
+                return not_(self.translate_condition(operand, bound))
             case ir.Unary(_, operand):
-                return self._binary("-", Constant(0), self.value(operand, bound))
+                return self._translate_binary(
+                    "-", Constant(0), self.translate_value(operand, bound)
+                )
             case ir.Binary("and" | "or" as op, left, right):
                 connect = and_ if op == "and" else or_
-                return connect(self.test(left, bound), self.maybe().test(right, bound))
+                return connect(
+                    self.translate_condition(left, bound),
+                    self.lazy_translator().translate_condition(right, bound),
+                )
             case ir.Binary(op, left, right):
-                return self._binary(op, self.value(left, bound), self.value(right, bound))
+                return self._translate_binary(
+                    op, self.translate_value(left, bound), self.translate_value(right, bound)
+                )
             case ir.When(test, then, otherwise):
-                sides = self.maybe().value(then, bound), self.maybe().value(otherwise, bound)
-                return self._values.choice(self.test(test, bound), *sides)
+                sides = (
+                    self.lazy_translator().translate_value(then, bound),
+                    self.lazy_translator().translate_value(otherwise, bound),
+                )
+                return self._values.if_then_else(self.translate_condition(test, bound), *sides)
             case ir.Size(str(roster)):
                 collections = self._source.program.collections
-                return self._sizes.of_role(
+                return self._sizes.role_size(
                     next(collection.role for collection in collections if collection.name == roster)
                 )
             case ir.Size(of) if not isinstance(of, str):
-                return self._size(self.value(of, bound))
+                return self._translate_size(self.translate_value(of, bound))
             case ir.Method(_, receiver, args):
-                arguments = [self.value(arg, bound) for arg in args]
-                return self._method(expr, self.value(receiver, bound), arguments)
+                arguments = [self.translate_value(arg, bound) for arg in args]
+                return self._translate_method(
+                    expr, self.translate_value(receiver, bound), arguments
+                )
             case ir.Call(name, args):
-                return self._call(name, [self.value(arg, bound) for arg in args])
+                return self._translate_call(
+                    name, [self.translate_value(arg, bound) for arg in args]
+                )
         raise Untranslatable(f"`{expr_text(expr)}`")
 
-    def _unconverted(self, value: Value, type_: ir.Type) -> Value:
+    def _read_as_type(self, value: Value, type_: ir.Type) -> Value:
         """Return a value that is read as `type_`.
 
         Raise Untranslatable if the conversion may change the value, such as 1 to 1.0.
@@ -146,18 +163,20 @@ class Expressions:
             return value
         if isinstance(value, Term) and values.is_any(value) and type_ != ir.Plain("Any"):
             if isinstance(type_, ir.TupleOf):
-                value = [values.opaque.item(value, place) for place in range(len(type_.items))]
+                value = [
+                    values.opaque.tuple_item(value, place) for place in range(len(type_.items))
+                ]
             elif isinstance(type_, ir.Plain) and type_.name in UNCONVERTED:
-                return values.opaque.read(value, values.sorts.inside_any(type_.name))
-        if isinstance(type_, ir.TupleOf) and isinstance(value := values.opened(value), list):
+                return values.opaque.cast_from_any(value, values.sorts.inside_any(type_.name))
+        if isinstance(type_, ir.TupleOf) and isinstance(value := values.unpack_record(value), list):
             if len(value) == len(type_.items):
-                return [self._unconverted(*pair) for pair in zip(value, type_.items, strict=True)]
+                return [self._read_as_type(*pair) for pair in zip(value, type_.items, strict=True)]
         elif isinstance(type_, ir.Plain):
             if type_.name in UNCONVERTED or self._values.kind(value) == type_text(type_):
                 return value
         raise Untranslatable(f"a conversion to {type_text(type_)}")
 
-    def _call(self, name: str, arguments: Sequence[Value]) -> Value:
+    def _translate_call(self, name: str, arguments: Sequence[Value]) -> Value:
         declared = next(
             function for function in self._source.program.functions if function.name == name
         )
@@ -165,24 +184,28 @@ class Expressions:
         if (call := self._calls.call(python, arguments)) is not None:
             self.returned.append(call.returned)
             return call.result
-        parameters, body = body_of(declared, python)
+        parameters, body = function_as_expression(declared, python)
         inside = copy(self)
         inside._is_python = True
-        result = inside.value(body, dict(zip(parameters, arguments, strict=True)))
-        return self._unconverted(result, declared.result)
+        result = inside.translate_value(body, dict(zip(parameters, arguments, strict=True)))
+        return self._read_as_type(result, declared.result)
 
-    def _binary(self, op: str, left: Value, right: Value) -> Value:
+    def _translate_binary(self, op: str, left: Value, right: Value) -> Value:
         values = self._values
         if op == "|":
-            return self._combined("union", values.members(left), values.members(right))
+            return self._set_operation(
+                "union", values.as_symbolic_set(left), values.as_symbolic_set(right)
+            )
         if op not in ("==", "!=", "<", "<=", ">", ">="):
-            return self._arithmetic(op, left, right)
+            return self._translate_arithmetic(op, left, right)
         quotients = sum(
             isinstance(operand, Term) and operand.sort == "Real" for operand in (left, right)
         )
         if quotients == 1:  # rounding could change how two quotients compare
             symbol = {"==": "=", "!=": "distinct"}.get(op, op)
-            return compare(symbol, values.number(left), values.number(right))
+            return compare(
+                symbol, values.as_arithmetic_term(left), values.as_arithmetic_term(right)
+            )
         is_loose = self._has_loose_equality(left) or self._has_loose_equality(right)
         if is_loose and op not in ("==", "!="):
             raise Untranslatable("the order of Any")
@@ -193,10 +216,14 @@ class Expressions:
         if is_loose and (self._is_python or all(map(self._may_be_number, (left, right)))):
             # 1 == 1.0 holds, but they are different values.
             raise Untranslatable("`==` on values of type Any")
-        return values.same(left, right) if op == "==" else not_(values.same(left, right))
+        return (
+            values.identity_formula(left, right)
+            if op == "=="
+            else not_(values.identity_formula(left, right))
+        )
 
     def _may_be_number(self, value: Value) -> bool:
-        value = self._values.opened(value)
+        value = self._values.unpack_record(value)
         return not isinstance(value, list) and self._values.kind(value) not in ("str", "bool")
 
     def _has_loose_equality(self, value: Value) -> bool:
@@ -221,93 +248,100 @@ class Expressions:
             return True
         return bool(abs(other.value) * self._divisors[quotient] >= EXACT)
 
-    def _arithmetic(self, op: str, left: Value, right: Value) -> Value:
+    def _translate_arithmetic(self, op: str, left: Value, right: Value) -> Value:
         """Translate `left op right` if it is linear arithmetic on ints.
 
         A small constant may also be added to a quotient.  Raise Untranslatable for anything else.
         """
-        first, second = self._values.number(left), self._values.number(right)
+        first, second = (
+            self._values.as_arithmetic_term(left),
+            self._values.as_arithmetic_term(right),
+        )
         quotients = [term for term in (first, second) if term.sort == "Real"]
         if op in ("+", "-") and len(quotients) == 1:
             if self._may_round(quotients[0], right if first.sort == "Real" else left):
                 raise Untranslatable(f"`{op}` on a quotient of `/`, which may round")
-            return apply(op, _real(first), _real(second), sort="Real")
+            return apply(op, _to_real(first), _to_real(second), sort="Real")
         if not quotients:
             if op in ("+", "-") or op == "*" and Constant in (type(left), type(right)):
                 return apply(op, first, second, sort="Int")
             if isinstance(right, Constant) and right.value > 0:
                 if op == "/":
-                    quotient = apply("/", _real(first), number(right.value), sort="Real")
+                    quotient = apply("/", _to_real(first), number(right.value), sort="Real")
                     self._divisors[quotient] = right.value
                     return quotient
                 if op in ("//", "%"):
                     return apply("div" if op == "//" else "mod", first, second, sort="Int")
         raise Untranslatable(f"`{op}` on these operands")
 
-    def _size(self, of: Value) -> Value:
+    def _translate_size(self, of: Value) -> Value:
         if isinstance(of, Term) and self._values.is_any(of):
             return self._values.opaque.size(of)
-        if isinstance(of := self._values.members(of), Members) and of.size is not None:
+        if isinstance(of := self._values.as_symbolic_set(of), SymbolicSet) and of.size is not None:
             return of.size()
         raise Untranslatable("the size of a value that is no column of type SetUnion")
 
-    def _method(self, expr: ir.Method, receiver: Value, arguments: Sequence[Value]) -> Value:
+    def _translate_method(
+        self, expr: ir.Method, receiver: Value, arguments: Sequence[Value]
+    ) -> Value:
         checker = RuleChecker(self._source.program)
         type_ = checker.expr(expr.receiver, checker.rule(self._rule))
         # Python's sets treat 1 and 1.0 as equal.
         if has_any(type_) and expr.name not in ("value", "version"):
             raise Untranslatable(f"the method `{expr.name}` on values of type Any")
-        receiver, *arguments = map(self._values.members, (receiver, *arguments))
+        receiver, *arguments = map(self._values.as_symbolic_set, (receiver, *arguments))
         match type_.name if isinstance(type_, ir.Lattice) else "", expr.name, arguments:
             case "Max" | "Min" | "Bool", "value" | "when_true", []:
                 return receiver
             case "Max" | "Min", name, [limit] if name in COMPARING_METHODS:
-                return self._binary(COMPARING_METHODS[name], receiver, limit)
+                return self._translate_binary(COMPARING_METHODS[name], receiver, limit)
             case "Max" | "Min", "plus" | "minus" as name, [amount]:
-                return self._binary("+" if name == "plus" else "-", receiver, amount)
+                return self._translate_binary("+" if name == "plus" else "-", receiver, amount)
             case "Lex", "version" | "value" as name, [] if isinstance(receiver, list):
                 return receiver[name == "value"]
             case "SetUnion", "size", []:
-                return self._size(receiver)
+                return self._translate_size(receiver)
             case "SetUnion", "contains", [element]:
                 return self._values.contains(receiver, element)
             case "SetUnion", "add", [element]:
-                return self._combined("union", receiver, Listed([element]))
+                return self._set_operation("union", receiver, SetLiteral([element]))
             case "SetUnion", "union" | "intersect" | "difference" as name, [other]:
-                return self._combined(name, receiver, other)
+                return self._set_operation(name, receiver, other)
             case "SetUnion", "is_empty", []:
-                element = self._values.fresh(_element_shape(receiver))
-                return not_(some(terms_in(element), self._values.contains(receiver, element)))
+                element = self._values.fresh_value(_element_shape(receiver))
+                return not_(
+                    existential_formula(terms_in(element), self._values.contains(receiver, element))
+                )
             case "SetUnion", "contains_all", [other]:
-                element = self._values.fresh(_element_shape(receiver, other))
+                element = self._values.fresh_value(_element_shape(receiver, other))
                 inside, outside = (
                     self._values.contains(operand, element) for operand in (other, receiver)
                 )
-                return every(terms_in(element), implies(inside, outside))
+                return universal_formula(terms_in(element), implies(inside, outside))
         raise Untranslatable(f"the method `{expr.name}`")
 
-    def _combined(self, how: str, left: Value, right: Value) -> Members:
+    def _set_operation(self, how: str, left: Value, right: Value) -> SymbolicSet:
         """Return the union, the intersection or the difference of two sets."""
         shape = _element_shape(left, right)
 
         def has(terms: Sequence[Term]) -> Term:
-            element = shaped(shape, iter(terms))
+            element = nest_terms(shape, iter(terms))
             first, second = (self._values.contains(operand, element) for operand in (left, right))
             if how == "union":
                 return or_(first, second)
             return and_(first, second if how == "intersect" else not_(second))
 
         # `has` runs lazily. Call it once, so that Untranslatable is raised here and not later.
-        has(terms_in(self._values.fresh(shape)))
-        return Members(shape, has)
+        has(terms_in(self._values.fresh_value(shape)))
+        return SymbolicSet(shape, has)
 
 
 def _element_shape(*sets: Value) -> Shape:
     for set_value in sets:
-        if isinstance(set_value, Members):
+        if isinstance(set_value, SymbolicSet):
             return set_value.shape
-    raise refusal(*sets)
+    raise untranslatable_error(*sets)
 
 
-def _real(term: Term) -> Term:
+def _to_real(term: Term) -> Term:
     return term if term.sort == "Real" else apply("to_real", term, sort="Real")

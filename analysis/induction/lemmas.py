@@ -10,33 +10,39 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from bloomish.analysis.induction.prover import ATTEMPTS, MILLION, Attempt, Prover, Stage
-from bloomish.analysis.induction.result import InvariantResult, Proof, Step
-from bloomish.analysis.induction.sketches import sketch
-from bloomish.analysis.induction.steps import Transition
+from bloomish.analysis.induction.partial_counterexamples import find_partial_counterexample
+from bloomish.analysis.induction.prover import (
+    ATTEMPTS,
+    MILLION,
+    EffortStage,
+    InductionProver,
+    SolverAttempt,
+)
+from bloomish.analysis.induction.result import InductionResult, InvariantResult, StepKind
+from bloomish.analysis.induction.transitions import Transition
 from bloomish.analysis.logic.formulas import Term, not_
 from bloomish.notation.guidance import Premises
 
 LEMMA_ATTEMPTS = (
-    Attempt(True, MILLION),
-    Attempt(False, MILLION),
-    Attempt(True, 2 * MILLION),
-    Attempt(False, 2 * MILLION),
-    Attempt(True, 4 * MILLION),
+    SolverAttempt(True, MILLION),
+    SolverAttempt(False, MILLION),
+    SolverAttempt(True, 2 * MILLION),
+    SolverAttempt(False, 2 * MILLION),
+    SolverAttempt(True, 4 * MILLION),
 )
-FOR_STEPS = Stage(LEMMA_ATTEMPTS, (), 0)
-FOR_STATES = Stage(sorted(LEMMA_ATTEMPTS, key=lambda attempt: attempt.focused), (), 0)
+FOR_STEPS = EffortStage(LEMMA_ATTEMPTS, (), 0)
+FOR_STATES = EffortStage(sorted(LEMMA_ATTEMPTS, key=lambda attempt: attempt.focused), (), 0)
 """The stage for a lemma that follows from others in the same state.  Such a lemma uses laws that
 steps seldom need, such as the law that any two quorums intersect."""
 
 
-def known_in(transition: Transition, name: str, premises: Premises) -> list[Term]:
+def lemma_premise_formulas(transition: Transition, name: str, premises: Premises) -> list[Term]:
     """Return the formulas from which a step must be shown to keep the lemma `name`."""
     before = transition.premises(list(dict.fromkeys((name, *premises.before))))
     return [*before, *(transition.holds_after[premise] for premise in premises.after)]
 
 
-class LemmaProver(Prover):
+class LemmaProver(InductionProver):
     """Proves each lemma from its premises.
 
     An invariant that is not a lemma may assume that all invariants held before the step.
@@ -44,7 +50,7 @@ class LemmaProver(Prover):
 
     attempts = (*LEMMA_ATTEMPTS, *ATTEMPTS)
 
-    def prove(self) -> Proof:
+    def prove(self) -> InductionResult:
         self._check_assumptions()
         invariants = self._claims.invariants
         failed = {answer.invariant: answer for answer in self.failures()}
@@ -52,15 +58,17 @@ class LemmaProver(Prover):
         while news := [
             invariant
             for invariant in invariants
-            if invariant not in causes and causes.keys() & self._used(invariant)
+            if invariant not in causes and causes.keys() & self._used_invariants(invariant)
         ]:
             for name in news:
                 found = (
-                    cause for used_name in self._used(name) for cause in causes.get(used_name, ())
+                    cause
+                    for used_name in self._used_invariants(name)
+                    for cause in causes.get(used_name, ())
                 )
                 causes[name] = list(dict.fromkeys(found))
                 failed[name] = InvariantResult(name, "unknown", needs=causes[name])
-        return Proof(
+        return InductionResult(
             [failed.get(name, InvariantResult(name, "proved")) for name in invariants], self._gaps
         )
 
@@ -75,7 +83,7 @@ class LemmaProver(Prover):
     def _premises(self, name: str) -> Premises:
         return self._claims.guidance.lemmas.get(name, Premises(self._claims.invariants))
 
-    def _used(self, name: str) -> tuple[str, ...]:
+    def _used_invariants(self, name: str) -> tuple[str, ...]:
         premises = self._premises(name)
         return (*premises.before, *premises.after)
 
@@ -83,22 +91,24 @@ class LemmaProver(Prover):
         """Return why one invariant does not follow from its premises, or None if it does."""
         premises = self._premises(name)
         if premises.is_implied:
-            state = self._transition(Step("start"))  # the state before this step is arbitrary
+            state = self._transition(StepKind("start"))  # the state before this step is arbitrary
             known = [
                 state.holds[premise] for premise in (*premises.after, *self._claims.assumptions)
             ]
             known = [*state.given, *known]
-            if self._refutes(state, not_(state.holds[name]), known, FOR_STATES):
+            if self._proves_goal(state, not_(state.holds[name]), known, FOR_STATES):
                 return None
             for rule, rows in state.violations[name]:
-                if (scene := sketch(state, rows, known, is_step=False)) is not None:
+                if (
+                    scene := find_partial_counterexample(state, rows, known, is_step=False)
+                ) is not None:
                     return InvariantResult(name, "unknown", rule=rule, sketch=scene)
             return InvariantResult(name, "unknown", rule=self._system.judge.collections[name].span)
-        for question in self._questions([name]):
+        for question in self._step_goals([name]):
             transition = self._transition(question.step)
-            known = known_in(transition, name, premises)
-            if not self._refutes(transition, question.goal.violated, known, FOR_STEPS):
-                return self._broken(question, 0) or self._unknown(
+            known = lemma_premise_formulas(transition, name, premises)
+            if not self._proves_goal(transition, question.goal.violated, known, FOR_STEPS):
+                return self._find_counterexample(question, 0) or self._unknown_result(
                     question.step, question.goal, known
                 )
         return None

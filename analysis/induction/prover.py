@@ -12,12 +12,23 @@ from functools import cache
 from operator import ge
 from typing import NamedTuple
 
-from bloomish.analysis.induction.counterexamples import Search, Size
-from bloomish.analysis.induction.quantifiers import some
-from bloomish.analysis.induction.result import Candidate, InvariantResult, Proof, Replay, Step
-from bloomish.analysis.induction.sketches import sketch
-from bloomish.analysis.induction.steps import Goal, Transition, infer_sorts, steps_of
-from bloomish.analysis.induction.system import System
+from bloomish.analysis.induction.cluster_model import ClusterModel
+from bloomish.analysis.induction.counterexamples import CounterexampleSearch, SearchBounds
+from bloomish.analysis.induction.partial_counterexamples import find_partial_counterexample
+from bloomish.analysis.induction.quantifiers import existential_formula
+from bloomish.analysis.induction.result import (
+    CounterexampleCandidate,
+    InductionResult,
+    InvariantResult,
+    ReplayResult,
+    StepKind,
+)
+from bloomish.analysis.induction.transitions import (
+    InvariantGoal,
+    Transition,
+    infer_sorts,
+    step_kinds,
+)
 from bloomish.analysis.logic.formulas import FALSE, TRUE, Term, and_, not_
 from bloomish.analysis.logic.quantified import recall, refute
 from bloomish.ir.errors import ProgramError
@@ -25,18 +36,18 @@ from bloomish.notation.claims import CompiledClaims
 from bloomish.notation.cluster import CompiledCluster
 
 
-class Attempt(NamedTuple):
+class SolverAttempt(NamedTuple):
     """One try to prove a goal.  Several short tries with different seeds beat one long try."""
 
     focused: bool
     steps: int
 
 
-class Stage(NamedTuple):
+class EffortStage(NamedTuple):
     """One round of effort for each open goal: first attempts at a proof, then counterexamples."""
 
-    attempts: Sequence[Attempt]
-    sizes: Sequence[Size]
+    attempts: Sequence[SolverAttempt]
+    sizes: Sequence[SearchBounds]
     """The bounds that this stage adds to the search for counterexamples."""
     largest: int
     """The largest formula that this stage searches.  Bounds with larger formulas wait for a later
@@ -46,26 +57,44 @@ class Stage(NamedTuple):
 class StepGoal(NamedTuple):
     """A goal of a step, and its index among the goals of that step."""
 
-    step: Step
+    step: StepKind
     number: int
-    goal: Goal
+    goal: InvariantGoal
 
 
 MILLION = 1_000_000
 STAGES = (
-    Stage(
-        [Attempt(True, MILLION // 2), Attempt(False, MILLION // 2)],
-        [Size(1, 1, 1), Size(1, 2, 2), Size(2, 2, 2), Size(1, 3, 2), Size(3, 2, 1), Size(2, 3, 2)],
+    EffortStage(
+        [SolverAttempt(True, MILLION // 2), SolverAttempt(False, MILLION // 2)],
+        [
+            SearchBounds(1, 1, 1),
+            SearchBounds(1, 2, 2),
+            SearchBounds(2, 2, 2),
+            SearchBounds(1, 3, 2),
+            SearchBounds(3, 2, 1),
+            SearchBounds(2, 3, 2),
+        ],
         largest=100_000,
     ),
-    Stage(
-        [Attempt(True, 4 * MILLION)],
-        [Size(2, 2, 1), Size(3, 2, 2), Size(4, 2, 1)],
+    EffortStage(
+        [SolverAttempt(True, 4 * MILLION)],
+        [SearchBounds(2, 2, 1), SearchBounds(3, 2, 2), SearchBounds(4, 2, 1)],
         largest=400_000,
     ),
-    Stage(
-        [Attempt(True, 6 * MILLION), Attempt(False, 4 * MILLION), Attempt(True, 8 * MILLION)],
-        [Size(3, 3, 2), Size(4, 2, 2), Size(5, 2, 2), Size(2, 5, 3), Size(4, 4, 2), Size(7, 2, 1)],
+    EffortStage(
+        [
+            SolverAttempt(True, 6 * MILLION),
+            SolverAttempt(False, 4 * MILLION),
+            SolverAttempt(True, 8 * MILLION),
+        ],
+        [
+            SearchBounds(3, 3, 2),
+            SearchBounds(4, 2, 2),
+            SearchBounds(5, 2, 2),
+            SearchBounds(2, 5, 3),
+            SearchBounds(4, 4, 2),
+            SearchBounds(7, 2, 1),
+        ],
         largest=3 * MILLION,
     ),
 )
@@ -73,14 +102,14 @@ SIZES = [size for stage in STAGES for size in stage.sizes]
 ATTEMPTS = [attempt for stage in STAGES for attempt in stage.attempts]
 SEARCH_STEPS = 20 * MILLION
 
-Replayer = Callable[[Candidate], Replay | None]
+Replayer = Callable[[CounterexampleCandidate], ReplayResult | None]
 """Runs a candidate on the reference evaluator.  Returns None if that step cannot happen."""
 
 
-class Prover:
+class InductionProver:
     """Proves the claims about one cluster.  `show` is told what the prover is working on."""
 
-    attempts: Sequence[Attempt] = ATTEMPTS
+    attempts: Sequence[SolverAttempt] = ATTEMPTS
     """The attempts of the solver, each with its own seed."""
 
     def __init__(
@@ -92,26 +121,26 @@ class Prover:
         show: Callable[[str], None] = lambda text: None,
     ) -> None:
         self._claims = claims
-        self._system = System(cluster, claims)
+        self._system = ClusterModel(cluster, claims)
         self._gaps = infer_sorts(self._system)
         self._replay = replay
         self._seed = seed
         self._show = show
-        self._transition = cache(self._translated)
-        self._search = cache(self._searched)
-        self._tried: set[tuple[StepGoal, Size]] = set()
+        self._transition = cache(self._translate_step)
+        self._search = cache(self._make_search)
+        self._tried: set[tuple[StepGoal, SearchBounds]] = set()
         self._stages: dict[StepGoal, int] = {}
         """The stage in which each question was answered, when all invariants were assumed."""
         self._satisfiable: set[str] = set()
 
-    def _translated(self, step: Step, size: Size | None = None) -> Transition:
+    def _translate_step(self, step: StepKind, size: SearchBounds | None = None) -> Transition:
         system = self._system
         version = self._system.sorts.version
         transition = Transition(system, step, size.bounds(system) if size else None)
         assert system.sorts.version == version, "the sorts were not settled"
         return transition
 
-    def prove(self) -> Proof:
+    def prove(self) -> InductionResult:
         """Return the answers for all invariants."""
         self._check_assumptions()
         invariants = self._claims.invariants
@@ -122,14 +151,16 @@ class Prover:
             before = len(failed)
             held = [name for name in invariants if name not in failed]
             implied: set[str] = set()
-            for question in self._shown(self._questions(held), "without them, does"):
+            for question in self._iterate_with_progress(
+                self._step_goals(held), "without them, does"
+            ):
                 step, _, (name, rule, *_) = question
                 stages = STAGES[: self._stages.get(question, 0) + 1]
                 if name not in failed and not any(
-                    self._is_kept(question, held, stage, implied) for stage in stages
+                    self._is_preserved(question, held, stage, implied) for stage in stages
                 ):
                     failed[name] = InvariantResult(name, "unknown", step, rule, needs=causes)
-        return Proof(
+        return InductionResult(
             [failed.get(name, InvariantResult(name, "proved")) for name in invariants], self._gaps
         )
 
@@ -138,17 +169,19 @@ class Prover:
         invariants = self._claims.invariants
         broken: set[str] = set()
         implied: set[str] = set()
-        left = self._questions(invariants)
+        left = self._step_goals(invariants)
         for number, stage in enumerate(STAGES):
             asked, left = left, []
-            for question in self._shown(asked, "trying harder: does" if number else "does"):
+            for question in self._iterate_with_progress(
+                asked, "trying harder: does" if number else "does"
+            ):
                 if question.goal.invariant in broken:
                     continue
-                if self._is_kept(question, invariants, stage, implied):
+                if self._is_preserved(question, invariants, stage, implied):
                     self._stages[question] = number
                 elif self._was_proved(question, STAGES[number + 1 :]):
                     left.append(question)
-                elif (answer := self._broken(question, number)) is None:
+                elif (answer := self._find_counterexample(question, number)) is None:
                     left.append(question)
                 else:
                     broken.add(answer.invariant)
@@ -156,25 +189,31 @@ class Prover:
         first_goals = {step_goal.goal.invariant: step_goal for step_goal in reversed(left)}
         for name, (step, _, goal) in first_goals.items():
             if name not in broken and name not in implied:
-                yield self._unknown(step, goal, self._transition(step).premises(invariants))
+                yield self._unknown_result(step, goal, self._transition(step).premises(invariants))
 
-    def _unknown(self, step: Step, goal: Goal, premises: Sequence[Term]) -> InvariantResult:
-        scene = sketch(self._transition(step), goal.rows, premises)
-        gaps = self._transition(step).theory.gaps_behind(goal.violated)
-        writers = self._system.writers(step.role, goal.rule) if step.kind == "tick" else []
+    def _unknown_result(
+        self, step: StepKind, goal: InvariantGoal, premises: Sequence[Term]
+    ) -> InvariantResult:
+        scene = find_partial_counterexample(self._transition(step), goal.rows, premises)
+        gaps = self._transition(step).theory.gaps_affecting(goal.violated)
+        writers = (
+            self._system.rules_affecting_claim(step.role, goal.rule) if step.kind == "tick" else []
+        )
         return InvariantResult(
             goal.invariant, "unknown", step, goal.rule, gaps=gaps, writers=writers, sketch=scene
         )
 
-    def _questions(self, invariants: Sequence[str]) -> list[StepGoal]:
+    def _step_goals(self, invariants: Sequence[str]) -> list[StepGoal]:
         return [
             StepGoal(step, number, goal)
-            for step in steps_of(self._system)
+            for step in step_kinds(self._system)
             for number, goal in enumerate(self._transition(step).goals)
             if goal.invariant in invariants and goal.violated != FALSE
         ]
 
-    def _shown(self, questions: Sequence[StepGoal], words: str) -> Iterator[StepGoal]:
+    def _iterate_with_progress(
+        self, questions: Sequence[StepGoal], words: str
+    ) -> Iterator[StepGoal]:
         for done, step_goal in enumerate(questions, 1):
             self._show(
                 f"{words} {step_goal.step} keep {step_goal.goal.invariant}? ({done} of "
@@ -182,8 +221,8 @@ class Prover:
             )
             yield step_goal
 
-    def _is_kept(
-        self, question: StepGoal, held: Sequence[str], stage: Stage, implied: set[str]
+    def _is_preserved(
+        self, question: StepGoal, held: Sequence[str], stage: EffortStage, implied: set[str]
     ) -> bool:
         """Return whether the goal's step provably keeps its invariant, assuming those in `held`.
 
@@ -195,36 +234,38 @@ class Prover:
         transition = self._transition(question.step)
         if name in implied:
             return True
-        if self._refutes(transition, question.goal.violated, transition.premises(held), stage):
+        if self._proves_goal(transition, question.goal.violated, transition.premises(held), stage):
             return True
-        state = self._transition(Step("start"))  # the state before this step is arbitrary
+        state = self._transition(StepKind("start"))  # the state before this step is arbitrary
         others = [other for other in held if other != name and other not in implied]
         premises = [
             *state.given,
             *(state.holds[premise] for premise in (*others, *self._claims.assumptions)),
         ]
-        if self._refutes(state, and_(not_(state.holds[name]), *premises), (), STAGES[0]):
+        if self._proves_goal(state, and_(not_(state.holds[name]), *premises), (), STAGES[0]):
             implied.add(name)
         return name in implied
 
-    def _was_proved(self, question: StepGoal, stages: Sequence[Stage]) -> bool:
+    def _was_proved(self, question: StepGoal, stages: Sequence[EffortStage]) -> bool:
         """Return whether the cache has a proof from a later stage, so that no search is needed."""
         transition = self._transition(question.step)
         goal = question.goal.violated
         premises = transition.premises(self._claims.invariants)
-        return any(self._refutes(transition, goal, premises, stage, recall) for stage in stages)
+        return any(self._proves_goal(transition, goal, premises, stage, recall) for stage in stages)
 
-    def _refutes(
+    def _proves_goal(
         self,
         transition: Transition,
         goal: Term,
         premises: Sequence[Term],
-        stage: Stage,
+        stage: EffortStage,
         solve: Callable[[str, int, int], str] = refute,
     ) -> bool:
         theory = transition.theory
         for attempt in stage.attempts:
-            script = theory.script(dict.fromkeys(theory.question(goal, premises, attempt.focused)))
+            script = theory.script(
+                dict.fromkeys(theory.goal_with_axioms(goal, premises, attempt.focused))
+            )
             if script not in self._satisfiable:
                 seed = self._seed * len(self.attempts) + self.attempts.index(attempt)
                 if (result := solve(script, attempt.steps, seed)) == "unsat":
@@ -233,14 +274,14 @@ class Prover:
                     self._satisfiable.add(script)
         return False
 
-    def _searched(self, step: Step, size: Size) -> Search:
+    def _make_search(self, step: StepKind, size: SearchBounds) -> CounterexampleSearch:
         transition = self._transition(step, size)
-        return Search(transition, transition.premises(self._claims.invariants))
+        return CounterexampleSearch(transition, transition.premises(self._claims.invariants))
 
-    def _broken(self, question: StepGoal, stage: int) -> InvariantResult | None:
+    def _find_counterexample(self, question: StepGoal, stage: int) -> InvariantResult | None:
         """Return a counterexample to a goal that the reference evaluator confirms, or None."""
         step, number, _ = question
-        too_large: list[Size] = []
+        too_large: list[SearchBounds] = []
         for earlier_stage in STAGES[: stage + 1]:
             for size in earlier_stage.sizes:
                 if (question, size) in self._tried or any(
@@ -273,7 +314,7 @@ class Prover:
         claims = self._claims
         if not claims.assumptions:
             return
-        read = self._system.judge.behind(claims.assumptions)
+        read = self._system.judge.same_tick_dependencies(claims.assumptions)
         inputs = [
             observed.name
             for observed in claims.inputs
@@ -295,18 +336,20 @@ class Prover:
         """Return whether the assumptions allow a start, and a state with a row of an input."""
         if not self._claims.guidance.opaque:
             return any(self._is_possible(input_, size) for size in SIZES)
-        start = self._transition(Step("start"))  # small theories lack the laws of opaque values
-        return not self._refutes(start, and_(*self._allowed(start, input_)), (), STAGES[0])
+        start = self._transition(StepKind("start"))  # small theories lack the laws of opaque values
+        return not self._proves_goal(
+            start, and_(*self._assumption_formulas(start, input_)), (), STAGES[0]
+        )
 
-    def _allowed(self, transition: Transition, input_: str) -> list[Term]:
+    def _assumption_formulas(self, transition: Transition, input_: str) -> list[Term]:
         formulas: list[Term] = transition.premises(())
         if input_:
-            rows = transition.relations.rows(transition.before[input_])
-            formulas.append(some(rows.variables, rows.test))
+            rows = transition.relations.as_rule_rows(transition.before[input_])
+            formulas.append(existential_formula(rows.variables, rows.test))
             formulas += [transition.holds[name] for name in self._claims.assumptions]
         return formulas
 
-    def _is_possible(self, input_: str, size: Size) -> bool:
-        transition = self._transition(Step("start"), size)
-        search = Search(transition, self._allowed(transition, input_))
+    def _is_possible(self, input_: str, size: SearchBounds) -> bool:
+        transition = self._transition(StepKind("start"), size)
+        search = CounterexampleSearch(transition, self._assumption_formulas(transition, input_))
         return search.size <= STAGES[-1].largest and search.add(TRUE, SEARCH_STEPS)

@@ -16,7 +16,7 @@ Tree: TypeAlias = "str | list[Tree]"
 """A parsed term."""
 
 
-def every(variables: Sequence[Term], body: Term, asked: Sequence[Term] = ()) -> Term:
+def universal_formula(variables: Sequence[Term], body: Term, asked: Sequence[Term] = ()) -> Term:
     """Return a universal formula, in which both cases of each bool are spelled out.
 
     The solver instantiates the formula only once it has all rows of the premise, just as a rule
@@ -24,11 +24,14 @@ def every(variables: Sequence[Term], body: Term, asked: Sequence[Term] = ()) -> 
     The terms `asked` are added to the trigger.
     """
     others = [variable for variable in variables if variable.sort != "Bool"]
-    premises = [*_premises(parsed(body.text)), *(parsed(term.text) for term in asked)]
-    trigger = [Term(text) for text in dict.fromkeys(map(_text, filter(_is_pattern, premises)))]
+    premises = [
+        *_required_subformulas(parse_term(body.text)),
+        *(parse_term(term.text) for term in asked),
+    ]
+    trigger = [Term(text) for text in dict.fromkeys(map(_tree_text, filter(_is_pattern, premises)))]
     wanted = {(term.text, True) for term in others}
-    trigger = [term for term in trigger if wanted & uses_in(term.text)]
-    is_complete = wanted <= {use for term in trigger for use in uses_in(term.text)}
+    trigger = [term for term in trigger if wanted & symbol_polarities(term.text)]
+    is_complete = wanted <= {use for term in trigger for use in symbol_polarities(term.text)}
     formula = forall(others, body, trigger if is_complete else ())
     for variable in variables:
         if variable.sort == "Bool":
@@ -36,14 +39,14 @@ def every(variables: Sequence[Term], body: Term, asked: Sequence[Term] = ()) -> 
     return formula
 
 
-def _premises(tree: Tree, holds: bool = False) -> Iterator[Tree]:
+def _required_subformulas(tree: Tree, holds: bool = False) -> Iterator[Tree]:
     """Yield the subformulas that must all be true if `tree` is to have the truth value `holds`."""
     match tree:
         case ["not", part]:
-            yield from _premises(part, not holds)
+            yield from _required_subformulas(part, not holds)
         case [connective, *parts] if connective == ("and" if holds else "or"):
             for part in parts:
-                yield from _premises(part, holds)
+                yield from _required_subformulas(part, holds)
         case _ if holds:
             yield tree
 
@@ -55,11 +58,11 @@ def _is_pattern(tree: Tree) -> bool:
     return bool(re.fullmatch(r"[fv]\d+|true|false", tree))
 
 
-def _text(tree: Tree) -> str:
-    return f"({' '.join(map(_text, tree))})" if isinstance(tree, list) else tree
+def _tree_text(tree: Tree) -> str:
+    return f"({' '.join(map(_tree_text, tree))})" if isinstance(tree, list) else tree
 
 
-def some(variables: Sequence[Term], body: Term) -> Term:
+def existential_formula(variables: Sequence[Term], body: Term) -> Term:
     """Return an existential formula, in which both cases of each bool are spelled out."""
     for variable in variables:
         if variable.sort == "Bool":
@@ -68,12 +71,12 @@ def some(variables: Sequence[Term], body: Term) -> Term:
 
 
 @lru_cache(1 << 14)
-def uses_in(text: str) -> frozenset[Use]:
+def symbol_polarities(text: str) -> frozenset[Use]:
     """Return the symbols and variables of a formula, each with its polarity: see `Use`."""
-    return frozenset(_uses(parsed(text), (True,)))
+    return frozenset(_polarities_in_tree(parse_term(text), (True,)))
 
 
-def parsed(text: str) -> Tree:
+def parse_term(text: str) -> Tree:
     """Return the text of a term as a tree."""
     stack: list[list[Tree]] = [[]]
     for token in re.findall(r"[()]|[^\s()]+", text):
@@ -85,47 +88,47 @@ def parsed(text: str) -> Tree:
     return stack[0][0]
 
 
-def with_demanded(formula: Term, holds: bool, names: Mapping[str, str]) -> Term:
+def rename_required_predicates(formula: Term, holds: bool, names: Mapping[str, str]) -> Term:
     """Rename the predicates that must be true for a formula to have the truth value `holds`."""
-    return Term(_text(_renamed(parsed(formula.text), holds, names)))
+    return Term(_tree_text(_rename_in_tree(parse_term(formula.text), holds, names)))
 
 
-def _renamed(tree: Tree, holds: bool, names: Mapping[str, str]) -> Tree:
+def _rename_in_tree(tree: Tree, holds: bool, names: Mapping[str, str]) -> Tree:
     match tree:
         case ["not", part]:
-            return ["not", _renamed(part, not holds, names)]
+            return ["not", _rename_in_tree(part, not holds, names)]
         case ["forall" | "exists" | "let" as binder, bindings, body]:
-            return [binder, bindings, _renamed(body, holds, names)]
+            return [binder, bindings, _rename_in_tree(body, holds, names)]
         case ["!", body, *trigger]:
-            return ["!", _renamed(body, holds, names), *trigger]
+            return ["!", _rename_in_tree(body, holds, names), *trigger]
         case ["and" | "or" as connective, *parts]:
-            return [connective, *(_renamed(part, holds, names) for part in parts)]
+            return [connective, *(_rename_in_tree(part, holds, names) for part in parts)]
         case [str(symbol), *arguments] if holds:
             return [names.get(symbol, symbol), *arguments]
     return names.get(tree, tree) if holds and isinstance(tree, str) else tree
 
 
-def _uses(tree: Tree, signs: tuple[bool, ...]) -> Iterator[Use]:
+def _polarities_in_tree(tree: Tree, signs: tuple[bool, ...]) -> Iterator[Use]:
     match tree:
         case str():
             yield from ((tree, sign) for sign in signs)
         case ["not", part]:
-            yield from _uses(part, tuple(not sign for sign in signs))
+            yield from _polarities_in_tree(part, tuple(not sign for sign in signs))
         case ["forall" | "exists", _, body] | ["!", body, *_]:
-            yield from _uses(body, signs)
+            yield from _polarities_in_tree(body, signs)
         case ["let", bindings, body]:
-            yield from _uses(bindings, (True, False))
-            yield from _uses(body, signs)
+            yield from _polarities_in_tree(bindings, (True, False))
+            yield from _polarities_in_tree(body, signs)
         case ["and" | "or", *parts]:
             for part in parts:
-                yield from _uses(part, signs)
+                yield from _polarities_in_tree(part, signs)
         case [symbol, *arguments]:
-            yield from _uses(symbol, signs)
+            yield from _polarities_in_tree(symbol, signs)
             for part in arguments:
-                yield from _uses(part, (True, False))
+                yield from _polarities_in_tree(part, (True, False))
 
 
-class Expansion:
+class QuantifierExpander:
     """Spells out the quantifiers of formulas over finite sorts.
 
     Each variable becomes the parameter of a definition.  So the text stays short, and the solver
@@ -138,30 +141,30 @@ class Expansion:
         """The sort of each variable."""
         self._defined = 0
 
-    def commands(self, formula: Term) -> tuple[list[str], int]:
+    def assert_commands(self, formula: Term) -> tuple[list[str], int]:
         """Return the commands that assert a formula, and the size of what they expand to."""
         commands: list[str] = []
-        tree, size = self._expanded(parsed(formula.text), commands)
-        return [*commands, f"(assert {_text(tree)})"], size
+        tree, size = self._expand(parse_term(formula.text), commands)
+        return [*commands, f"(assert {_tree_text(tree)})"], size
 
-    def _expanded(self, tree: Tree, commands: list[str]) -> tuple[Tree, int]:
+    def _expand(self, tree: Tree, commands: list[str]) -> tuple[Tree, int]:
         match tree:
             case str():
                 return tree, 0
             case ["!", body, *_]:
-                return self._expanded(body, commands)
+                return self._expand(body, commands)
             case ["forall" | "exists" as quantifier, list(binders), body]:
-                body, size = self._expanded(body, commands)
+                body, size = self._expand(body, commands)
                 for binder in reversed(binders):
                     name = cast(str, binder[0])
-                    if name not in (free := list(dict.fromkeys(self._free(body)))):
+                    if name not in (free := list(dict.fromkeys(self._free_variables(body)))):
                         continue
                     symbol = f"q{self._defined}"
                     self._defined = self._defined + 1
                     parameters = " ".join(
                         f"({variable} {self._sorts[variable]})" for variable in free
                     )
-                    commands.append(f"(define-fun {symbol} ({parameters}) Bool {_text(body)})")
+                    commands.append(f"(define-fun {symbol} ({parameters}) Bool {_tree_text(body)})")
                     elements = self._elements[self._sorts[name]]
                     body = ["and" if quantifier == "forall" else "or"]
                     for element in elements:
@@ -176,18 +179,20 @@ class Expansion:
                         )
                     size *= len(elements)
                 return body, size
-        parts = [self._expanded(part, commands) for part in tree]
+        parts = [self._expand(part, commands) for part in tree]
         return [part for part, _ in parts], 1 + sum(size for _, size in parts)
 
-    def _free(self, tree: Tree) -> Iterator[str]:
+    def _free_variables(self, tree: Tree) -> Iterator[str]:
         """Yield the free variables of a term that has no quantifiers."""
         match tree:
             case str():
                 yield from [tree] if tree in self._sorts else []
             case ["let", list(pairs), body]:
-                yield from (name for pair in pairs for name in self._free(pair[1]))
+                yield from (name for pair in pairs for name in self._free_variables(pair[1]))
                 yield from (
-                    name for name in self._free(body) if all(name != pair[0] for pair in pairs)
+                    name
+                    for name in self._free_variables(body)
+                    if all(name != pair[0] for pair in pairs)
                 )
             case _:
-                yield from (name for part in tree for name in self._free(part))
+                yield from (name for part in tree for name in self._free_variables(part))

@@ -10,19 +10,25 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from bloomish import ir
-from bloomish.analysis.induction.quantifiers import every
-from bloomish.analysis.induction.sizes import Sizes
-from bloomish.analysis.induction.sorts import NODE_COLUMN, Column, Layout, Shape, sorts_in
-from bloomish.analysis.induction.theory import Case, StepTheory, true
+from bloomish.analysis.induction.cardinalities import SymbolicCardinalities
+from bloomish.analysis.induction.quantifiers import universal_formula
+from bloomish.analysis.induction.sort_inference import (
+    NODE_COLUMN,
+    ColumnEncoding,
+    Layout,
+    Shape,
+    sorts_in,
+)
+from bloomish.analysis.induction.theory import StepTheory, TupleSet, positive_use
 from bloomish.analysis.induction.values import (
-    Hidden,
-    Listed,
-    ListedMap,
-    Members,
+    MapLiteral,
+    SetLiteral,
+    SymbolicSet,
+    UntranslatedValue,
     Value,
-    Values,
+    ValueOperations,
     constant,
-    shaped,
+    nest_terms,
     terms_in,
 )
 from bloomish.analysis.logic.formulas import (
@@ -60,7 +66,7 @@ class SymbolicRows:
 
 
 @dataclass(frozen=True, eq=False)
-class Rows:
+class RuleRows:
     """The rows of a rule: one row `values` for each choice of `variables` that satisfies `test`."""
 
     variables: Sequence[Term]
@@ -74,76 +80,83 @@ class Rows:
         pairs = zip(self.values, layout, strict=True)
         return terms_in([value for value, column in pairs if column.form == "plain"])
 
-    def case(self, layout: Layout) -> Case:
+    def case(self, layout: Layout) -> TupleSet:
         """Return the plain columns of the rows."""
-        return Case(self.variables, self.test, self.key(layout))
+        return TupleSet(self.variables, self.test, self.key(layout))
 
 
-def hidden(column: Column) -> Hidden:
+def hidden_column_value(column: ColumnEncoding) -> UntranslatedValue:
     """Return the value of a hidden column."""
     name = column.declared.name
     type_ = type_text(column.declared.type)
-    return Hidden(f"the column `{name}` of type {type_}")
+    return UntranslatedValue(f"the column `{name}` of type {type_}")
 
 
-class Relations:
+class RelationFactory:
     """Makes the relations of one step."""
 
     def __init__(self, theory: StepTheory) -> None:
         self.theory = theory
-        self.values = Values(theory)
-        self.sizes = Sizes(theory)
+        self.values = ValueOperations(theory)
+        self.sizes = SymbolicCardinalities(theory)
 
-    def key_of(self, layout: Layout) -> list[Term]:
+    def fresh_key_variables(self, layout: Layout) -> list[Term]:
         """Return new variables for the plain columns."""
         return self.theory.variables(
             sorts_in([column.shape for column in layout if column.form == "plain"])
         )
 
-    def rows(self, relation: SymbolicRows) -> Rows:
+    def as_rule_rows(self, relation: SymbolicRows) -> RuleRows:
         """Return the rows of a relation, as if a rule copied them."""
-        key = self.key_of(relation.layout)
+        key = self.fresh_key_variables(relation.layout)
         terms = iter(key)
         values = [
-            relation.cells[place](key) if place in relation.cells else shaped(column.shape, terms)
+            relation.cells[place](key)
+            if place in relation.cells
+            else nest_terms(column.shape, terms)
             for place, column in enumerate(relation.layout)
         ]
-        return Rows(key, relation.has(*key), values)
+        return RuleRows(key, relation.has(*key), values)
 
-    def free(self, layout: Layout) -> SymbolicRows:
+    def arbitrary_relation(self, layout: Layout) -> SymbolicRows:
         """Return a relation that may hold any rows of its types."""
         theory = self.theory
-        key = self.key_of(layout)
+        key = self.fresh_key_variables(layout)
         cells: dict[int, Cell] = {}
         for place, column in enumerate(layout):
             if column.form in ("chain", "container"):
-                symbols = [theory.over(key, sort) for sort in sorts_in(column.shape)]
+                symbols = [theory.function_over(key, sort) for sort in sorts_in(column.shape)]
                 cells[place] = _chain_cell(column.shape, symbols)
             elif column.form == "set":
                 element = theory.variables(sorts_in(column.shape))
-                cells[place] = self._set_cell(column.shape, theory.over([*key, *element]))
+                cells[place] = self._set_cell(column.shape, theory.function_over([*key, *element]))
             elif column.form == "hidden":
                 cells[place] = _hidden_cell(column)
-        relation = SymbolicRows(layout, theory.over(key), cells)
-        rows = self.rows(relation)
+        relation = SymbolicRows(layout, theory.function_over(key), cells)
+        rows = self.as_rule_rows(relation)
         for value, column in zip(rows.values, layout, strict=True):
-            typed = and_(*self._among_choices(value, column.declared.type))
-            theory.know(every(rows.variables, implies(rows.test, typed)), true(relation.has))
+            typed = and_(*self._enum_constraints(value, column.declared.type))
+            theory.add_axiom(
+                universal_formula(rows.variables, implies(rows.test, typed)),
+                positive_use(relation.has),
+            )
         return relation
 
-    def _among_choices(self, value: Value, type_: ir.Type) -> Iterator[Term]:
+    def _enum_constraints(self, value: Value, type_: ir.Type) -> Iterator[Term]:
         if isinstance(type_, ir.TupleOf) and isinstance(value, list):
             for pair in zip(value, type_.items, strict=True):
-                yield from self._among_choices(*pair)
+                yield from self._enum_constraints(*pair)
         elif isinstance(type_, ir.Plain) and type_.choices:
             yield self.values.contains(constant(frozenset(type_.choices)), value)
 
-    def free_at_nodes(self, layout: Layout, roles: Sequence[str]) -> SymbolicRows:
+    def arbitrary_relation_at_nodes(self, layout: Layout, roles: Sequence[str]) -> SymbolicRows:
         """Return a relation that may hold any rows at the nodes of some roles."""
-        relation = self.free((NODE_COLUMN, *layout))
-        key = self.key_of(relation.layout)
-        is_node = or_(*(self.theory.role(role)(key[0]) for role in roles))
-        self.theory.know(every(key, implies(relation.has(*key), is_node)), true(relation.has))
+        relation = self.arbitrary_relation((NODE_COLUMN, *layout))
+        key = self.fresh_key_variables(relation.layout)
+        is_node = or_(*(self.theory.role_predicate(role)(key[0]) for role in roles))
+        self.theory.add_axiom(
+            universal_formula(key, implies(relation.has(*key), is_node)), positive_use(relation.has)
+        )
         return relation
 
     def one_row_per_key(self, relation: SymbolicRows) -> Term:
@@ -152,39 +165,44 @@ class Relations:
         keyed = any(column.declared.key for column in plain if column is not NODE_COLUMN)
         merged = any(isinstance(column.declared.type, ir.Lattice) for column in plain)
         others = tuple(column for column in plain if (keyed or merged) and not column.declared.key)
-        key = self.key_of(tuple(plain[: len(plain) - len(others)]))
-        first, second = self.key_of(others), self.key_of(others)
+        key = self.fresh_key_variables(tuple(plain[: len(plain) - len(others)]))
+        first, second = self.fresh_key_variables(others), self.fresh_key_variables(others)
         both = and_(relation.has(*key, *first), relation.has(*key, *second))
-        return every([*key, *first, *second], implies(both, all_equal(first, second)))
+        return universal_formula([*key, *first, *second], implies(both, all_equal(first, second)))
 
-    def union(self, layout: Layout, parts: Sequence[Rows], remote: bool = False) -> SymbolicRows:
+    def union(
+        self, layout: Layout, parts: Sequence[RuleRows], remote: bool = False
+    ) -> SymbolicRows:
         """Return the union of `parts`.  Rows with the same key merge their lattice columns."""
         keys = [part.case(layout) for part in parts]
-        has = self.theory.defined(self.key_of(layout), keys, remote)
+        has = self.theory.define_predicate(self.fresh_key_variables(layout), keys, remote)
         cells: dict[int, Cell] = {}
         for place, column in enumerate(layout):
             given = [(key, part.values[place]) for key, part in zip(keys, parts, strict=True)]
             if column.form == "chain":
-                cells[place] = self._best(layout, has, column, given, remote)
+                cells[place] = self._merged_chain_value(layout, has, column, given, remote)
             elif column.form == "container":
-                cells[place] = self._merged(layout, has, column, given, remote)
+                cells[place] = self._merged_container_value(layout, has, column, given, remote)
             elif column.form == "set":
                 elements = [
                     rows for source in given for rows in self._elements(column.shape, *source)
                 ]
-                like = [*self.key_of(layout), *self.theory.variables(sorts_in(column.shape))]
-                member = self.theory.defined(like, elements, remote, lazy=True)
+                like = [
+                    *self.fresh_key_variables(layout),
+                    *self.theory.variables(sorts_in(column.shape)),
+                ]
+                member = self.theory.define_predicate(like, elements, remote, lazy=True)
                 cells[place] = self._set_cell(column.shape, member)
             elif column.form == "hidden":
                 cells[place] = _hidden_cell(column)
         return SymbolicRows(layout, has, cells)
 
-    def _best(
+    def _merged_chain_value(
         self,
         layout: Layout,
         has: Function,
-        column: Column,
-        given: Sequence[tuple[Case, Value]],
+        column: ColumnEncoding,
+        given: Sequence[tuple[TupleSet, Value]],
         remote: bool,
     ) -> Cell:
         """Return the merged value of a totally ordered lattice: the best of the given values.
@@ -192,111 +210,120 @@ class Relations:
         If the column has no directions in `rising`, the result is any one of the values.
         """
         theory = self.theory
-        key = self.key_of(layout)
-        symbols = [theory.over(key, sort) for sort in sorts_in(column.shape)]
+        key = self.fresh_key_variables(layout)
+        symbols = [theory.function_over(key, sort) for sort in sorts_in(column.shape)]
         cell = _chain_cell(column.shape, symbols)
         best = [*key, *terms_in(cell(key))]
-        sources = (_extended(rows, given_value).gives(best) for rows, given_value in given)
-        laws = [every(key, implies(has(*key), or_(*sources)))]
+        sources = (
+            _extend_case(rows, given_value).membership_formula(best) for rows, given_value in given
+        )
+        laws = [universal_formula(key, implies(has(*key), or_(*sources)))]
         if column.rising:
             for rows, value in given:
                 bounded = self._is_below(terms_in(value), terms_in(cell(rows.terms)), column)
-                laws.append(every(rows.variables, implies(rows.test, bounded)))
+                laws.append(universal_formula(rows.variables, implies(rows.test, bounded)))
         for symbol in symbols:
-            theory.know(and_(*laws), true(symbol), remote=remote)
+            theory.add_axiom(and_(*laws), positive_use(symbol), remote=remote)
         return cell
 
-    def _is_below(self, value: Sequence[Term], top: Sequence[Term], column: Column) -> Term:
+    def _is_below(self, value: Sequence[Term], top: Sequence[Term], column: ColumnEncoding) -> Term:
         """Return the formula `value <= top` in the order of a totally ordered lattice."""
         pairs: list[tuple[Value, Value]] = [
             (mine, theirs) if up else (theirs, mine)
             for mine, theirs, up in zip(value, top, column.rising, strict=True)
         ]
-        return self.values.in_order(pairs, or_equal=True)
+        return self.values.lexicographic_less(pairs, or_equal=True)
 
-    def _merged(
+    def _merged_container_value(
         self,
         layout: Layout,
         has: Function,
-        column: Column,
-        given: Sequence[tuple[Case, Value]],
+        column: ColumnEncoding,
+        given: Sequence[tuple[TupleSet, Value]],
         remote: bool,
     ) -> Cell:
         """Return the merge of some maps or sets: all their keys, each with its best value."""
         theory = self.theory
         opaque = self.values.opaque
-        key = self.key_of(layout)
+        key = self.fresh_key_variables(layout)
         (sort,) = sorts_in(column.shape)
-        merge = theory.over(key, sort)
+        merge = theory.function_over(key, sort)
         laws = []
         sources = []
         for pair in given:
             for entry_case in self._entries(*pair):
                 rows, inner, entry = entry_case
                 whole = merge(*rows.terms)
-                kept = self._is_below(entry, opaque.entry(whole, inner), column)
+                kept = self._is_below(entry, opaque.map_value(whole, inner), column)
                 laws.append(
-                    every(rows.variables, implies(rows.test, and_(opaque.has(whole, inner), kept)))
+                    universal_formula(
+                        rows.variables,
+                        implies(rows.test, and_(opaque.contains(whole, inner), kept)),
+                    )
                 )
-                sources.append(_extended(rows, [*inner, *entry]))
+                sources.append(_extend_case(rows, [*inner, *entry]))
         whole = merge(*key)
-        inner = terms_in(self.values.fresh(theory.sorts.keys(sort)))
-        wanted = [*key, *inner, *opaque.entry(whole, inner)]
-        was_given = or_(*(source.gives(wanted) for source in sources))
+        inner = terms_in(self.values.fresh_value(theory.sorts.key_sorts(sort)))
+        wanted = [*key, *inner, *opaque.map_value(whole, inner)]
+        was_given = or_(*(source.membership_formula(wanted) for source in sources))
         laws.append(
-            every([*key, *inner], implies(and_(has(*key), opaque.has(whole, inner)), was_given))
+            universal_formula(
+                [*key, *inner], implies(and_(has(*key), opaque.contains(whole, inner)), was_given)
+            )
         )
         # A set that merges with no other set keeps its value, and therefore its size.
         if len(given) == 1 and isinstance(given[0][1], Term) and not column.rising:
-            source = _extended(*given[0])
-            term, other = (theory.over(key, sort)(*key) for _ in range(2))
-            two = and_(source.gives([*key, other]), not_(equal(term, other)))
-            alone = and_(source.gives([*key, term]), or_(equal(term, whole), two))
-            laws.append(every(key, implies(has(*key), alone)))
+            source = _extend_case(*given[0])
+            term, other = (theory.function_over(key, sort)(*key) for _ in range(2))
+            two = and_(source.membership_formula([*key, other]), not_(equal(term, other)))
+            alone = and_(source.membership_formula([*key, term]), or_(equal(term, whole), two))
+            laws.append(universal_formula(key, implies(has(*key), alone)))
         for law in laws:
-            theory.know(law, true(merge), remote=remote)
+            theory.add_axiom(law, positive_use(merge), remote=remote)
         return lambda terms: merge(*terms)
 
     def _entries(
-        self, rows: Case, container: Value
-    ) -> Iterator[tuple[Case, list[Term], list[Term]]]:
+        self, rows: TupleSet, container: Value
+    ) -> Iterator[tuple[TupleSet, list[Term], list[Term]]]:
         """Yield `(case, key, value)` for the entries of a map or set.
 
         `case` says for which of `rows` the entry exists.
         """
-        if isinstance(container, ListedMap):
+        if isinstance(container, MapLiteral):
             yield from ((rows, terms_in(key), terms_in(value)) for key, value in container.items)
             return
         (whole,) = terms_in(container)
         opaque = self.values.opaque
-        key = terms_in(self.values.fresh(opaque.key_shape(whole)))
-        test = and_(rows.test, opaque.has(whole, key))
-        yield Case([*rows.variables, *key], test, rows.terms), key, opaque.entry(whole, key)
+        key = terms_in(self.values.fresh_value(opaque.key_shape(whole)))
+        test = and_(rows.test, opaque.contains(whole, key))
+        yield TupleSet([*rows.variables, *key], test, rows.terms), key, opaque.map_value(whole, key)
 
-    def _elements(self, shape: Shape, key: Case, set_: Value) -> Iterator[Case]:
+    def _elements(self, shape: Shape, key: TupleSet, set_: Value) -> Iterator[TupleSet]:
         """Yield the rows `(*key, element)` for the elements of a set."""
-        if isinstance(set_, Listed):
-            yield from (_extended(key, item) for item in set_.items)
+        if isinstance(set_, SetLiteral):
+            yield from (_extend_case(key, item) for item in set_.items)
         else:
-            element = self.values.fresh(shape)
+            element = self.values.fresh_value(shape)
             test = and_(key.test, self.values.contains(set_, element))
-            yield _extended(Case([*key.variables, *terms_in(element)], test, key.terms), element)
+            yield _extend_case(
+                TupleSet([*key.variables, *terms_in(element)], test, key.terms), element
+            )
 
     def _set_cell(self, shape: Shape, member: Function) -> Cell:
-        return lambda key: Members(
+        return lambda key: SymbolicSet(
             shape,
             lambda element: member(*key, *element),
-            lambda: self.sizes.of(member, key, sorts_in(shape)),
+            lambda: self.sizes.set_size(member, key, sorts_in(shape)),
         )
 
 
-def _extended(case: Case, value: Value) -> Case:
+def _extend_case(case: TupleSet, value: Value) -> TupleSet:
     return replace(case, terms=[*case.terms, *terms_in(value)])
 
 
 def _chain_cell(shape: Shape, symbols: Sequence[Function]) -> Cell:
-    return lambda key: shaped(shape, (symbol(*key) for symbol in symbols))
+    return lambda key: nest_terms(shape, (symbol(*key) for symbol in symbols))
 
 
-def _hidden_cell(column: Column) -> Cell:
-    return lambda key: hidden(column)
+def _hidden_cell(column: ColumnEncoding) -> Cell:
+    return lambda key: hidden_column_value(column)

@@ -10,12 +10,12 @@ from bloomish import ir
 from bloomish.analysis.induction.result import (
     REMEMBERED,
     SENT,
-    Candidate,
+    CounterexampleCandidate,
+    CounterexampleScene,
+    InductionResult,
     InvariantResult,
-    Proof,
-    Replay,
+    ReplayResult,
     Row,
-    Scene,
     Tables,
 )
 from bloomish.ir.errors import counted, where
@@ -41,41 +41,43 @@ SKETCH = (
 )
 
 
-def scene_of(claims: CompiledClaims, invariant: str, candidate: Candidate, replay: Replay) -> Scene:
+def counterexample_scene(
+    claims: CompiledClaims, invariant: str, candidate: CounterexampleCandidate, replay: ReplayResult
+) -> CounterexampleScene:
     """Return a counterexample as the lines of text that the report and the picture show."""
     kind = candidate.step.kind
-    before = _by_place(claims, {} if kind == "start" else candidate.state)
-    after = _by_place(claims, replay.state)
+    before = _rows_by_location(claims, {} if kind == "start" else candidate.state)
+    after = _rows_by_location(claims, replay.state)
     for places, tables in (before, candidate.local), (after, replay.local):
-        if local := _lines(tables):
+        if local := _row_lines(tables):
             places.setdefault(candidate.node, []).extend(local)
-    removed = _without(before, after)
-    added = _without(after, before)
-    return Scene(
+    removed = _subtract_rows(before, after)
+    added = _subtract_rows(after, before)
+    return CounterexampleScene(
         "" if kind == "start" else candidate.node,
-        candidate.step.taken_by(candidate.node),
+        candidate.step.describe_at_node(candidate.node),
         candidate.rosters,
         dict(sorted(before.items(), key=lambda item: (item[0] in (SENT, REMEMBERED), item[0]))),
-        _lines(candidate.arrivals),
+        _row_lines(candidate.arrivals),
         removed,
         added,
-        _lines({invariant: replay.violated[invariant]}),
+        _row_lines({invariant: replay.violated[invariant]}),
     )
 
 
-def _sorted(rows: Sequence[Row]) -> list[Row]:
+def _sorted_rows(rows: Sequence[Row]) -> list[Row]:
     return sorted(rows, key=order_key)
 
 
-def _lines(tables: Tables) -> list[str]:
-    return [row_text(name, row) for name, rows in tables.items() for row in _sorted(rows)]
+def _row_lines(tables: Tables) -> list[str]:
+    return [row_text(name, row) for name, rows in tables.items() for row in _sorted_rows(rows)]
 
 
-def _by_place(claims: CompiledClaims, state: Tables) -> dict[str, list[str]]:
+def _rows_by_location(claims: CompiledClaims, state: Tables) -> dict[str, list[str]]:
     kinds = {observed.name: observed.kind for observed in claims.observed}
     places: dict[str, list[str]] = {}
     for name, rows in state.items():
-        for row in _sorted(rows):
+        for row in _sorted_rows(rows):
             if kinds.get(name, "channel") == "channel":
                 place = SENT if name in kinds else REMEMBERED
                 text = row_text(name, row)
@@ -87,7 +89,7 @@ def _by_place(claims: CompiledClaims, state: Tables) -> dict[str, list[str]]:
     return places
 
 
-def _without(
+def _subtract_rows(
     places: Mapping[str, Sequence[str]], others: Mapping[str, Sequence[str]]
 ) -> dict[str, list[str]]:
     left = {
@@ -96,7 +98,7 @@ def _without(
     return {place: rows for place, rows in left.items() if rows}
 
 
-def assumed(claims: CompiledClaims) -> list[str]:
+def assumption_sentences(claims: CompiledClaims) -> list[str]:
     """Return a sentence for each assumption on which the proofs rest."""
     program = claims.source.program
     own = [
@@ -132,7 +134,7 @@ def assumed(claims: CompiledClaims) -> list[str]:
     return [*own, *ALWAYS_ASSUMED]
 
 
-def left_out(cluster: CompiledCluster, claims: CompiledClaims) -> list[str]:
+def ignored_invariants(cluster: CompiledCluster, claims: CompiledClaims) -> list[str]:
     """Return the invariants of single nodes that the claims do not look at."""
     observed = {pair for collection in claims.observed for pair in collection.sources.items()}
     names = (
@@ -144,7 +146,7 @@ def left_out(cluster: CompiledCluster, claims: CompiledClaims) -> list[str]:
     return list(dict.fromkeys(names))
 
 
-def why(answer: InvariantResult) -> str:
+def why_not_proved(answer: InvariantResult) -> str:
     """Return in a few words why an invariant is not proved."""
     if answer.word == "broken":
         return f"by {answer.step}"
@@ -156,22 +158,22 @@ def why(answer: InvariantResult) -> str:
 
 
 def text_lines(
-    target: str, cluster: CompiledCluster, claims: CompiledClaims, proof: Proof
+    target: str, cluster: CompiledCluster, claims: CompiledClaims, proof: InductionResult
 ) -> Iterator[str]:
     """Yield the report for people."""
     width = max(len(answer.invariant) for answer in proof.answers)
     for answer in proof.answers:
-        yield f"{answer.word:<8} {answer.invariant:<{width}}  {why(answer)}".rstrip()
+        yield f"{answer.word:<8} {answer.invariant:<{width}}  {why_not_proved(answer)}".rstrip()
     for answer in proof.answers:
         if answer.counterexample is not None:
-            yield from ("", f"BROKEN: {answer.invariant}", *_rule(answer.rule))
-            scene = scene_of(claims, answer.invariant, *answer.counterexample)
+            yield from ("", f"BROKEN: {answer.invariant}", *_rule_lines(answer.rule))
+            scene = counterexample_scene(claims, answer.invariant, *answer.counterexample)
             yield f"  in a cluster of {', '.join(chain.from_iterable(scene.roles.values()))}"
             yield from _scene_lines(scene)
             yield f"  then the reference evaluator derives {', '.join(scene.violated)}"
         elif answer.word == "unknown" and not answer.needs:
             when = f"after {answer.step}" if answer.step else "from its premises"
-            yield from ("", f"UNKNOWN: {answer.invariant}, {when}", *_rule(answer.rule))
+            yield from ("", f"UNKNOWN: {answer.invariant}, {when}", *_rule_lines(answer.rule))
             yield from _unknown_lines(answer)
     if proof.status == 1:
         yield from ("", f"help: {ADVICE[0]}", *(f"      {line}" for line in ADVICE[1:]))
@@ -179,12 +181,12 @@ def text_lines(
     total = counted(len(proof.answers), "invariant")
     yield from ("", f"{target}: {proved} of {total} proved for any number of nodes")
     if proved:
-        yield from ("assumed:", *(f"  {line}" for line in assumed(claims)))
-    if names := left_out(cluster, claims):
+        yield from ("assumed:", *(f"  {line}" for line in assumption_sentences(claims)))
+    if names := ignored_invariants(cluster, claims):
         yield f"not looked at, because they are invariants of single nodes: {', '.join(names)}"
 
 
-def _rule(span: ir.Span) -> Iterator[str]:
+def _rule_lines(span: ir.Span) -> Iterator[str]:
     yield f"  {where(span)}"
     yield from (f"      {line}" for line in span.text.splitlines())
 
@@ -212,47 +214,53 @@ def _unknown_lines(answer: InvariantResult) -> Iterator[str]:
         yield "  help: split the rule, or add an invariant that states a step of the argument"
 
 
-def _scene_lines(scene: Scene) -> Iterator[str]:
+def _scene_lines(scene: CounterexampleScene) -> Iterator[str]:
     if scene.node or not scene.step:
         heading = "before" if scene.step else "in the state"
         yield f"  {heading}:" + ("" if scene.before else " no rows")
-        yield from _placed(scene.before)
+        yield from _located_row_lines(scene.before)
     if scene.step:
         yield f"  {scene.step}" + (", with:" if scene.arrives else "")
     yield from (f"    {row}" for row in scene.arrives)
     if scene.removed or scene.added:
         yield "  which changes:"
-        yield from _placed(scene.removed, "- ")
-        yield from _placed(scene.added, "+ ")
+        yield from _located_row_lines(scene.removed, "- ")
+        yield from _located_row_lines(scene.added, "+ ")
 
 
-def _placed(places: Mapping[str, Sequence[str]], mark: str = "") -> Iterator[str]:
+def _located_row_lines(places: Mapping[str, Sequence[str]], mark: str = "") -> Iterator[str]:
     for place, rows in places.items():
         yield from (f"    {mark}{place}: {row}" for row in rows)
 
 
 def report_data(
-    target: str, cluster: CompiledCluster, claims: CompiledClaims, proof: Proof
+    target: str, cluster: CompiledCluster, claims: CompiledClaims, proof: InductionResult
 ) -> dict[str, Any]:
     """Return the report for `--format json`."""
     return {
         "target": target,
         "status": proof.status,
         "invariants": [_answer_data(claims, answer) for answer in proof.answers],
-        "assumed": assumed(claims),
+        "assumed": assumption_sentences(claims),
         "untranslated": [str(gap) for gap in proof.gaps],
-        "not_looked_at": left_out(cluster, claims),
+        "not_looked_at": ignored_invariants(cluster, claims),
     }
 
 
 def _answer_data(claims: CompiledClaims, answer: InvariantResult) -> dict[str, Any]:
     data: dict[str, Any] = {"name": answer.invariant, "answer": answer.word}
     if answer.word != "proved":
-        data |= {"why": why(answer), "rule": where(answer.rule), "needs": list(answer.needs)}
+        data |= {
+            "why": why_not_proved(answer),
+            "rule": where(answer.rule),
+            "needs": list(answer.needs),
+        }
         data |= {"untranslated": [str(gap) for gap in answer.gaps]}
         data |= {"changed_by": [where(writer) for writer in answer.writers]}
     if answer.sketch is not None:
         data["sketch"] = vars(answer.sketch)
     if answer.counterexample is not None:
-        data["counterexample"] = vars(scene_of(claims, answer.invariant, *answer.counterexample))
+        data["counterexample"] = vars(
+            counterexample_scene(claims, answer.invariant, *answer.counterexample)
+        )
     return data

@@ -17,7 +17,7 @@ REMEMBERED = "tables of the claims"
 
 
 @dataclass(frozen=True)
-class Gap:
+class TranslationGap:
     """A part of a rule for `head` that has no translation."""
 
     head: str
@@ -29,7 +29,7 @@ class Gap:
 
 
 @dataclass(frozen=True)
-class Step:
+class StepKind:
     """A kind of step: the start of the cluster, or a tick or a crash of some node of a role.
 
     A wipe is a crash in which the node loses its disk.
@@ -43,17 +43,17 @@ class Step:
         kind = "lost disk" if self.kind == "wipe" else self.kind
         return f"a {kind} of {article} {self.role}" if self.role else "the start"
 
-    def taken_by(self, node: str) -> str:
+    def describe_at_node(self, node: str) -> str:
         """Return the step as a sentence about one node."""
         verbs = {"crash": "crashes", "wipe": "loses its disk", "tick": "takes a tick"}
         return "the cluster starts" if self.kind == "start" else f"{node} {verbs[self.kind]}"
 
 
 @dataclass(frozen=True)
-class Candidate:
+class CounterexampleCandidate:
     """A state and a step that the solver has found."""
 
-    step: Step
+    step: StepKind
     rosters: Mapping[str, Sequence[str]]
     node: str
     """The node that takes the step."""
@@ -66,7 +66,7 @@ class Candidate:
 
 
 @dataclass(frozen=True)
-class Replay:
+class ReplayResult:
     """The result of running a candidate's step on the reference evaluator."""
 
     state: Tables
@@ -78,7 +78,7 @@ class Replay:
 
 
 @dataclass(frozen=True)
-class Scene:
+class CounterexampleScene:
     """A counterexample or a sketch as lines of text: for the report, and for the picture."""
 
     node: str
@@ -100,24 +100,24 @@ class InvariantResult:
 
     invariant: str
     word: Word
-    step: Step | None = None
+    step: StepKind | None = None
     rule: ir.Span = field(default_factory=ir.Span)
-    counterexample: tuple[Candidate, Replay] | None = None
-    gaps: Sequence[Gap] = ()
+    counterexample: tuple[CounterexampleCandidate, ReplayResult] | None = None
+    gaps: Sequence[TranslationGap] = ()
     needs: Sequence[str] = ()
     """The other invariants without which this one could not be proved."""
     writers: Sequence[ir.Span] = ()
     """The nodes' rules that change a collection which the invariant's failing rule reads."""
-    sketch: Scene | None = None
+    sketch: CounterexampleScene | None = None
     """For an unknown answer: the step that the solver could not exclude."""
 
 
 @dataclass(frozen=True)
-class Proof:
+class InductionResult:
     """The answers for all invariants of a cluster."""
 
     answers: Sequence[InvariantResult]
-    gaps: Sequence[Gap]
+    gaps: Sequence[TranslationGap]
     """All parts of rules that have no translation.  The proofs hold whatever these parts do."""
 
     @property

@@ -11,9 +11,15 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any
 
-from bloomish.analysis.induction.quantifiers import Use, every, some, uses_in, with_demanded
-from bloomish.analysis.induction.result import Gap
-from bloomish.analysis.induction.sorts import NODE, Sorts
+from bloomish.analysis.induction.quantifiers import (
+    Use,
+    existential_formula,
+    rename_required_predicates,
+    symbol_polarities,
+    universal_formula,
+)
+from bloomish.analysis.induction.result import TranslationGap
+from bloomish.analysis.induction.sort_inference import NODE, InferredSorts
 from bloomish.analysis.logic.formulas import (
     FALSE,
     TRUE,
@@ -47,14 +53,14 @@ class Axiom:
 
 
 @dataclass(frozen=True)
-class Case:
+class TupleSet:
     """A set of tuples: one tuple `terms` for each choice of `variables` that satisfies `test`."""
 
     variables: Sequence[Term]
     test: Term
     terms: Sequence[Term]
 
-    def gives(self, wanted: Sequence[Term]) -> Term:
+    def membership_formula(self, wanted: Sequence[Term]) -> Term:
         """Return the formula that `terms` equal `wanted` for some choice of the variables."""
         given: dict[Term, Term] = {}
         tests = [self.test]
@@ -64,15 +70,15 @@ class Case:
             else:
                 tests.append(equal(term, other))
         rest = [variable for variable in self.variables if variable not in given]
-        return let(list(given.items()), some(rest, and_(*tests)))
+        return let(list(given.items()), existential_formula(rest, and_(*tests)))
 
 
-def true(symbol: Function) -> Use:
+def positive_use(symbol: Function) -> Use:
     """Return the positive `Use` of a predicate.  Every use of a function counts as positive."""
     return symbol().text, True
 
 
-def false(symbol: Function) -> Use:
+def negative_use(symbol: Function) -> Use:
     """Return the negative `Use` of a predicate: a formula may need it to be false."""
     return symbol().text, False
 
@@ -80,19 +86,19 @@ def false(symbol: Function) -> Use:
 class StepTheory(Theory):
     """The theory of one step.  With `bounds`, each sort has only the given number of values."""
 
-    def __init__(self, sorts: Sorts, bounds: Mapping[Sort, int] | None = None) -> None:
+    def __init__(self, sorts: InferredSorts, bounds: Mapping[Sort, int] | None = None) -> None:
         super().__init__()
         self.sorts = sorts
         self.bounds = bounds
         self.known: list[Axiom] = []
-        self.gaps: dict[str, Gap] = {}
+        self.gaps: dict[str, TranslationGap] = {}
         """The symbols that stand for something without a translation."""
         self.literals: dict[Sort, dict[Any, Function]] = {}
         self.ranks: dict[Sort, Function] = {}
         self.variable_sorts: dict[str, Sort] = {}
         self._demanded: dict[str, str] = {}
         """Maps each defined predicate to its twin, which replaces it wherever a formula needs it to
-        be true.  See `defined`."""
+        be true.  See `define_predicate`."""
 
     def variable(self, sort: Sort = "Real") -> Term:
         """Return a new variable, and remember its sort."""
@@ -100,16 +106,16 @@ class StepTheory(Theory):
         self.variable_sorts[new.text] = sort
         return new
 
-    def know(
+    def add_axiom(
         self, formula: Term, *uses: Use, remote: bool = False, about: Iterable[Use] = ()
     ) -> None:
         """Add an axiom.  A question gets it only if all of `uses` occur in that question."""
         if formula != TRUE:
-            formula = self._demanding(formula, True)
+            formula = self._with_twin_predicates(formula, True)
             self.known.append(Axiom(formula, frozenset(uses), remote, frozenset(about)))
 
-    def defined(
-        self, like: Sequence[Term], cases: Sequence[Case], remote: bool, lazy: bool = False
+    def define_predicate(
+        self, like: Sequence[Term], cases: Sequence[TupleSet], remote: bool, lazy: bool = False
     ) -> Function:
         """Define a new predicate that holds in exactly the given `cases`.
 
@@ -123,41 +129,51 @@ class StepTheory(Theory):
 
         A focused question derives a `lazy` predicate only for the terms that it asks about.
         """
-        has = demanded = self.over(like)
-        uses = frozenset([false(has)])
+        has = demanded = self.function_over(like)
+        uses = frozenset([negative_use(has)])
         for case in cases:
             head = has(*case.terms)
-            derived = implies(self._demanding(case.test, False), head)
-            self.known.append(Axiom(every(case.variables, derived), uses, remote or lazy))
+            derived = implies(self._with_twin_predicates(case.test, False), head)
+            self.known.append(
+                Axiom(universal_formula(case.variables, derived), uses, remote or lazy)
+            )
             if lazy and self.bounds is None:
-                self.known.append(Axiom(every(case.variables, derived, [head]), uses, remote))
+                self.known.append(
+                    Axiom(universal_formula(case.variables, derived, [head]), uses, remote)
+                )
         if self.bounds is None:
-            demanded = self.over(like)
+            demanded = self.function_over(like)
             self._demanded[has().text] = demanded().text
-            same = every(like, implies(demanded(*like), has(*like)))
-            self.known.append(Axiom(same, frozenset([true(demanded)])))
-        some_case = or_(*(case.gives(like) for case in cases))
-        self.know(every(like, implies(demanded(*like), some_case)), true(demanded), remote=remote)
+            same = universal_formula(like, implies(demanded(*like), has(*like)))
+            self.known.append(Axiom(same, frozenset([positive_use(demanded)])))
+        some_case = or_(*(case.membership_formula(like) for case in cases))
+        self.add_axiom(
+            universal_formula(like, implies(demanded(*like), some_case)),
+            positive_use(demanded),
+            remote=remote,
+        )
         return has
 
-    def _demanding(self, formula: Term, holds: bool) -> Term:
-        """Replace each predicate that must be true by its twin: see `defined`.
+    def _with_twin_predicates(self, formula: Term, holds: bool) -> Term:
+        """Replace each predicate that must be true by its twin: see `define_predicate`.
 
         "Must be true" means: in order for `formula` to have the truth value `holds`.
         """
-        return with_demanded(formula, holds, self._demanded)
+        return rename_required_predicates(formula, holds, self._demanded)
 
-    def over(self, arguments: Sequence[Term], result: Sort = "Bool") -> Function:
+    def function_over(self, arguments: Sequence[Term], result: Sort = "Bool") -> Function:
         """Return a new function symbol whose parameters have the sorts of `arguments`."""
         return self.function((term.sort for term in arguments), result)
 
-    def gap(self, arguments: Sequence[Term], result: Sort, gap: Gap) -> Term:
+    def uninterpreted_term(
+        self, arguments: Sequence[Term], result: Sort, gap: TranslationGap
+    ) -> Term:
         """Return a new symbol of which nothing is known, applied to arguments."""
-        symbol = self.over(arguments, result)
+        symbol = self.function_over(arguments, result)
         self.gaps[symbol().text] = gap
         return symbol(*arguments)
 
-    def role(self, name: str) -> Function:
+    def role_predicate(self, name: str) -> Function:
         """Return the predicate that holds of the nodes of a role."""
         return self.function([NODE], "Bool", key=("role", name))
 
@@ -176,15 +192,16 @@ class StepTheory(Theory):
             if self.bounds is None:
                 term = self.variable(sort)
                 inverse = self.function(["Int"], sort)
-                self.know(
-                    forall([term], equal(inverse(rank(term)), term), [rank(term)]), true(rank)
+                self.add_axiom(
+                    forall([term], equal(inverse(rank(term)), term), [rank(term)]),
+                    positive_use(rank),
                 )
             elif self.sorts.kind(sort) == "int":
                 for low, high in pairwise(self.elements(sort)):
-                    self.know(compare("<", rank(low), rank(high)))
+                    self.add_axiom(compare("<", rank(low), rank(high)))
             else:
                 for place, element in enumerate(self.elements(sort)):
-                    self.know(equal(rank(element), number(place, "Int")))
+                    self.add_axiom(equal(rank(element), number(place, "Int")))
         return self.ranks[sort]
 
     def literal(self, value: Any, sort: Sort) -> Term:
@@ -195,15 +212,22 @@ class StepTheory(Theory):
             new = self.function((), sort)
             rank = self.rank(sort)
             if isinstance(value, int):
-                self.know(equal(rank(new()), number(value, "Int")), true(new), true(rank))
+                self.add_axiom(
+                    equal(rank(new()), number(value, "Int")), positive_use(new), positive_use(rank)
+                )
             elif value == "":
                 term = self.variable(sort)
                 least = forall([term], compare("<=", rank(new()), rank(term)))
-                self.know(least, true(new), true(rank))
+                self.add_axiom(least, positive_use(new), positive_use(rank))
             for other, old in others.items():
                 low, high = (new(), old()) if value < other else (old(), new())
-                self.know(not_(equal(low, high)), true(new), true(old))
-                self.know(compare("<", rank(low), rank(high)), true(new), true(old), true(rank))
+                self.add_axiom(not_(equal(low, high)), positive_use(new), positive_use(old))
+                self.add_axiom(
+                    compare("<", rank(low), rank(high)),
+                    positive_use(new),
+                    positive_use(old),
+                    positive_use(rank),
+                )
             others[value] = new
         return others[value]()
 
@@ -212,7 +236,7 @@ class StepTheory(Theory):
 
         The variables in `free` become constants.
         """
-        sorts = map(self._declaration, self.sorts.all())
+        sorts = map(self._declaration, self.sorts.all_sorts())
         constants = (f"(declare-const {term.text} {term.sort})" for term in free)
         return "\n".join((*sorts, *constants, super().script(formulas)))
 
@@ -222,32 +246,34 @@ class StepTheory(Theory):
         values = " ".join(f"({element.text})" for element in self.elements(sort))
         return f"(declare-datatype {sort} ({values}))"
 
-    def question(self, goal: Term, premises: Sequence[Term], focused: bool) -> list[Term]:
+    def goal_with_axioms(self, goal: Term, premises: Sequence[Term], focused: bool) -> list[Term]:
         """Return a goal and its premises, with the axioms that they may need.
 
         Leaving out an axiom can lose a proof, but never gives a wrong one.  Most questions need
         only one direction of a definition.
         """
-        goal, *premises = (self._demanding(term, True) for term in (goal, *premises))
+        goal, *premises = (self._with_twin_predicates(term, True) for term in (goal, *premises))
         axioms = self.known
         if focused:
             axioms = [axiom for axiom in axioms if not axiom.remote]
-            near, _ = _closure([goal], [axiom for axiom in axioms if not axiom.about])
+            near, _ = _axiom_closure([goal], [axiom for axiom in axioms if not axiom.about])
             axioms = [axiom for axiom in axioms if not axiom.about or axiom.about & near]
-        _, needed = _closure([goal, *premises], axioms)
+        _, needed = _axiom_closure([goal, *premises], axioms)
         return [*needed, *premises, goal]
 
-    def gaps_behind(self, goal: Term) -> list[Gap]:
+    def gaps_affecting(self, goal: Term) -> list[TranslationGap]:
         """Return the parts without a translation on which a formula depends."""
-        goal = self._demanding(goal, True)
-        uses, _ = _closure(
+        goal = self._with_twin_predicates(goal, True)
+        uses, _ = _axiom_closure(
             [goal], [axiom for axiom in self.known if axiom.uses and not axiom.about]
         )
         symbols = {symbol for symbol, _ in uses}
         return list(dict.fromkeys(gap for name, gap in self.gaps.items() if name in symbols))
 
 
-def _closure(formulas: Sequence[Term], axioms: Sequence[Axiom]) -> tuple[set[Use], list[Term]]:
+def _axiom_closure(
+    formulas: Sequence[Term], axioms: Sequence[Axiom]
+) -> tuple[set[Use], list[Term]]:
     """Return all uses in `formulas` and in the axioms that they need, transitively.
 
     Also return the formulas of these axioms.
@@ -255,7 +281,7 @@ def _closure(formulas: Sequence[Term], axioms: Sequence[Axiom]) -> tuple[set[Use
     uses: set[Use] = set()
     needed: list[Term] = []
     while formulas:
-        uses.update(*(uses_in(formula.text) for formula in formulas))
+        uses.update(*(symbol_polarities(formula.text) for formula in formulas))
         formulas = [axiom.formula for axiom in axioms if axiom.uses <= uses]
         axioms = [axiom for axiom in axioms if not axiom.uses <= uses]
         needed += formulas

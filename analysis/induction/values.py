@@ -9,10 +9,16 @@ from itertools import pairwise
 from typing import Any, TypeAlias
 
 from bloomish import ir
-from bloomish.analysis.induction.opaque import Opaque
-from bloomish.analysis.induction.quantifiers import every, some
-from bloomish.analysis.induction.sorts import NODE, ORDERED, Shape, Untranslatable, sorts_in
-from bloomish.analysis.induction.theory import StepTheory, true
+from bloomish.analysis.induction.opaque_values import OpaqueValues
+from bloomish.analysis.induction.quantifiers import existential_formula, universal_formula
+from bloomish.analysis.induction.sort_inference import (
+    NODE,
+    ORDERED,
+    Shape,
+    Untranslatable,
+    sorts_in,
+)
+from bloomish.analysis.induction.theory import StepTheory, positive_use
 from bloomish.analysis.logic.formulas import (
     FALSE,
     TRUE,
@@ -44,7 +50,7 @@ class Constant:
 
 
 @dataclass(frozen=True)
-class Members:
+class SymbolicSet:
     """A set, given by its membership test.  `has` takes the terms of one element."""
 
     shape: Shape
@@ -53,27 +59,29 @@ class Members:
 
 
 @dataclass(frozen=True)
-class Listed:
+class SetLiteral:
     """A set that a rule writes out, such as `{x}`."""
 
     items: Sequence[Value]
 
 
 @dataclass(frozen=True)
-class ListedMap:
+class MapLiteral:
     """A map that a rule writes out, such as `{k: v}`."""
 
     items: Sequence[tuple[Value, Value]]
 
 
 @dataclass(frozen=True)
-class Hidden:
+class UntranslatedValue:
     """A value without a translation.  A rule may pass it on, but not look at it."""
 
     feature: str
 
 
-Value: TypeAlias = "Term | Constant | Members | Listed | ListedMap | Hidden | list[Value]"
+Value: TypeAlias = (
+    "Term | Constant | SymbolicSet | SetLiteral | MapLiteral | UntranslatedValue | list[Value]"
+)
 """A list stands for a tuple or a record."""
 Box = Callable[[Term, Sort], Term]
 """A function that converts a computed int to the equal value of an uninterpreted sort."""
@@ -86,7 +94,7 @@ def constant(value: object) -> Value:
     if isinstance(value, tuple):
         return [constant(item) for item in value]
     if isinstance(value, frozenset):
-        return Listed([constant(item) for item in sorted(value, key=repr)])
+        return SetLiteral([constant(item) for item in sorted(value, key=repr)])
     if type(value) in (int, float, str, bytes):
         return Constant(value)
     raise Untranslatable(f"the constant {value!r}")
@@ -100,37 +108,37 @@ def terms_in(value: Value) -> list[Term]:
     if isinstance(value, list):
         return [term for item in value for term in terms_in(item)]
     if not isinstance(value, Term):
-        raise refusal(value)
+        raise untranslatable_error(value)
     return [value]
 
 
-def shaped(shape: Shape, terms: Iterator[Term]) -> Value:
+def nest_terms(shape: Shape, terms: Iterator[Term]) -> Value:
     """Take terms from the iterator `terms`, and nest them as `shape` says.
 
     This is the inverse of `terms_in`.
     """
-    return [shaped(item, terms) for item in shape] if isinstance(shape, list) else next(terms)
+    return [nest_terms(item, terms) for item in shape] if isinstance(shape, list) else next(terms)
 
 
-def refusal(*values: Value) -> Untranslatable:
+def untranslatable_error(*values: Value) -> Untranslatable:
     """Return the reason why an operation on these values has no translation."""
     for value in values:
-        if isinstance(value, Hidden):
+        if isinstance(value, UntranslatedValue):
             return Untranslatable(value.feature)
     return Untranslatable("an operation on values of this type")
 
 
-class Values:
+class ValueOperations:
     """The operations on values, in one theory."""
 
     def __init__(self, theory: StepTheory) -> None:
         self.theory = theory
         self.sorts = theory.sorts
-        self.opaque = Opaque(theory)
+        self.opaque = OpaqueValues(theory)
 
-    def fresh(self, shape: Shape) -> Value:
+    def fresh_value(self, shape: Shape) -> Value:
         """Return a value that consists of new variables."""
-        return shaped(shape, iter(self.theory.variables(sorts_in(shape))))
+        return nest_terms(shape, iter(self.theory.variables(sorts_in(shape))))
 
     def kind(self, value: Value) -> str:
         """Return the type of a value that has no parts, as text."""
@@ -138,29 +146,31 @@ class Values:
             return type(value.value).__name__
         if isinstance(value, Term):
             return self.sorts.kind(value.sort)
-        raise refusal(value)
+        raise untranslatable_error(value)
 
-    def fit(self, value: Value, shape: Shape, box: Box | None = None) -> Value:
+    def coerce_to_shape(self, value: Value, shape: Shape, box: Box | None = None) -> Value:
         """Return `value` as terms of the sorts in `shape`.
 
         Raise Untranslatable if it does not fit.  A computed int can be converted only with `box`.
         """
         if isinstance(shape, list):
-            if not isinstance(value := self.opened(value), list) or len(value) != len(shape):
-                raise refusal(value)
-            return [self.fit(*pair, box) for pair in zip(value, shape, strict=True)]
+            if not isinstance(value := self.unpack_record(value), list) or len(value) != len(shape):
+                raise untranslatable_error(value)
+            return [self.coerce_to_shape(*pair, box) for pair in zip(value, shape, strict=True)]
         if isinstance(value, Term) and value.sort == shape:
             return value
         if self.sorts.is_any(shape):
             return self._as_any(value, box)
-        if fields := self.sorts.fields(shape):
-            return self.opaque.record(shape, terms_in(self.fit(value, fields, box)))
+        if fields := self.sorts.field_sorts(shape):
+            return self.opaque.make_record(
+                shape, terms_in(self.coerce_to_shape(value, fields, box))
+            )
         if self.sorts.type_of(shape) is not None:
-            raise refusal(value)
+            raise untranslatable_error(value)
         if self.kind(value) != self.sorts.kind(shape):
             raise Untranslatable(f"a {self.kind(value)} as a {self.sorts.kind(shape)}")
         if shape in NUMERIC:
-            return self.number(value)
+            return self.as_arithmetic_term(value)
         if isinstance(value, Constant):
             return self.theory.literal(value.value, shape)
         assert isinstance(value, Term)
@@ -179,58 +189,58 @@ class Values:
         """Return the type of an opaque record, set or map; None for any other value."""
         return self.sorts.type_of(value.sort) if isinstance(value, Term) else None
 
-    def opened(self, value: Value) -> Value:
+    def unpack_record(self, value: Value) -> Value:
         """Return an opaque record as the list of its fields, and any other value as it is."""
-        if isinstance(value, Term) and (fields := self.sorts.fields(value.sort)):
-            return shaped(
+        if isinstance(value, Term) and (fields := self.sorts.field_sorts(value.sort)):
+            return nest_terms(
                 fields, (symbol(value) for symbol in self.opaque.field_symbols(value.sort))
             )
         return value
 
     def _as_any(self, value: Value, box: Box | None) -> Term:
-        if isinstance(value := self.opened(value), list):
-            items = self.fit(value, [self.sorts.any] * len(value), box)
-            return self.opaque.tuple_(terms_in(items))
+        if isinstance(value := self.unpack_record(value), list):
+            items = self.coerce_to_shape(value, [self.sorts.any] * len(value), box)
+            return self.opaque.make_tuple(terms_in(items))
         if not (isinstance(value, Term) and value.sort == NODE or self.type_of(value)):
             if self.kind(value) == "ratio":
                 raise Untranslatable("a quotient outside of a comparison")
-            value = self.fit(value, self.sorts.inside_any(self.kind(value)), box)
+            value = self.coerce_to_shape(value, self.sorts.inside_any(self.kind(value)), box)
         assert isinstance(value, Term)
         return self.opaque.as_any(value)
 
-    def same(self, left: Value, right: Value) -> Term:
+    def identity_formula(self, left: Value, right: Value) -> Term:
         """Return the formula that two values are the same.
 
         Unlike `equal`, this also compares an `Any` with a typed value, if that needs no conversion.
         """
         if self.is_any(left) != self.is_any(right):
             if self._is_exact(left) and self._is_exact(right):
-                return equal(*terms_in(self.fit([left, right], [self.sorts.any] * 2)))
+                return equal(*terms_in(self.coerce_to_shape([left, right], [self.sorts.any] * 2)))
         elif isinstance(left, list) or isinstance(right, list):
-            return and_(*(self.same(*pair) for pair in self._pairs(left, right)))
+            return and_(*(self.identity_formula(*pair) for pair in self._item_pairs(left, right)))
         return self.equal(left, right)
 
     def _is_exact(self, value: Value) -> bool:
-        if isinstance(value := self.opened(value), list):
+        if isinstance(value := self.unpack_record(value), list):
             return all(map(self._is_exact, value))
         return self.kind(value) in ("int", "str", "bool", "Any")
 
-    def state_laws(self) -> None:
+    def add_axioms(self) -> None:
         """Add the laws about opaque values to the theory.  Call this after the last translation."""
         stated: set[Sort] = set()
         while left := [sort for sort in self.sorts.wholes if sort not in stated]:
             stated.add(sort := left[0])
-            if self.sorts.fields(sort):
-                self._order_records(sort)
+            if self.sorts.field_sorts(sort):
+                self._add_record_order_axiom(sort)
                 continue
             whole = self.theory.variable(sort)
-            key = terms_in(self.fresh(self.sorts.keys(sort)))
+            key = terms_in(self.fresh_value(self.sorts.key_sorts(sort)))
             # This call declares the symbols through which a counterexample is read.
-            self.opaque.has(whole, key)
-            if not self.opaque.entry(whole, key) and self.sorts.keys(sort) == NODE:
-                self.opaque.state_quorum_law(sort)
+            self.opaque.contains(whole, key)
+            if not self.opaque.map_value(whole, key) and self.sorts.key_sorts(sort) == NODE:
+                self.opaque.assert_quorum_intersection(sort)
 
-    def _order_records(self, sort: Sort) -> None:
+    def _add_record_order_axiom(self, sort: Sort) -> None:
         """Add the axiom that records are ordered by their first field.
 
         In a theory with bounds, they are ordered by all fields.
@@ -242,13 +252,17 @@ class Values:
             return
         if theory.bounds is not None:
             for low, high in pairwise(theory.elements(sort)):
-                theory.know(self.less(self.opened(low), self.opened(high)))
+                theory.add_axiom(self.less(self.unpack_record(low), self.unpack_record(high)))
             return
         firsts = symbols[0](term), symbols[0](other)
         law = implies(self.less(term, other, True), self.less(*firsts, True))
-        theory.know(forall([term, other], law, firsts), true(symbols[0]), true(theory.rank(sort)))
+        theory.add_axiom(
+            forall([term, other], law, firsts),
+            positive_use(symbols[0]),
+            positive_use(theory.rank(sort)),
+        )
 
-    def number(self, value: Value) -> Term:
+    def as_arithmetic_term(self, value: Value) -> Term:
         """Return an int, or a quotient, as a term of arithmetic."""
         if self.kind(value) not in ("int", "ratio"):
             raise Untranslatable(f"arithmetic on a {self.kind(value)}")
@@ -257,7 +271,7 @@ class Values:
         assert isinstance(value, Term)
         return value if value.sort in NUMERIC else self.theory.rank(value.sort)(value)
 
-    def _alike(self, left: Value, right: Value) -> tuple[Term, Term]:
+    def _comparable_terms(self, left: Value, right: Value) -> tuple[Term, Term]:
         """Return two scalar values as terms that can be compared."""
         terms = [operand for operand in (left, right) if isinstance(operand, Term)]
         if any(term.sort == "Real" for term in terms):
@@ -266,43 +280,50 @@ class Values:
             if len(terms) < 2 or terms[0].sort != terms[1].sort:
                 raise Untranslatable(f"a {self.kind(left)} that meets a {self.kind(right)}")
         if any(term.sort == "Int" for term in terms) or not terms and self.kind(left) == "int":
-            return self.number(left), self.number(right)
+            return self.as_arithmetic_term(left), self.as_arithmetic_term(right)
         shape = terms[0].sort if terms else self.sorts.shape(repr(left), ir.Plain(self.kind(left)))
-        first, second = terms_in([self.fit(left, shape), self.fit(right, shape)])
+        first, second = terms_in(
+            [self.coerce_to_shape(left, shape), self.coerce_to_shape(right, shape)]
+        )
         return first, second
 
     def equal(self, left: Value, right: Value) -> Term:
         """Return the formula that two values are the same."""
         if isinstance(left, list) or isinstance(right, list):
-            return and_(*(self.equal(*pair) for pair in self._pairs(left, right)))
+            return and_(*(self.equal(*pair) for pair in self._item_pairs(left, right)))
         for operand in (left, right):
-            if isinstance(operand, Members):
-                element = self.fresh(operand.shape)
+            if isinstance(operand, SymbolicSet):
+                element = self.fresh_value(operand.shape)
                 sides = [self.contains(side, element) for side in (left, right)]
                 return and_(
-                    *(every(terms_in(element), implies(*two)) for two in (sides, sides[::-1]))
+                    *(
+                        universal_formula(terms_in(element), implies(*two))
+                        for two in (sides, sides[::-1])
+                    )
                 )
-        return equal(*self._alike(left, right))
+        return equal(*self._comparable_terms(left, right))
 
     def less(self, left: Value, right: Value, or_equal: bool = False) -> Term:
         """Return `left < right`, or `left <= right`.  Tuples compare item by item."""
         if isinstance(left, list) or isinstance(right, list):
-            return self.in_order(list(self._pairs(left, right)), or_equal)
+            return self.lexicographic_less(list(self._item_pairs(left, right)), or_equal)
         kind = self.kind(left)
         symbol = "<=" if or_equal else "<"
         if kind not in ORDERED and not (isinstance(left, Term) and self.sorts.has_order(left.sort)):
             raise Untranslatable(f"the order of {kind}")
         if isinstance(left, Constant) or isinstance(right, Constant):
             if kind == "int" == self.kind(right):
-                return compare(symbol, self.number(left), self.number(right))
-        first, second = self._alike(left, right)
+                return compare(
+                    symbol, self.as_arithmetic_term(left), self.as_arithmetic_term(right)
+                )
+        first, second = self._comparable_terms(left, right)
         if kind == "bool":
             return or_(not_(first), second) if or_equal else and_(not_(first), second)
         if first.sort not in NUMERIC:
             first, second = (self.theory.rank(term.sort)(term) for term in (first, second))
         return compare(symbol, first, second)
 
-    def in_order(self, pairs: Sequence[tuple[Value, Value]], or_equal: bool) -> Term:
+    def lexicographic_less(self, pairs: Sequence[tuple[Value, Value]], or_equal: bool) -> Term:
         """Return the lexicographic `<` of the pairs' left and right sides; `<=` with `or_equal`."""
         if not pairs:
             return TRUE if or_equal else FALSE
@@ -311,38 +332,38 @@ class Values:
             result = or_(self.less(left, right), and_(self.equal(left, right), result))
         return result
 
-    def choice(self, test: Term, then: Value, otherwise: Value) -> Value:
+    def if_then_else(self, test: Term, then: Value, otherwise: Value) -> Value:
         """Return the value that is `then` if `test` holds, and `otherwise` if it does not."""
         if isinstance(then, list) or isinstance(otherwise, list):
-            return [self.choice(test, *pair) for pair in self._pairs(then, otherwise)]
-        return if_(test, *self._alike(then, otherwise))
+            return [self.if_then_else(test, *pair) for pair in self._item_pairs(then, otherwise)]
+        return if_(test, *self._comparable_terms(then, otherwise))
 
     def contains(self, set_: Value, element: Value) -> Term:
         """Return the formula that a set has an element."""
-        if isinstance(set_, Listed):
+        if isinstance(set_, SetLiteral):
             return or_(*(self.equal(element, item) for item in set_.items))
-        if not isinstance(set_ := self.members(set_), Members):
-            raise refusal(set_)
+        if not isinstance(set_ := self.as_symbolic_set(set_), SymbolicSet):
+            raise untranslatable_error(set_)
         try:
-            return set_.has(terms_in(self.fit(element, set_.shape)))
+            return set_.has(terms_in(self.coerce_to_shape(element, set_.shape)))
         except Untranslatable:
-            other = self.fresh(set_.shape)
+            other = self.fresh_value(set_.shape)
             terms = terms_in(other)
-            return some(terms, and_(set_.has(terms), self.equal(other, element)))
+            return existential_formula(terms, and_(set_.has(terms), self.equal(other, element)))
 
-    def members(self, value: Value) -> Value:
+    def as_symbolic_set(self, value: Value) -> Value:
         """Return an opaque set as its elements, and any other value as it is."""
         type_ = self.type_of(value)
         if not (isinstance(type_, ir.Lattice) and type_.name == "SetUnion"):
             return value
         assert isinstance(value, Term)
         opaque = self.opaque
-        return Members(
-            opaque.key_shape(value), partial(opaque.has, value), partial(opaque.size, value)
+        return SymbolicSet(
+            opaque.key_shape(value), partial(opaque.contains, value), partial(opaque.size, value)
         )
 
-    def _pairs(self, left: Value, right: Value) -> Iterator[tuple[Value, Value]]:
-        left, right = self.opened(left), self.opened(right)
+    def _item_pairs(self, left: Value, right: Value) -> Iterator[tuple[Value, Value]]:
+        left, right = self.unpack_record(left), self.unpack_record(right)
         if not (isinstance(left, list) and isinstance(right, list) and len(left) == len(right)):
-            raise refusal(left, right)
+            raise untranslatable_error(left, right)
         return zip(left, right, strict=True)

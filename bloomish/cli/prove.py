@@ -7,7 +7,7 @@ from pathlib import Path
 
 import click
 
-from bloomish.analysis.induction.picture import page
+from bloomish.analysis.induction.html_report import render_page
 from bloomish.analysis.induction.report import report_data, text_lines
 from bloomish.cli.options import TARGET, Number
 from bloomish.cli.printing import print_json
@@ -60,7 +60,7 @@ def prove(target: str, form: str, seed: int) -> int:
     cluster = loaded.cluster
     assert cluster is not None and cluster.claims is not None
     if form == "html":
-        click.echo(page(target, cluster.claims, proof), nl=False)
+        click.echo(render_page(target, cluster.claims, proof), nl=False)
     elif form == "json":
         data = report_data(target, cluster, cluster.claims, proof)
         print_json(data)

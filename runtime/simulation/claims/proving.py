@@ -6,8 +6,8 @@ from collections.abc import Callable
 from functools import partial
 
 from bloomish.analysis.induction.lemmas import LemmaProver
-from bloomish.analysis.induction.prover import Prover
-from bloomish.analysis.induction.result import Candidate, Replay, Tables
+from bloomish.analysis.induction.prover import InductionProver
+from bloomish.analysis.induction.result import CounterexampleCandidate, ReplayResult, Tables
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.order import order_key
 from bloomish.notation.cluster import CompiledCluster
@@ -21,7 +21,7 @@ from bloomish.targets.load import Target
 
 def prover_of(
     target: Target, seed: int = 0, show: Callable[[str], None] = lambda text: None
-) -> Prover:
+) -> InductionProver:
     """Return the prover for the claims of a target."""
     cluster = target.cluster
     if cluster is None or cluster.claims is None:
@@ -31,11 +31,11 @@ def prover_of(
             "`cluster = Cluster(...).claiming(Safety)`"
         )
     check_contracts(cluster.claims)
-    prover = LemmaProver if cluster.claims.guidance.lemmas else Prover
+    prover = LemmaProver if cluster.claims.guidance.lemmas else InductionProver
     return prover(cluster, cluster.claims, partial(replay, cluster), seed, show)
 
 
-def replay(cluster: CompiledCluster, candidate: Candidate) -> Replay | None:
+def replay(cluster: CompiledCluster, candidate: CounterexampleCandidate) -> ReplayResult | None:
     """Take the step of a candidate from its state.  Return None if that step cannot happen."""
     assert cluster.claims is not None
     programs = {
@@ -55,13 +55,13 @@ def replay(cluster: CompiledCluster, candidate: Candidate) -> Replay | None:
             after, local = _ticked(judge, programs[step.role], candidate, before)
         earlier = {} if step.kind == "start" else judge.verdict(before).violated
         state = {name: sorted(rows, key=order_key) for name, rows in after}
-        return Replay(state, local, earlier, judge.verdict(after).violated)
+        return ReplayResult(state, local, earlier, judge.verdict(after).violated)
     except (RowRefused, TickFailed, BloomishError):
         return None
 
 
 def _ticked(
-    judge: Judge, source: Compiled, candidate: Candidate, before: State
+    judge: Judge, source: Compiled, candidate: CounterexampleCandidate, before: State
 ) -> tuple[State, Tables]:
     observed = judge.claims.observed
     node = candidate.node

@@ -15,7 +15,7 @@ from unittest.mock import patch
 from bloomish import ProgramError
 from bloomish.analysis.induction.lemmas import LemmaProver
 from bloomish.analysis.induction.report import text_lines
-from bloomish.analysis.induction.result import Proof
+from bloomish.analysis.induction.result import InductionResult
 from bloomish.runtime.simulation.claims.contracts import check_contracts
 from bloomish.targets.load import load
 from tests.programs.planted import Bug, texts_with
@@ -341,11 +341,11 @@ def report(lemma: str) -> str:
             return str(error)
         return "proved"
     # The search for a whole counterexample is dear, and cannot make a lemma proved.
-    with patch.object(LemmaProver, "_broken", return_value=None):
+    with patch.object(LemmaProver, "_find_counterexample", return_value=None):
         answer = LemmaProver(cluster, cluster.claims, lambda _: None).failure(lemma)
     if answer is None:
         return "proved"
-    return "\n".join(text_lines("the log", cluster, cluster.claims, Proof([answer], [])))
+    return "\n".join(text_lines("the log", cluster, cluster.claims, InductionResult([answer], [])))
 
 
 if __name__ == "__main__":

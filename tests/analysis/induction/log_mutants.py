@@ -25,11 +25,16 @@ from typing import NamedTuple
 import networkx as nx
 
 from bloomish import ProgramError, ir
-from bloomish.analysis.induction.lemmas import LEMMA_ATTEMPTS, known_in
-from bloomish.analysis.induction.result import Step
-from bloomish.analysis.induction.sorts import Untranslatable
-from bloomish.analysis.induction.steps import Goal, Transition, infer_sorts, steps_of
-from bloomish.analysis.induction.system import System
+from bloomish.analysis.induction.cluster_model import ClusterModel
+from bloomish.analysis.induction.lemmas import LEMMA_ATTEMPTS, lemma_premise_formulas
+from bloomish.analysis.induction.result import StepKind
+from bloomish.analysis.induction.sort_inference import Untranslatable
+from bloomish.analysis.induction.transitions import (
+    InvariantGoal,
+    Transition,
+    infer_sorts,
+    step_kinds,
+)
 from bloomish.analysis.logic.formulas import FALSE, Term
 from bloomish.analysis.logic.quantified import refute
 from bloomish.checks.passes import check
@@ -94,12 +99,12 @@ class Proofs:
     def __init__(self) -> None:
         self._cluster = load("bloomish.programs.log.proof").cluster
         self._claims = self._cluster.claims
-        self._right = System(self._cluster, self._claims)
+        self._right = ClusterModel(self._cluster, self._claims)
         infer_sorts(self._right)
         self._original = cache(lambda step: Transition(self._right, step))
         self._proved: set[int] = set()
         """The questions that have a proof, whatever their symbols are called."""
-        self._needed: dict[tuple[Step, int], int] = {}
+        self._needed: dict[tuple[StepKind, int], int] = {}
 
     def failure(self, mutant: Mutant) -> tuple[str, str] | None:
         """Return why a mutant is not proved, and the error or the lemma.  None if it is proved."""
@@ -111,12 +116,12 @@ class Proofs:
         except ProgramError as error:
             return NO_LOAD, error.code
         if regained_tables(program) != regained_tables(role.program):
-            steps, lemmas = steps_of(self._right), list(self._claims.invariants)
+            steps, lemmas = step_kinds(self._right), list(self._claims.invariants)
         else:
-            steps, lemmas = [Step("tick", ROLE)], self._touched(program, mutant.wrong)
+            steps, lemmas = [StepKind("tick", ROLE)], self._touched(program, mutant.wrong)
         roles = (replace(role, program=program),)
         cluster = replace(self._cluster, deployment=replace(deployment, roles=roles))
-        system = System(cluster, self._claims)
+        system = ClusterModel(cluster, self._claims)
         vars(system.sorts).update(deepcopy(vars(self._right.sorts)))
         for step in steps if lemmas else ():
             transition = _settled(system, step)
@@ -169,12 +174,14 @@ class Proofs:
                 return REFUTED if last == REFUTED else GAVE_UP
         return None
 
-    def _answers(self, transition: Transition, goal: Goal) -> Iterator[str]:
+    def _answers(self, transition: Transition, goal: InvariantGoal) -> Iterator[str]:
         """Yield the solver's answer in each attempt.  A model refutes only a whole question."""
         theory = transition.theory
-        known = known_in(transition, goal.invariant, self._claims.guidance.lemmas[goal.invariant])
+        known = lemma_premise_formulas(
+            transition, goal.invariant, self._claims.guidance.lemmas[goal.invariant]
+        )
         for seed, (is_focused, steps) in enumerate(LEMMA_ATTEMPTS):
-            formulas = dict.fromkeys(theory.question(goal.violated, known, is_focused))
+            formulas = dict.fromkeys(theory.goal_with_axioms(goal.violated, known, is_focused))
             digest = _digest(list(formulas))
             if digest in self._proved:
                 yield "unsat"
@@ -185,7 +192,7 @@ class Proofs:
             yield REFUTED if answer == "sat" and not is_focused else answer
 
 
-def _settled(system: System, step: Step) -> Transition:
+def _settled(system: ClusterModel, step: StepKind) -> Transition:
     """Translate a step.  A wrong variable may join two sorts, and then one pass is not enough."""
     while True:
         version = system.sorts.version

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import pairwise
 
-from bloomish.analysis.induction.quantifiers import every
+from bloomish.analysis.induction.quantifiers import universal_formula
 from bloomish.analysis.induction.values import constant, terms_in
 from bloomish.analysis.logic.formulas import Term, all_equal, equal, number, or_
 from bloomish.ir.order import order_key
@@ -38,7 +38,7 @@ class Pins:
             return [term for pair in zip(value, shape, strict=True) for term in self._terms(*pair)]
         if self._sorts.is_any(shape) or self._sorts.type_of(shape):
             return [self._whole(value, shape)]
-        return [self._values.fit(constant(value), shape)]
+        return [self._values.coerce_to_shape(constant(value), shape)]
 
     def _whole(self, value, sort) -> Term:
         constants = self._constants.setdefault(sort, {})
@@ -49,23 +49,25 @@ class Pins:
 
     def _parts(self, term: Term, value):
         opaque, sorts = self._values.opaque, self._sorts
-        if fields := sorts.fields(term.sort):
+        if fields := sorts.field_sorts(term.sort):
             terms = self._terms(value, fields)
-            yield equal(term, opaque.record(term.sort, terms))
+            yield equal(term, opaque.make_record(term.sort, terms))
             return
         if sorts.is_any(term.sort) and not isinstance(value, tuple):
             if value is not None:
-                yield equal(term, self._values.fit(constant(value), term.sort))
+                yield equal(term, self._values.coerce_to_shape(constant(value), term.sort))
             return
-        shape, entries = opaque.key_shape(term), sorts.entries(term.sort)
+        shape, entries = opaque.key_shape(term), sorts.map_value_sorts(term.sort)
         keys = [self._terms(one[0] if entries else one, shape) for one in _ordered(value)]
         if sorts.is_any(term.sort):
-            yield equal(term, opaque.tuple_([key for (key,) in keys]))
+            yield equal(term, opaque.make_tuple([key for (key,) in keys]))
         for key, (_, entry) in zip(keys, value, strict=True) if entries else ():
-            yield all_equal(opaque.entry(term, key), self._terms(entry, entries))
-        key = terms_in(self._values.fresh(shape))
-        yield every(key, equal(opaque.has(term, key), or_(*(all_equal(key, one) for one in keys))))
-        yield from (opaque.has(term, one) for one in keys)
+            yield all_equal(opaque.map_value(term, key), self._terms(entry, entries))
+        key = terms_in(self._values.fresh_value(shape))
+        yield universal_formula(
+            key, equal(opaque.contains(term, key), or_(*(all_equal(key, one) for one in keys)))
+        )
+        yield from (opaque.contains(term, one) for one in keys)
         yield equal(opaque.size(term), number(len(value), "Int"))
 
 

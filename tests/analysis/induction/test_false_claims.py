@@ -7,7 +7,7 @@ from typing import NamedTuple
 import pytest
 
 from bloomish.analysis.induction.lemmas import LemmaProver
-from bloomish.analysis.induction.result import Candidate, Step
+from bloomish.analysis.induction.result import CounterexampleCandidate, StepKind
 from bloomish.runtime.simulation.claims.proving import replay
 from bloomish.targets.load import load
 from tests.analysis.induction.subjects import subject
@@ -318,10 +318,12 @@ CASES = {
 def violated_by_run(cluster, steps) -> bool:
     """Take the steps at the first node, and return whether the last one violates the claim."""
     rosters = {"node": NODES}
-    result = replay(cluster, Candidate(Step("start"), rosters, HERE, {}, {}, {}))
+    result = replay(cluster, CounterexampleCandidate(StepKind("start"), rosters, HERE, {}, {}, {}))
     for step in steps:
         kind, arrivals = (step, {}) if isinstance(step, str) else ("tick", step)
-        candidate = Candidate(Step(kind, "node"), rosters, HERE, result.state, {}, arrivals)
+        candidate = CounterexampleCandidate(
+            StepKind(kind, "node"), rosters, HERE, result.state, {}, arrivals
+        )
         result = replay(cluster, candidate)
     return "false" in result.violated
 

@@ -8,7 +8,7 @@ import pytest
 
 from bloomish import ProgramError
 from bloomish.analysis.induction import lemmas as lemma_prover
-from bloomish.analysis.induction.prover import ATTEMPTS, Attempt, Stage
+from bloomish.analysis.induction.prover import ATTEMPTS, EffortStage, SolverAttempt
 from bloomish.cli.main import main
 from tests.analysis.induction.subjects import subject, words
 
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.slow
 @pytest.fixture(autouse=True)
 def short_attempts(monkeypatch) -> None:
     """Give up early, because a false claim uses up all attempts."""
-    short = Stage([Attempt(False, 200_000)], (), 0)
+    short = EffortStage([SolverAttempt(False, 200_000)], (), 0)
     monkeypatch.setattr(lemma_prover.LemmaProver, "attempts", (*short.attempts, *ATTEMPTS))
     monkeypatch.setattr(lemma_prover, "FOR_STEPS", short)
     monkeypatch.setattr(lemma_prover, "FOR_STATES", short)

@@ -14,7 +14,7 @@ from functools import cache
 import pytest
 
 from bloomish import ProgramError, coordinate, ir
-from bloomish.analysis.induction.system import System
+from bloomish.analysis.induction.cluster_model import ClusterModel
 from bloomish.checks.regained import regained_tables
 from bloomish.ir.text import rule_text
 from bloomish.ir.walk import atoms_of
@@ -176,7 +176,7 @@ def test_a_simulated_run_keeps_the_lemmas() -> None:
 @cache
 def read_by_the_proof() -> set[str]:
     cluster = load(PROOF).cluster
-    read = System(cluster, cluster.claims).roles["replica"].read_by_proofs()
+    read = ClusterModel(cluster, cluster.claims).roles["replica"].read_by_proofs()
     return (read & of_the_log()) - ASSUMED
 
 

@@ -9,17 +9,22 @@ from unittest.mock import patch
 import pytest
 
 from bloomish import ProgramError
-from bloomish.analysis.induction import expressions, matches, moment, opaque
-from bloomish.analysis.induction.counterexamples import Search
-from bloomish.analysis.induction.expressions import Expressions
-from bloomish.analysis.induction.opaque import Opaque
-from bloomish.analysis.induction.quantifiers import every
-from bloomish.analysis.induction.relations import Relations, SymbolicRows
-from bloomish.analysis.induction.result import Candidate, Step
-from bloomish.analysis.induction.sorts import NODE
-from bloomish.analysis.induction.steps import Transition, infer_sorts
-from bloomish.analysis.induction.system import System
-from bloomish.analysis.induction.values import Values
+from bloomish.analysis.induction import (
+    expressions,
+    opaque_values,
+    rule_translation,
+    tick_translation,
+)
+from bloomish.analysis.induction.cluster_model import ClusterModel
+from bloomish.analysis.induction.counterexamples import CounterexampleSearch
+from bloomish.analysis.induction.expressions import ExpressionTranslator
+from bloomish.analysis.induction.opaque_values import OpaqueValues
+from bloomish.analysis.induction.quantifiers import universal_formula
+from bloomish.analysis.induction.relations import RelationFactory, SymbolicRows
+from bloomish.analysis.induction.result import CounterexampleCandidate, StepKind
+from bloomish.analysis.induction.sort_inference import NODE
+from bloomish.analysis.induction.transitions import Transition, infer_sorts
+from bloomish.analysis.induction.values import ValueOperations
 from bloomish.analysis.logic.formulas import (
     FALSE,
     TRUE,
@@ -46,7 +51,7 @@ INTS = 8
 
 def exactly(transition: Transition, pins: Pins, relation: SymbolicRows, rows) -> Term:
     """Return the formula that a relation has these rows, in all columns that are translated."""
-    found = transition.relations.rows(relation)
+    found = transition.relations.as_rule_rows(relation)
     places = [place for place, column in enumerate(relation.layout) if column.form != "hidden"]
     plain = [place for place in places if relation.layout[place].form == "plain"]
 
@@ -54,17 +59,23 @@ def exactly(transition: Transition, pins: Pins, relation: SymbolicRows, rows) ->
         return and_(*(pins.is_value(found.values[at], row[at]) for at in places))
 
     only = implies(found.test, or_(*(is_row(row, places) for row in rows)))
-    each = (every(found.variables, implies(is_row(row, plain), found.test)) for row in rows)
-    return and_(every(found.variables, only), *each)
+    each = (
+        universal_formula(found.variables, implies(is_row(row, plain), found.test)) for row in rows
+    )
+    return and_(universal_formula(found.variables, only), *each)
 
 
-def pinned(transition: Transition, candidate: Candidate, after) -> tuple[list[Term], Term]:
+def pinned(
+    transition: Transition, candidate: CounterexampleCandidate, after
+) -> tuple[list[Term], Term]:
     """Return the formulas of the state and the arrivals, and that of the evaluator's result."""
     theory, pins = transition.theory, Pins(transition.relations.values)
     nodes = [theory.literal(name, NODE) for name in NODES]
     node = theory.variable(NODE)
-    roster = every([node], equal(theory.role("node")(node), or_(*(equal(node, n) for n in nodes))))
-    size = equal(transition.relations.sizes.of_role("node"), number(len(NODES), "Int"))
+    roster = universal_formula(
+        [node], equal(theory.role_predicate("node")(node), or_(*(equal(node, n) for n in nodes)))
+    )
+    size = equal(transition.relations.sizes.role_size("node"), number(len(NODES), "Int"))
     given = [*transition.given, roster, size, equal(transition.here, nodes[0])]
     for relations, rows in (
         (transition.before, candidate.state),
@@ -91,11 +102,11 @@ def example(seed: int, exact: bool, folder: Path, generator):
             print(error)
             continue
         state, arrivals = generator.state(chance)
-        step = Step(
+        step = StepKind(
             chance.choice(getattr(generator, "STEPS", ["tick"] * 10 + ["crash", "start"])), "node"
         )
-        candidate = Candidate(step, {"node": NODES}, NODES[0], state, {}, arrivals)
-        system = System(cluster, cluster.claims)
+        candidate = CounterexampleCandidate(step, {"node": NODES}, NODES[0], state, {}, arrivals)
+        system = ClusterModel(cluster, cluster.claims)
         gaps = infer_sorts(system)
         if not (exact and gaps) and (replayed := replay(cluster, candidate)) is not None:
             print(path.read_text(), candidate, replayed, sep="\n")
@@ -103,11 +114,11 @@ def example(seed: int, exact: bool, folder: Path, generator):
     raise AssertionError("the generator makes no program that runs")
 
 
-def is_excluded(system: System, candidate: Candidate, after) -> bool:
+def is_excluded(system: ClusterModel, candidate: CounterexampleCandidate, after) -> bool:
     """Return whether the formulas of proofs, with all of their axioms, exclude a real step."""
     transition = Transition(system, candidate.step)
     given, result = pinned(transition, candidate, after)
-    question = transition.theory.question(result, given, focused=False)
+    question = transition.theory.goal_with_axioms(result, given, focused=False)
     return refute(transition.theory.script(question), STEPS // 6, 0) == "unsat"
 
 
@@ -119,12 +130,12 @@ def compare(seed: int, folder: Path) -> None:
     # With bounds, the solver always decides.
     sorts = system.sorts
     bounds = {
-        one: INTS if sorts.kind(one) == "int" else max(3, sorts.constants(one))
-        for one in sorts.all()
+        one: INTS if sorts.kind(one) == "int" else max(3, sorts.constant_count(one))
+        for one in sorts.all_sorts()
     }
     transition = Transition(system, candidate.step, bounds)
     given, result = pinned(transition, candidate, after)
-    search = Search(transition, given)
+    search = CounterexampleSearch(transition, given)
     with search.solver.scope():
         assert search.add(result, 10 * STEPS)
     if exact:
@@ -147,13 +158,13 @@ def test_generated_conditions(seed: int, tmp_path: Path) -> None:
 
 MISTAKES = {
     "a function compares tuples as rules do": (
-        Expressions,
+        ExpressionTranslator,
         "_has_loose_equality",
         lambda self, value: isinstance(value, Term) and "Any" in self._values.kind(value),
     ),
-    "a sum never rounds": (Expressions, "_may_round", lambda *_: False),
+    "a sum never rounds": (ExpressionTranslator, "_may_round", lambda *_: False),
     "a set tells 1 from 1.0": (expressions, "has_any", lambda _: False),
-    "an equality binds before a row does": (matches, "ranged", lambda _: frozenset()),
+    "an equality binds before a row does": (rule_translation, "ranged", lambda _: frozenset()),
 }
 
 
@@ -198,20 +209,24 @@ def table_after(stays):
     return Transition, "_table_after", wrong
 
 
-def reversed_order(self, sort, real=Values._order_records) -> None:
+def reversed_order(self, sort, real=ValueOperations._add_record_order_axiom) -> None:
     with patch.object(
-        Opaque, "field_symbols", lambda *both, f=Opaque.field_symbols: f(*both)[::-1]
+        OpaqueValues, "field_symbols", lambda *both, f=OpaqueValues.field_symbols: f(*both)[::-1]
     ):
         real(self, sort)
 
 
 OPAQUE_MISTAKES = {
-    "records are in the order of their last field": (Values, "_order_records", reversed_order),
-    "any two sets of members meet": (opaque, "compare", lambda *_: TRUE),
+    "records are in the order of their last field": (
+        ValueOperations,
+        "_add_record_order_axiom",
+        reversed_order,
+    ),
+    "any two sets of members meet": (opaque_values, "compare", lambda *_: TRUE),
     "all items of a tuple are equal": (
-        Opaque,
+        OpaqueValues,
         "_item_symbol",
-        lambda self, place, real=Opaque._item_symbol: real(self, 0),
+        lambda self, place, real=OpaqueValues._item_symbol: real(self, 0),
     ),
     "a crash keeps unsynced rows": table_after(
         lambda kind, one: (kind, one.name) == ("crash", "height")
@@ -222,35 +237,45 @@ OPAQUE_MISTAKES = {
     "no rows are staged": table_after(lambda kind, one: one.view == "staged"),
     "a lost disk had no rows": (
         Transition,
-        "_events",
-        lambda self, tick, observed, name, real=Transition._events: (
+        "_added_history_rows",
+        lambda self, tick, observed, name, real=Transition._added_history_rows: (
             [] if observed.view == "lost" else real(self, tick, observed, name)
         ),
     ),
     "an arbitrary collection is empty": (
-        moment,
-        "any_relation",
+        tick_translation,
+        "arbitrary_relation",
         lambda relations, layout: relations.union(layout, []),
     ),
     "the list of a roster is empty": (
-        matches.Matches,
-        "_listed_roster",
-        lambda self, layout, real=matches.Matches._listed_roster: (
-            real(self, layout) and self._done([self._values.opaque.tuple_([])])
+        rule_translation.RuleTranslator,
+        "_translate_roster_collect",
+        lambda self, layout, real=rule_translation.RuleTranslator._translate_roster_collect: (
+            real(self, layout) and self._done([self._values.opaque.make_tuple([])])
         ),
     ),
-    "an Any is equal only to the same number": (Expressions, "_may_be_number", lambda *_: False),
-    "a skipped call returns": (Expressions, "maybe", lambda self: self),
-    "a merge keeps the worse value": (
-        Relations,
-        "_is_below",
-        lambda self, value, top, column, real=Relations._is_below: real(self, top, value, column),
+    "an Any is equal only to the same number": (
+        ExpressionTranslator,
+        "_may_be_number",
+        lambda *_: False,
     ),
-    "every tick syncs": (Transition, "_synced", lambda self, tick, observed, name: tick.next(name)),
+    "a skipped call returns": (ExpressionTranslator, "lazy_translator", lambda self: self),
+    "a merge keeps the worse value": (
+        RelationFactory,
+        "_is_below",
+        lambda self, value, top, column, real=RelationFactory._is_below: real(
+            self, top, value, column
+        ),
+    ),
+    "every tick syncs": (
+        Transition,
+        "_table_on_disk",
+        lambda self, tick, observed, name: tick.next(name),
+    ),
     "an Any is no other value": (
-        Values,
-        "same",
-        lambda self, left, right, real=Values.same: (
+        ValueOperations,
+        "identity_formula",
+        lambda self, left, right, real=ValueOperations.identity_formula: (
             FALSE if self.is_any(left) != self.is_any(right) else real(self, left, right)
         ),
     ),

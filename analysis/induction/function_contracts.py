@@ -11,36 +11,38 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.induction.relations import Relations, SymbolicRows
-from bloomish.analysis.induction.sorts import Column, Untranslatable, sorts_in
-from bloomish.analysis.induction.values import Value, shaped, terms_in
+from bloomish.analysis.induction.relations import RelationFactory, SymbolicRows
+from bloomish.analysis.induction.sort_inference import ColumnEncoding, Untranslatable, sorts_in
+from bloomish.analysis.induction.values import Value, nest_terms, terms_in
 from bloomish.analysis.logic.formulas import Term
 from bloomish.notation.guidance import Called
 
 
-class Call(NamedTuple):
+class SymbolicCall(NamedTuple):
     """A call of a function: its result, and the formula that says the call raised no error."""
 
     result: Value
     returned: Term
 
 
-class Calls:
+class ContractedFunctions:
     """The functions with contracts, in one step."""
 
-    def __init__(self, relations: Relations, shown: Mapping[str, Called]) -> None:
+    def __init__(self, relations: RelationFactory, shown: Mapping[str, Called]) -> None:
         self._values = relations.values
         self._names = {called.python: name for name, called in shown.items()}
         self.relations: dict[str, SymbolicRows] = {}
         for name, (declared, *_) in shown.items():
             layout = []
             for place, type_ in enumerate((*declared.params, declared.result)):
-                shape = relations.theory.sorts.of_argument(("calls", name, place), type_)
-                layout.append(Column("plain", shape, ir.Column("", type_)))
-            key = relations.key_of(tuple(layout))
-            self.relations[name] = SymbolicRows(tuple(layout), relations.theory.over(key), {})
+                shape = relations.theory.sorts.argument_sorts(("calls", name, place), type_)
+                layout.append(ColumnEncoding("plain", shape, ir.Column("", type_)))
+            key = relations.fresh_key_variables(tuple(layout))
+            self.relations[name] = SymbolicRows(
+                tuple(layout), relations.theory.function_over(key), {}
+            )
 
-    def call(self, python: Callable[..., Any], arguments: Sequence[Value]) -> Call | None:
+    def call(self, python: Callable[..., Any], arguments: Sequence[Value]) -> SymbolicCall | None:
         """Return the call of a function, or None if the claims do not expose the function."""
         if (name := self._names.get(python)) is None:
             return None
@@ -50,8 +52,10 @@ class Calls:
         if isinstance(type_ := result.declared.type, ir.Lattice) and type_.name != "SetUnion":
             raise Untranslatable("a function that may return a bottom")
         given = terms_in(
-            self._values.fit(list(arguments), [parameter.shape for parameter in parameters])
+            self._values.coerce_to_shape(
+                list(arguments), [parameter.shape for parameter in parameters]
+            )
         )
         sorts = enumerate(sorts_in(result.shape))
         terms = [theory.unknown(("calls", name, at), given, sort) for at, sort in sorts]
-        return Call(shaped(result.shape, iter(terms)), relation.has(*given, *terms))
+        return SymbolicCall(nest_terms(result.shape, iter(terms)), relation.has(*given, *terms))

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from bloomish import ir
-from bloomish.analysis.induction.sorts import Untranslatable
+from bloomish.analysis.induction.sort_inference import Untranslatable
 
 _OPERATORS: Mapping[type, Any] = {
     ast.Add: "+",
@@ -29,7 +29,9 @@ _OPERATORS: Mapping[type, Any] = {
 _ANY = ir.Plain("Any")
 
 
-def body_of(declared: ir.FunctionDecl, python: Callable[..., Any]) -> tuple[list[str], ir.Expr]:
+def function_as_expression(
+    declared: ir.FunctionDecl, python: Callable[..., Any]
+) -> tuple[list[str], ir.Expr]:
     """Return the parameters of a function, and the expression that it returns."""
     refusal = Untranslatable(f"the function `{declared.name}`")
     try:
@@ -42,21 +44,23 @@ def body_of(declared: ir.FunctionDecl, python: Callable[..., Any]) -> tuple[list
     match definition.body[ast.get_docstring(definition) is not None :]:
         case [ast.Return(ast.expr() as returned)] if len(names) == len(declared.params):
             parameters = dict(zip(names, declared.params, strict=True))
-            return names, _Reader(parameters, python.__globals__, refusal).read(returned)
+            return names, _PythonExpressionReader(parameters, python.__globals__, refusal).read(
+                returned
+            )
     raise refusal
 
 
-def _is_bare(type_: ir.Type) -> bool:
+def _is_passed_unconverted(type_: ir.Type) -> bool:
     """Return whether a Python function gets values of this type without any conversion.
 
     For example, a record or an Enum value is first converted to an object.
     """
     if isinstance(type_, ir.TupleOf):
-        return not type_.fields and all(map(_is_bare, type_.items))
+        return not type_.fields and all(map(_is_passed_unconverted, type_.items))
     return isinstance(type_, ir.Plain) and not type_.choices and not type_.of
 
 
-class _Reader:
+class _PythonExpressionReader:
     """Reads the expressions that mean the same in Python and in rules."""
 
     def __init__(
@@ -73,7 +77,7 @@ class _Reader:
             case ast.Constant(value):
                 return ir.Const(value)
             case ast.Name(name) if name in parameters:
-                if _is_bare(parameters[name]):
+                if _is_passed_unconverted(parameters[name]):
                     return ir.Var(name)
             case ast.Name(name) if type(self._globals.get(name)) in (int, str, bool):
                 return ir.Const(self._globals[name])
@@ -85,7 +89,7 @@ class _Reader:
                 record = parameters.get(name)
                 if isinstance(record, ir.TupleOf) and field in record.fields:
                     place = record.fields.index(field)
-                    if _is_bare(record.items[place]):
+                    if _is_passed_unconverted(record.items[place]):
                         return ir.Field(ir.Var(name), place, _ANY)
             case ast.UnaryOp(ast.USub() | ast.Not() as op, operand):
                 return ir.Unary("not" if isinstance(op, ast.Not) else "-", read(operand))
@@ -98,10 +102,10 @@ class _Reader:
             case ast.IfExp(test, then, otherwise):
                 return ir.When(read(test), read(then), read(otherwise))
             case ast.Call(ast.Name(name), arguments, []) if name not in parameters:
-                return self._call(name, [read(argument) for argument in arguments])
+                return self._read_call(name, [read(argument) for argument in arguments])
         raise self._refusal
 
-    def _call(self, name: str, arguments: list[ir.Expr]) -> ir.Expr:
+    def _read_call(self, name: str, arguments: list[ir.Expr]) -> ir.Expr:
         called = self._globals.get(name)
         if name in ("max", "min") and called is None and len(arguments) == 2:
             first, second = arguments

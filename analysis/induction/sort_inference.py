@@ -33,7 +33,7 @@ class Untranslatable(Exception):
 
 
 @dataclass(frozen=True)
-class Column:
+class ColumnEncoding:
     """How a column is translated.
 
     A `plain` column is an argument of its relation.  The others are functions of the plain ones:
@@ -52,8 +52,8 @@ class Column:
     False if it keeps the smaller one."""
 
 
-Layout = tuple[Column, ...]
-NODE_COLUMN = Column("plain", NODE, ir.Column("node", ir.Plain("Address"), key=True))
+Layout = tuple[ColumnEncoding, ...]
+NODE_COLUMN = ColumnEncoding("plain", NODE, ir.Column("node", ir.Plain("Address"), key=True))
 
 
 def sorts_in(shape: Shape) -> list[Sort]:
@@ -63,7 +63,7 @@ def sorts_in(shape: Shape) -> list[Sort]:
     return [shape]
 
 
-class Sorts:
+class InferredSorts:
     """The inferred sorts, which the translations of all steps of a cluster share.
 
     A translation may unify sorts or hide a column.  Then `version` changes, and the translation
@@ -91,14 +91,14 @@ class Sorts:
             sort = self._merged_into[sort]
         return sort
 
-    def all(self) -> list[Sort]:
+    def all_sorts(self) -> list[Sort]:
         """Return the sorts that a question must declare."""
         return list(dict.fromkeys(map(self._root, (NODE, *self._by_place.values()))))
 
     def shape(self, place: Hashable, type_: ir.Type) -> Shape:
         """Return the sorts of the values of a type at some place."""
         if isinstance(type_, ir.TupleOf) and type_ in self._opaque:
-            return self._whole(type_)
+            return self._opaque_sort(type_)
         if isinstance(type_, ir.TupleOf):
             return [self.shape((place, at), item) for at, item in enumerate(type_.items)]
         kind = type_.name if isinstance(type_, ir.Plain) and not type_.of else type_text(type_)
@@ -131,7 +131,7 @@ class Sorts:
             else self._sort((ANY, kind), kind)
         )
 
-    def _whole(self, type_: ir.Type) -> Sort:
+    def _opaque_sort(self, type_: ir.Type) -> Sort:
         sort = self._sort(("whole", type_), f"opaque {type_text(type_)}")
         self.wholes[sort] = type_
         return sort
@@ -140,41 +140,41 @@ class Sorts:
         """Return the type of an opaque record, set or map with this sort; None for other sorts."""
         return self.wholes.get(sort)
 
-    def fields(self, sort: Sort) -> list[Shape]:
+    def field_sorts(self, sort: Sort) -> list[Shape]:
         """Return the sorts of the fields of a record; none for any other sort."""
         items = type_.items if isinstance(type_ := self.type_of(sort), ir.TupleOf) else ()
         return [self.shape(("field", sort, at), item) for at, item in enumerate(items)]
 
-    def keys(self, sort: Sort) -> Shape:
+    def key_sorts(self, sort: Sort) -> Shape:
         """Return the sorts of the elements of a set, or of the keys of a map."""
         if not isinstance(type_ := self.type_of(sort), ir.Lattice):
             raise Untranslatable(f"the elements of a {self.kind(sort)}")
         return self.shape(("key", sort), type_.args[0])
 
-    def entries(self, sort: Sort) -> Shape:
+    def map_value_sorts(self, sort: Sort) -> Shape:
         """Return the sorts of the values of a map; none for any other sort."""
         match self.type_of(sort):
             case ir.Lattice("MapUnion", (_, value)):
-                return self._of_chain(("entry", sort), value)
+                return self._chain_sorts(("entry", sort), value)
         return []
 
     def has_order(self, sort: Sort) -> bool:
         """Return whether the order of values is translated for a sort."""
-        return self.kind(sort) in ORDERED or self.is_any(sort) or bool(self.fields(sort))
+        return self.kind(sort) in ORDERED or self.is_any(sort) or bool(self.field_sorts(sort))
 
-    def of_argument(self, place: Hashable, type_: ir.Type) -> Shape:
+    def argument_sorts(self, place: Hashable, type_: ir.Type) -> Shape:
         """Return the sorts of an argument or a result of a function."""
         if self._is_map(type_) or _is_set(type_):
-            return self._whole(type_)
-        return self._of_chain(place, type_)
+            return self._opaque_sort(type_)
+        return self._chain_sorts(place, type_)
 
-    def _of_chain(self, place: Hashable, type_: ir.Type) -> Shape:
+    def _chain_sorts(self, place: Hashable, type_: ir.Type) -> Shape:
         """Return the sorts of a totally ordered lattice.
 
         A `Lex` always has the sorts of its two parts, even if pairs of that type are opaque.
         """
         if isinstance(type_, ir.Lattice) and type_.name == "Lex":
-            return [self._of_chain((place, at), part) for at, part in enumerate(type_.args)]
+            return [self._chain_sorts((place, at), part) for at, part in enumerate(type_.args)]
         return self.shape(place, chain_carrier(type_) or type_)
 
     def unify(self, left: Sort, right: Sort) -> None:
@@ -198,33 +198,37 @@ class Sorts:
         """Return whether `note_ordered` was called for a sort."""
         return sort in map(self._root, self._ordered)
 
-    def constants(self, sort: Sort) -> int:
+    def constant_count(self, sort: Sort) -> int:
         """Return how many values of a sort the rules name."""
         return len({value for other, value in self._constants if self._root(other) == sort})
 
-    def hide(self, column: Column) -> None:
+    def hide_column(self, column: ColumnEncoding) -> None:
         """Hide a lattice column that may hold a bottom, which the translation cannot express."""
         if column.place not in self._hidden:
             self._hidden.add(column.place)
             self.version += 1
 
-    def column(self, place: Hashable, declared: ir.Column) -> Column:
+    def column_encoding(self, place: Hashable, declared: ir.Column) -> ColumnEncoding:
         """Return the translation of a column of a collection in which lattices merge."""
         type_ = declared.type
         if not isinstance(type_, ir.Lattice):
-            return Column("plain", self.shape(place, type_), declared, place)
+            return ColumnEncoding("plain", self.shape(place, type_), declared, place)
         if _is_set(type_):
             if type_ in self._opaque:
-                return Column("container", self._whole(type_), declared, place)
-            return Column("set", self.shape(place, type_.args[0]), declared, place)
+                return ColumnEncoding("container", self._opaque_sort(type_), declared, place)
+            return ColumnEncoding("set", self.shape(place, type_.args[0]), declared, place)
         if place not in self._hidden:
             if self._is_map(type_):
-                rising = tuple(self._rising(type_.args[1]))
-                return Column("container", self._whole(type_), declared, place, rising)
+                rising = tuple(self._order_directions(type_.args[1]))
+                return ColumnEncoding(
+                    "container", self._opaque_sort(type_), declared, place, rising
+                )
             if self._is_chain(type_):
-                rising = tuple(self._rising(type_))
-                return Column("chain", self._of_chain(place, type_), declared, place, rising)
-        return Column("hidden", [], declared, place)
+                rising = tuple(self._order_directions(type_))
+                return ColumnEncoding(
+                    "chain", self._chain_sorts(place, type_), declared, place, rising
+                )
+        return ColumnEncoding("hidden", [], declared, place)
 
     def _is_chain(self, type_: ir.Type) -> bool:
         """Return whether a type is a totally ordered lattice whose order can be translated.
@@ -254,13 +258,13 @@ class Sorts:
                 return name != "Bool" and not has_any(key) and self._is_chain(value)
         return False
 
-    def _rising(self, type_: ir.Type, up: bool = True) -> Iterator[bool]:
+    def _order_directions(self, type_: ir.Type, up: bool = True) -> Iterator[bool]:
         if isinstance(type_, ir.TupleOf) and type_ not in self._opaque:
             for item in type_.items:
-                yield from self._rising(item, up)
+                yield from self._order_directions(item, up)
         elif isinstance(type_, ir.Lattice) and type_.args:
             for item in type_.args:
-                yield from self._rising(item, type_.name != "Min")
+                yield from self._order_directions(item, type_.name != "Min")
         else:
             yield up
 

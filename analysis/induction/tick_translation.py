@@ -6,24 +6,33 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.induction.calls import Calls
-from bloomish.analysis.induction.matches import Matches, any_relation, any_rows
-from bloomish.analysis.induction.relations import Relations, Rows, SymbolicRows
-from bloomish.analysis.induction.result import Gap
-from bloomish.analysis.induction.sorts import Layout
-from bloomish.analysis.induction.system import Part
-from bloomish.analysis.induction.theory import true
+from bloomish.analysis.induction.cluster_model import ProgramModel
+from bloomish.analysis.induction.function_contracts import ContractedFunctions
+from bloomish.analysis.induction.relations import RelationFactory, RuleRows, SymbolicRows
+from bloomish.analysis.induction.result import TranslationGap
+from bloomish.analysis.induction.rule_translation import (
+    RuleTranslator,
+    arbitrary_relation,
+    arbitrary_rows,
+)
+from bloomish.analysis.induction.sort_inference import Layout
+from bloomish.analysis.induction.theory import positive_use
 from bloomish.analysis.logic.formulas import TRUE, Term, and_, not_
 
-Given = Callable[[ir.Collection], SymbolicRows | None]
+RowSource = Callable[[ir.Collection], SymbolicRows | None]
 """Returns the rows that a collection has before any rule runs, if there can be any."""
 
 
-class Moment:
+class TickTranslator:
     """Translates collections when they are asked for.  `here` is None for the claims."""
 
     def __init__(
-        self, relations: Relations, calls: Calls, part: Part, given: Given, here: Term | None
+        self,
+        relations: RelationFactory,
+        calls: ContractedFunctions,
+        part: ProgramModel,
+        given: RowSource,
+        here: Term | None,
     ) -> None:
         self._relations = relations
         self._calls = calls
@@ -33,9 +42,9 @@ class Moment:
         self._now: dict[str, SymbolicRows] = {}
         self._next: dict[str, SymbolicRows] = {}
 
-    def share(self, other: Moment, names: list[str]) -> None:
+    def reuse_translations(self, other: TickTranslator, names: list[str]) -> None:
         """Reuse the translations of the collections `names` from another moment."""
-        self._now |= {name: other.now(name) for name in names}
+        self._now |= {name: other.current_rows(name) for name in names}
 
     def scratches(self) -> dict[str, SymbolicRows]:
         """Return the scratches that were translated so far."""
@@ -46,87 +55,93 @@ class Moment:
             if collections[name].kind == "scratch"
         }
 
-    def now(self, name: str) -> SymbolicRows:
+    def current_rows(self, name: str) -> SymbolicRows:
         """Return the rows of a collection when the `<=` rules are done."""
         if name not in self._now:
-            self._now[name] = self._translated(self._part.collections[name])
+            self._now[name] = self._translate_collection(self._part.collections[name])
         return self._now[name]
 
-    def _translated(self, collection: ir.Collection) -> SymbolicRows:
+    def _translate_collection(self, collection: ir.Collection) -> SymbolicRows:
         name = collection.name
         relations = self._relations
         if collection.kind == "roster":
-            return SymbolicRows(self._part.layout(name), relations.theory.role(collection.role), {})
+            return SymbolicRows(
+                self._part.layout(name), relations.theory.role_predicate(collection.role), {}
+            )
         if name in self._part.arbitrary:
-            return any_relation(relations, self._part.layout(name))
+            return arbitrary_relation(relations, self._part.layout(name))
         given = self._given(collection)
         parts = [rows for _, rows in self.contributions(name)]
         if given is None:
             return self._union(name, parts)
-        return self._union(name, [relations.rows(given), *parts]) if parts else given
+        return self._union(name, [relations.as_rule_rows(given), *parts]) if parts else given
 
-    def contributions(self, name: str) -> Iterator[tuple[ir.Span, Rows]]:
+    def contributions(self, name: str) -> Iterator[tuple[ir.Span, RuleRows]]:
         """Yield the rows that rules and facts add to a collection in this tick."""
         part = self._part
         layout = self._part.layout(name)
         is_table = part.collections[name].kind == "table"
         for rule in part.rules(name, "<="):
             if rule.name in part.recursive:
-                yield rule.span, self._any(name, rule.span, "recursion")
+                yield rule.span, self._arbitrary_rows(name, rule.span, "recursion")
             else:
-                yield rule.span, self.derived(rule, layout)
+                yield rule.span, self.rows_derived_by(rule, layout)
         if not is_table and not part.is_staged(name):
             for rule in part.rules(name, "<+"):
                 yield (
                     rule.span,
-                    self._any(name, rule.span, "`<+` into a collection that is no table"),
+                    self._arbitrary_rows(
+                        name, rule.span, "`<+` into a collection that is no table"
+                    ),
                 )
         for facts in part.source.program.facts:
             if facts.collection == name and facts.at is not None:
-                yield facts.span, self._any(name, facts.span, "facts with `at`")
+                yield facts.span, self._arbitrary_rows(name, facts.span, "facts with `at`")
         if not is_table:
-            yield from self._facts(name)
+            yield from self._fact_rows(name)
 
-    def _any(self, name: str, span: ir.Span, feature: str) -> Rows:
-        return any_rows(self._relations, self._part.layout(name), Gap(name, span, feature))
+    def _arbitrary_rows(self, name: str, span: ir.Span, feature: str) -> RuleRows:
+        return arbitrary_rows(
+            self._relations, self._part.layout(name), TranslationGap(name, span, feature)
+        )
 
-    def _facts(self, name: str) -> Iterator[tuple[ir.Span, Rows]]:
+    def _fact_rows(self, name: str) -> Iterator[tuple[ir.Span, RuleRows]]:
         for facts in self._part.source.program.facts:
             if facts.collection == name and facts.at is None:
                 for row in facts.rows:
                     rule = ir.Rule("", name, tuple(map(ir.Const, row)), "<=", (), span=facts.span)
-                    yield facts.span, self.derived(rule, self._part.layout(name))
+                    yield facts.span, self.rows_derived_by(rule, self._part.layout(name))
 
-    def derived(self, rule: ir.Rule, layout: Layout, *also: ir.Literal) -> Rows:
+    def rows_derived_by(self, rule: ir.Rule, layout: Layout, *also: ir.Literal) -> RuleRows:
         """Return the rows that a rule derives.  `also` are further literals of its body."""
-        matches = Matches(
-            self._relations, self._calls, self._part.source, rule, self.now, self._here
+        matches = RuleTranslator(
+            self._relations, self._calls, self._part.source, rule, self.current_rows, self._here
         )
-        return matches.rows(layout, also)
+        return matches.head_rows(layout, also)
 
-    def initial(self, name: str) -> SymbolicRows:
+    def initial_rows(self, name: str) -> SymbolicRows:
         """Return the rows with which a table begins.  No rows are staged at first."""
-        parts = [] if self._part.is_staged(name) else [rows for _, rows in self._facts(name)]
+        parts = [] if self._part.is_staged(name) else [rows for _, rows in self._fact_rows(name)]
         return self._relations.union(self._part.layout(name), parts)
 
     def next(self, name: str) -> SymbolicRows:
         """Return the rows with which a table, or a scratch, begins the next tick."""
         if name not in self._next:
-            self._next[name] = self._changed(name)
+            self._next[name] = self._rows_after_updates(name)
         return self._next[name]
 
-    def _changed(self, name: str) -> SymbolicRows:
+    def _rows_after_updates(self, name: str) -> SymbolicRows:
         part = self._part
         relations = self._relations
         layout = self._part.layout(name)
-        inserted = [self.derived(rule, layout) for rule in part.rules(name, "<+")]
+        inserted = [self.rows_derived_by(rule, layout) for rule in part.rules(name, "<+")]
         if part.is_staged(name):
             return self._union(name, inserted)
-        replacing = [self.derived(rule, layout) for rule in part.rules(name, "<+-")]
-        deleted = [self._deleted(rule) for rule in part.rules(name, "<-")]
+        replacing = [self.rows_derived_by(rule, layout) for rule in part.rules(name, "<+-")]
+        deleted = [self._deleted_rows(rule) for rule in part.rules(name, "<-")]
         if not (inserted or replacing or deleted):
-            return self.now(name)
-        kept = relations.rows(self.now(name))
+            return self.current_rows(name)
+        kept = relations.as_rule_rows(self.current_rows(name))
         for leaving, is_key in ((deleted, False), (replacing, True)):
             if leaving:
                 columns = tuple(
@@ -134,11 +149,13 @@ class Moment:
                     for column in layout
                 )
                 keys = [rows.case(columns) for rows in leaving]
-                gone = relations.theory.defined(relations.key_of(columns), keys, remote=False)
+                gone = relations.theory.define_predicate(
+                    relations.fresh_key_variables(columns), keys, remote=False
+                )
                 kept = replace(kept, test=and_(kept.test, not_(gone(*kept.key(columns)))))
         return self._union(name, [kept, *inserted, *replacing])
 
-    def _deleted(self, rule: ir.Rule) -> Rows:
+    def _deleted_rows(self, rule: ir.Rule) -> RuleRows:
         """Return the rows that `<-` deletes.  All columns must match, including lattice columns."""
         layout = self._part.layout(rule.head)
         keys = tuple(
@@ -146,18 +163,20 @@ class Moment:
             for column in layout
         )
         if all(column.form == "plain" for column in layout):
-            return self.derived(rule, layout)
+            return self.rows_derived_by(rule, layout)
         args = tuple(arg for arg in rule.args if not isinstance(arg, ir.Aggregate))
         if len(args) < len(rule.args):
-            return any_rows(self._relations, keys, Gap(rule.head, rule.span, "this aggregate"))
-        return self.derived(rule, keys, ir.Atom(rule.head, args))
+            return arbitrary_rows(
+                self._relations, keys, TranslationGap(rule.head, rule.span, "this aggregate")
+            )
+        return self.rows_derived_by(rule, keys, ir.Atom(rule.head, args))
 
-    def _union(self, name: str, parts: list[Rows]) -> SymbolicRows:
+    def _union(self, name: str, parts: list[RuleRows]) -> SymbolicRows:
         relations = self._relations
         remote = name in self._part.remote
         relation = relations.union(self._part.layout(name), parts, remote)
         # A tick with a key conflict fails, so it is no step.
         if self._here is not None and (unique := relations.one_row_per_key(relation)) != TRUE:
-            relations.theory.know(unique, true(relation.has), remote=remote)
-            relations.theory.know(unique, remote=True)
+            relations.theory.add_axiom(unique, positive_use(relation.has), remote=remote)
+            relations.theory.add_axiom(unique, remote=True)
         return relation

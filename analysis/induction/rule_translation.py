@@ -11,21 +11,37 @@ from dataclasses import replace
 from functools import partial
 
 from bloomish import ir
-from bloomish.analysis.induction.calls import Calls
-from bloomish.analysis.induction.expressions import Expressions
-from bloomish.analysis.induction.quantifiers import every, some, uses_in
-from bloomish.analysis.induction.relations import Relations, Rows, SymbolicRows, hidden
-from bloomish.analysis.induction.result import Gap
-from bloomish.analysis.induction.sorts import ANY, Column, Layout, Shape, Untranslatable, sorts_in
-from bloomish.analysis.induction.theory import Case
+from bloomish.analysis.induction.expressions import ExpressionTranslator
+from bloomish.analysis.induction.function_contracts import ContractedFunctions
+from bloomish.analysis.induction.quantifiers import (
+    existential_formula,
+    symbol_polarities,
+    universal_formula,
+)
+from bloomish.analysis.induction.relations import (
+    RelationFactory,
+    RuleRows,
+    SymbolicRows,
+    hidden_column_value,
+)
+from bloomish.analysis.induction.result import TranslationGap
+from bloomish.analysis.induction.sort_inference import (
+    ANY,
+    ColumnEncoding,
+    Layout,
+    Shape,
+    Untranslatable,
+    sorts_in,
+)
+from bloomish.analysis.induction.theory import TupleSet
 from bloomish.analysis.induction.values import (
     NUMERIC,
-    Hidden,
-    Listed,
-    ListedMap,
-    Members,
+    MapLiteral,
+    SetLiteral,
+    SymbolicSet,
+    UntranslatedValue,
     Value,
-    shaped,
+    nest_terms,
     terms_in,
 )
 from bloomish.analysis.logic.formulas import TRUE, Sort, Term, and_, equal, implies, not_
@@ -33,30 +49,30 @@ from bloomish.ir.binding import Names, assigned, order, ranged
 from bloomish.notation.elaborate import Compiled
 
 
-def any_rows(relations: Relations, layout: Layout, gap: Gap) -> Rows:
+def arbitrary_rows(relations: RelationFactory, layout: Layout, gap: TranslationGap) -> RuleRows:
     """Return arbitrary rows, for a rule without a translation.
 
     Their lattice columns may even hold the bottom value.
     """
-    relation = any_relation(relations, layout)
+    relation = arbitrary_relation(relations, layout)
     relations.theory.gaps[relation.has().text] = gap
-    return relations.rows(relation)
+    return relations.as_rule_rows(relation)
 
 
-def any_relation(relations: Relations, layout: Layout) -> SymbolicRows:
-    """Return the relation of `any_rows`."""
+def arbitrary_relation(relations: RelationFactory, layout: Layout) -> SymbolicRows:
+    """Return the relation of `arbitrary_rows`."""
     for column in filter(_lacks_bottom, layout):
-        relations.theory.sorts.hide(column)
-    return relations.free(layout)
+        relations.theory.sorts.hide_column(column)
+    return relations.arbitrary_relation(layout)
 
 
-def _lacks_bottom(column: Column) -> bool:
+def _lacks_bottom(column: ColumnEncoding) -> bool:
     """Return whether a column is a lattice whose translation cannot express the bottom value."""
     type_ = column.declared.type
     return isinstance(type_, ir.Lattice) and type_.name != "SetUnion" and column.form != "hidden"
 
 
-def _pattern(expr: ir.Expr | None, variable: ir.Expr) -> Hashable:
+def _tuple_shape(expr: ir.Expr | None, variable: ir.Expr) -> Hashable:
     """Return the shape of a tuple of constants and `variable`, ignoring the variable's name."""
     match expr:
         case ir.Var() if expr == variable:
@@ -64,11 +80,11 @@ def _pattern(expr: ir.Expr | None, variable: ir.Expr) -> Hashable:
         case ir.Const(value):
             return "constant", repr(value)
         case ir.TupleExpr(items):
-            return "tuple", *(_pattern(item, variable) for item in items)
+            return "tuple", *(_tuple_shape(item, variable) for item in items)
     raise Untranslatable("`collect`")
 
 
-def _rows_first(body: Sequence[ir.Literal], place: int, bound: Names) -> bool:
+def _atoms_first_sort_key(body: Sequence[ir.Literal], place: int, bound: Names) -> bool:
     """Rank the literals of a body, so that `x == 1` comes after an atom that also binds `x`.
 
     The atom must bind `x`, because its row may hold 1.0 where the equality has 1.
@@ -77,13 +93,13 @@ def _rows_first(body: Sequence[ir.Literal], place: int, bound: Names) -> bool:
     return assignment is None or not any(assignment[0] in ranged(literal) for literal in body)
 
 
-class Matches:
+class RuleTranslator:
     """Translates one rule.  `read` returns the rows of a collection."""
 
     def __init__(
         self,
-        relations: Relations,
-        calls: Calls,
+        relations: RelationFactory,
+        calls: ContractedFunctions,
         source: Compiled,
         rule: ir.Rule,
         read: Callable[[str], SymbolicRows],
@@ -92,7 +108,7 @@ class Matches:
         self._relations = relations
         self._theory = relations.theory
         self._values = relations.values
-        self._expressions = Expressions(
+        self._expressions = ExpressionTranslator(
             relations.values, relations.sizes, calls, source, rule, here
         )
         self._rosters = {
@@ -119,71 +135,78 @@ class Matches:
         int."""
         self._has_hidden_rows = False
 
-    def rows(self, layout: Layout, also: Sequence[ir.Literal] = ()) -> Rows:
+    def head_rows(self, layout: Layout, also: Sequence[ir.Literal] = ()) -> RuleRows:
         """Return the rows of the head.  `also` are further literals of the body."""
         try:
             body = (*self._rule.body, *also)
-            for place in order(body, partial(_rows_first, body)):
-                self._literal(body[place])
+            for place in order(body, partial(_atoms_first_sort_key, body)):
+                self._translate_literal(body[place])
             if any(
                 isinstance(arg, ir.Aggregate) and arg.name != "index" for arg in self._rule.args
             ):
-                return self._aggregated(layout)
-            return self._done([self._head(*at) for at in zip(self._rule.args, layout, strict=True)])
+                return self._aggregate_rows(layout)
+            return self._done(
+                [self._head_value(*at) for at in zip(self._rule.args, layout, strict=True)]
+            )
         except Untranslatable as missing:
-            return any_rows(self._relations, layout, self._gap(str(missing)))
+            return arbitrary_rows(self._relations, layout, self._gap(str(missing)))
 
-    def _gap(self, feature: str) -> Gap:
-        return Gap(self._rule.head, self._rule.span, feature)
+    def _gap(self, feature: str) -> TranslationGap:
+        return TranslationGap(self._rule.head, self._rule.span, feature)
 
-    def _tolerate(self, missing: Untranslatable) -> None:
+    def _skip_untranslatable(self, missing: Untranslatable) -> None:
         """Go on without a part of a rule.  Claims are translated exactly, or not at all."""
         if self._here is None:
             raise missing
         self._missing.append(str(missing))
 
-    def _done(self, values: Sequence[Value]) -> Rows:
+    def _done(self, values: Sequence[Value]) -> RuleRows:
         """Return the matches so far as rows with these values, and reset the state."""
         variables = self._variables
         theory = self._theory
-        unknown = [theory.gap(variables, "Bool", self._gap(reason)) for reason in self._missing]
+        unknown = [
+            theory.uninterpreted_term(variables, "Bool", self._gap(reason))
+            for reason in self._missing
+        ]
         test = and_(*self._tests, *unknown)
         for box, meaning in self._boxes:
             symbol = box.text.lstrip("(").split()[0]
-            theory.know(every(variables, implies(test, meaning)), (symbol, True))
+            theory.add_axiom(universal_formula(variables, implies(test, meaning)), (symbol, True))
         # A tick in which a call fails does not count as a step, so a node's calls have returned.
         # That does not hold for the claims, whose failing calls stop no run.
         if self._here is not None:
             for returned in self._expressions.returned:
-                results = uses_in(returned.text) - {
+                results = symbol_polarities(returned.text) - {
                     (variable.text, sign) for variable in variables for sign in (True, False)
                 }
                 called = (returned.text.lstrip("(").split()[0], True)
-                theory.know(every(variables, implies(test, returned)), *(results - {called}))
+                theory.add_axiom(
+                    universal_formula(variables, implies(test, returned)), *(results - {called})
+                )
         self._expressions.returned.clear()
         self._variables = []
         self._tests = []
         self._missing = []
         self._boxes = []
-        return Rows(variables, test, values, self._bound)
+        return RuleRows(variables, test, values, self._bound)
 
     # ------------------------------------------------------------------ the body
 
-    def _literal(self, literal: ir.Literal) -> None:
+    def _translate_literal(self, literal: ir.Literal) -> None:
         if (assignment := assigned(literal, self._bound.keys())) is not None:
             name, expr = assignment
             try:
-                self._bound[name] = self._expressions.value(expr, self._bound)
+                self._bound[name] = self._expressions.translate_value(expr, self._bound)
             except Untranslatable as missing:
-                self._bound[name] = Hidden(str(missing))
+                self._bound[name] = UntranslatedValue(str(missing))
         elif isinstance(literal, ir.Condition):
-            self._require(lambda: self._expressions.test(literal.test, self._bound))
+            self._require(lambda: self._expressions.translate_condition(literal.test, self._bound))
         elif isinstance(literal, ir.Each):
-            self._each(literal)
+            self._translate_each(literal)
         elif literal.negated:
-            self._require(lambda: self._absence(literal))
+            self._require(lambda: self._negated_atom_formula(literal))
         else:
-            has, pairs = self._row(literal, self._variables)
+            has, pairs = self._atom_formula(literal, self._variables)
             self._tests.append(has)
             self._unify(pairs)
 
@@ -191,13 +214,13 @@ class Matches:
         try:
             self._tests.append(test())
         except Untranslatable as missing:
-            self._tolerate(missing)
+            self._skip_untranslatable(missing)
 
-    def _same(self, arg: ir.Expr, value: Value) -> Term:
-        given = self._expressions.maybe().value(arg, self._bound)
+    def _argument_equality(self, arg: ir.Expr, value: Value) -> Term:
+        given = self._expressions.lazy_translator().translate_value(arg, self._bound)
         if self._may_be_converted(given, value):
             raise Untranslatable("a value of type Any as the argument for a number or a tuple")
-        return self._values.same(given, value)
+        return self._values.identity_formula(given, value)
 
     def _may_be_converted(self, given: Value, column: Value) -> bool:
         """Return whether the argument `given` may match a different value in `column`.
@@ -205,8 +228,8 @@ class Matches:
         For example, 1.0 of type `Any` matches the int 1.
         """
         values = self._values
-        given = values.opened(given)
-        column = values.opened(column)
+        given = values.unpack_record(given)
+        column = values.unpack_record(column)
         if isinstance(given, list) and isinstance(column, list):
             return any(map(self._may_be_converted, given, column))
         is_exact = isinstance(column, Term) and values.kind(column) in ("str", "Any")
@@ -222,18 +245,20 @@ class Matches:
                 compared.append((arg, value))
         for pair in compared:
             try:
-                self._tests.append(self._same(*pair))
+                self._tests.append(self._argument_equality(*pair))
             except Untranslatable as missing:
-                self._tolerate(missing)
+                self._skip_untranslatable(missing)
 
-    def _argument(self, arg: ir.Expr, shape: Shape) -> Value | None:
+    def _argument_value(self, arg: ir.Expr, shape: Shape) -> Value | None:
         """Return the value of an argument as terms of `shape`, or None if that is not possible."""
         try:
-            return self._values.fit(self._expressions.maybe().value(arg, self._bound), shape)
+            return self._values.coerce_to_shape(
+                self._expressions.lazy_translator().translate_value(arg, self._bound), shape
+            )
         except (Untranslatable, KeyError):  # KeyError: a variable is not bound yet
             return None
 
-    def _row(
+    def _atom_formula(
         self, atom: ir.Atom, variables: list[Term]
     ) -> tuple[Term, list[tuple[ir.Expr, Value]]]:
         """Return the formula that an atom's collection has a row, and the comparisons still to do.
@@ -252,49 +277,56 @@ class Matches:
             value: Value | None
             if place == 0 and self._here is not None and atom.collection in self._channels:
                 pairs.append((arg, value := self._here))
-            elif (value := self._argument(arg, column.shape)) is None:
-                pairs.append((arg, value := self._values.fresh(column.shape)))
+            elif (value := self._argument_value(arg, column.shape)) is None:
+                pairs.append((arg, value := self._values.fresh_value(column.shape)))
                 variables += terms_in(value)
             key += terms_in(value)
         pairs += [(atom.args[place], cell(key)) for place, cell in relation.cells.items()]
         return relation.has(*key), pairs
 
-    def _absence(self, atom: ir.Atom) -> Term:
+    def _negated_atom_formula(self, atom: ir.Atom) -> Term:
         variables: list[Term] = []
-        has, pairs = self._row(atom, variables)
-        same = (self._same(*pair) for pair in pairs if not isinstance(pair[0], ir.Wild))
-        return not_(some(variables, and_(has, *same)))
+        has, pairs = self._atom_formula(atom, variables)
+        same = (
+            self._argument_equality(*pair) for pair in pairs if not isinstance(pair[0], ir.Wild)
+        )
+        return not_(existential_formula(variables, and_(has, *same)))
 
-    def _each(self, literal: ir.Each) -> None:
+    def _translate_each(self, literal: ir.Each) -> None:
         values = self._values
         opaque = self._values.opaque
-        whole = self._expressions.value(literal.source, self._bound)
-        source = values.members(whole)
+        whole = self._expressions.translate_value(literal.source, self._bound)
+        source = values.as_symbolic_set(whole)
         item, *entry = literal.items
-        is_map = isinstance(whole, Term) and bool(values.sorts.entries(whole.sort))
+        is_map = isinstance(whole, Term) and bool(values.sorts.map_value_sorts(whole.sort))
         if isinstance(whole, Term) and (is_map or values.is_any(whole)):
-            source = Members(opaque.key_shape(whole), partial(opaque.has, whole))
-        if not isinstance(source, Members) or len(entry) != is_map:
+            source = SymbolicSet(opaque.key_shape(whole), partial(opaque.contains, whole))
+        if not isinstance(source, SymbolicSet) or len(entry) != is_map:
             raise Untranslatable("this `each`, which is over no set, no map and no `Any`")
-        shapes = [source.shape, *(values.sorts.entries(terms_in(whole)[0].sort) for _ in entry)]
+        shapes = [
+            source.shape,
+            *(values.sorts.map_value_sorts(terms_in(whole)[0].sort) for _ in entry),
+        ]
         for expr, shape in zip(literal.items, shapes, strict=True):
             is_loose = isinstance(expr, ir.Const) and not isinstance(expr.value, str)
             if is_loose and any(
                 values.sorts.is_any(sort) or sort in values.sorts.wholes for sort in sorts_in(shape)
             ):
                 raise Untranslatable("a constant in `each` over values of type Any")  # 1 == 1.0
-        if (element := self._argument(item, source.shape)) is None:
-            element = self._values.fresh(source.shape)
+        if (element := self._argument_value(item, source.shape)) is None:
+            element = self._values.fresh_value(source.shape)
             self._variables += terms_in(element)
             self._unify([(item, element)])
         self._tests.append(source.has(terms_in(element)))
         if entry and isinstance(whole, Term):
-            terms = opaque.entry(whole, terms_in(element))
-            self._unify([(entry[0], shaped(values.sorts.entries(whole.sort), iter(terms)))])
+            terms = opaque.map_value(whole, terms_in(element))
+            self._unify(
+                [(entry[0], nest_terms(values.sorts.map_value_sorts(whole.sort), iter(terms)))]
+            )
 
     # ------------------------------------------------------------------ the head
 
-    def _box(self, computed: Term, sort: Sort) -> Term:
+    def _box_integer(self, computed: Term, sort: Sort) -> Term:
         """Return a term of the uninterpreted `sort` that stands for the int `computed`.
 
         The term is a function of the variables in `computed`, so each match has its own value.
@@ -302,63 +334,77 @@ class Matches:
         used = [
             variable
             for variable in self._variables
-            if (variable.text, True) in uses_in(computed.text)
+            if (variable.text, True) in symbol_polarities(computed.text)
         ]
-        box = self._theory.over(used, sort)(*used)
+        box = self._theory.function_over(used, sort)(*used)
         self._boxes.append((box, equal(self._theory.rank(sort)(box), computed)))
         return box
 
-    def _stored(self, value: Value, column: Column) -> Value:
-        if column.form == "container" and isinstance(value, Listed | ListedMap):
-            return self._listed(value, column)
+    def _as_column_value(self, value: Value, column: ColumnEncoding) -> Value:
+        if column.form == "container" and isinstance(value, SetLiteral | MapLiteral):
+            return self._convert_container_literal(value, column)
         if column.form != "set":
-            return self._values.fit(value, column.shape, self._box)
-        if isinstance(value, Listed):
-            return Listed([self._values.fit(item, column.shape, self._box) for item in value.items])
-        self._values.contains(value, self._values.fresh(column.shape))  # raises if it does not fit
+            return self._values.coerce_to_shape(value, column.shape, self._box_integer)
+        if isinstance(value, SetLiteral):
+            return SetLiteral(
+                [
+                    self._values.coerce_to_shape(item, column.shape, self._box_integer)
+                    for item in value.items
+                ]
+            )
+        self._values.contains(
+            value, self._values.fresh_value(column.shape)
+        )  # raises if it does not fit
         return value
 
-    def _listed(self, value: Listed | ListedMap, column: Column) -> ListedMap:
+    def _convert_container_literal(
+        self, value: SetLiteral | MapLiteral, column: ColumnEncoding
+    ) -> MapLiteral:
         """Convert a set or map literal to the sorts of a container column.
 
         A set is treated as a map whose values are empty.
         """
         (sort,) = sorts_in(column.shape)
         sorts = self._theory.sorts
-        keys = sorts.keys(sort)
-        entries = sorts.entries(sort)
+        keys = sorts.key_sorts(sort)
+        entries = sorts.map_value_sorts(sort)
         pairs = (
-            value.items if isinstance(value, ListedMap) else [(item, []) for item in value.items]
+            value.items if isinstance(value, MapLiteral) else [(item, []) for item in value.items]
         )
-        fit = partial(self._values.fit, box=self._box)
-        return ListedMap([(fit(key, keys), fit(entry, entries)) for key, entry in pairs])
+        fit = partial(self._values.coerce_to_shape, box=self._box_integer)
+        return MapLiteral([(fit(key, keys), fit(entry, entries)) for key, entry in pairs])
 
-    def _head(self, arg: ir.HeadArg, column: Column) -> Value:
+    def _head_value(self, arg: ir.HeadArg, column: ColumnEncoding) -> Value:
         if column.form == "hidden":
-            return hidden(column)
+            return hidden_column_value(column)
         if isinstance(arg, ir.Aggregate):  # `index` keeps a row for each match
             return self._any_value(column, Untranslatable("`index`"))
         try:
-            return self._stored(self._expressions.value(arg, self._bound), column)
+            return self._as_column_value(
+                self._expressions.translate_value(arg, self._bound), column
+            )
         except Untranslatable as missing:
             return self._any_value(column, missing)
 
-    def _any_value(self, column: Column, missing: Untranslatable) -> Value:
+    def _any_value(self, column: ColumnEncoding, missing: Untranslatable) -> Value:
         """Return an unknown value for each match.  It may be None, which derives no row."""
         if column.form == "set":
             raise missing
-        self._tolerate(missing)
+        self._skip_untranslatable(missing)
         if _lacks_bottom(column):
-            self._theory.sorts.hide(column)
+            self._theory.sorts.hide_column(column)
         gap = self._gap(str(missing))
-        terms = (self._theory.gap(self._variables, sort, gap) for sort in sorts_in(column.shape))
-        return shaped(column.shape, terms)
+        terms = (
+            self._theory.uninterpreted_term(self._variables, sort, gap)
+            for sort in sorts_in(column.shape)
+        )
+        return nest_terms(column.shape, terms)
 
     # ---------------------------------------------------------------- aggregates
 
-    def _aggregated(self, layout: Layout) -> Rows:
+    def _aggregate_rows(self, layout: Layout) -> RuleRows:
         """Return one row for each group.  An aggregate is a lattice into which matches merge."""
-        if (listed := self._listed_roster(layout)) is not None:
+        if (listed := self._translate_roster_collect(layout)) is not None:
             return listed
         heads = list(zip(self._rule.args, layout, strict=True))
         group: dict[int, Value] = {}
@@ -366,23 +412,25 @@ class Matches:
             if not isinstance(arg, ir.Aggregate):
                 if column.form not in ("plain", "chain"):
                     raise Untranslatable("a group with a lattice in it")
-                group[place] = self._head(arg, column)
+                group[place] = self._head_value(arg, column)
         key = terms_in(list(group.values()))
         merging = [
-            self._merging(arg, column, key)
+            self._aggregate_lattice(arg, column, key)
             if isinstance(arg, ir.Aggregate)
             else (replace(column, form="plain"), group[place])
             for place, (arg, column) in enumerate(heads)
         ]
-        collected = [self._collected(arg, column, key) for arg, column in heads]
+        collected = [self._collected_items(arg, column, key) for arg, column in heads]
         matches = self._done([value for _, value in merging])
         grouped = self._relations.union(tuple(column for column, _ in merging), [matches])
-        groups = self._relations.rows(grouped)
+        groups = self._relations.as_rule_rows(grouped)
         self._variables = list(groups.variables)
         self._tests = [groups.test]
         rows = self._done(
             [
-                self._result(arg, value, column) if isinstance(arg, ir.Aggregate) else value
+                self._aggregate_result(arg, value, column)
+                if isinstance(arg, ir.Aggregate)
+                else value
                 for (arg, column), value in zip(heads, groups.values, strict=True)
             ]
         )
@@ -390,32 +438,36 @@ class Matches:
             self._limit_items(rows, place, terms_in([groups.values[at] for at in group]), items)
         return rows
 
-    def _collected(self, arg: ir.HeadArg, column: Column, group: Sequence[Term]) -> Case | None:
+    def _collected_items(
+        self, arg: ir.HeadArg, column: ColumnEncoding, group: Sequence[Term]
+    ) -> TupleSet | None:
         """Return each match's group and the item that it gives to `collect`, if that is known."""
         if not (isinstance(arg, ir.Aggregate) and arg.name == "collect") or arg.value is None:
             return None
         if column.form != "plain" or column.declared.type != ANY:
             return None
         try:
-            value = self._expressions.maybe().value(arg.value, self._bound)
-            item = terms_in(self._values.fit(value, column.shape))
+            value = self._expressions.lazy_translator().translate_value(arg.value, self._bound)
+            item = terms_in(self._values.coerce_to_shape(value, column.shape))
         except Untranslatable:
             return None
-        return Case(self._variables, and_(*self._tests), [*group, *item])
+        return TupleSet(self._variables, and_(*self._tests), [*group, *item])
 
     def _limit_items(
-        self, rows: Rows, place: int, group: Sequence[Term], items: Case | None
+        self, rows: RuleRows, place: int, group: Sequence[Term], items: TupleSet | None
     ) -> None:
         """State that the result of `collect` at `place` has only the items of its group."""
         if items is None or self._theory.bounds is not None:  # it has too few tuples: see `opaque`
             return
         (whole,) = terms_in(rows.values[place])
         item = self._theory.variable(whole.sort)
-        is_inside = and_(rows.test, self._values.opaque.has(whole, [item]))
-        law = every([*rows.variables, item], implies(is_inside, items.gives([*group, item])))
-        self._theory.know(law, (whole.text.lstrip("(").split()[0], True))
+        is_inside = and_(rows.test, self._values.opaque.contains(whole, [item]))
+        law = universal_formula(
+            [*rows.variables, item], implies(is_inside, items.membership_formula([*group, item]))
+        )
+        self._theory.add_axiom(law, (whole.text.lstrip("(").split()[0], True))
 
-    def _listed_roster(self, layout: Layout) -> Rows | None:
+    def _translate_roster_collect(self, layout: Layout) -> RuleRows | None:
         """Translate a rule that only applies `collect` to a roster; return None for other rules.
 
         The result is a constant, because it is the same at all nodes and at all times.
@@ -425,51 +477,57 @@ class Matches:
                 sorts = self._theory.sorts
                 shape = layout[0].shape
                 if name in self._rosters and not isinstance(shape, list) and sorts.is_any(shape):
-                    key = "collect", self._rosters[name], _pattern(value, node)
-                    items = self._collected(arg, layout[0], ())
+                    key = "collect", self._rosters[name], _tuple_shape(value, node)
+                    items = self._collected_items(arg, layout[0], ())
                     rows = self._done([self._theory.unknown(key, (), shape)])
-                    self._limit_items(Rows((), TRUE, rows.values), 0, (), items)
+                    self._limit_items(RuleRows((), TRUE, rows.values), 0, (), items)
                     return rows
         return None
 
-    def _merging(
-        self, arg: ir.Aggregate, column: Column, group: Sequence[Term]
-    ) -> tuple[Column, Value]:
+    def _aggregate_lattice(
+        self, arg: ir.Aggregate, column: ColumnEncoding, group: Sequence[Term]
+    ) -> tuple[ColumnEncoding, Value]:
         """Return the lattice that computes an aggregate, and what a match adds to it."""
         if arg.name == "index":
             raise Untranslatable("`index`")
         if arg.name in ("sum", "avg", "collect") or column.form == "hidden":
-            return replace(column, form="hidden"), hidden(column)
+            return replace(column, form="hidden"), hidden_column_value(column)
         value: Value
         if arg.value is None:
             if self._has_hidden_rows:
                 raise Untranslatable("`count()` of rows with a lattice")
             value = [variable for variable in self._variables if variable not in group]
         else:
-            value = self._expressions.value(arg.value, self._bound)
+            value = self._expressions.translate_value(arg.value, self._bound)
         if arg.name == "count":
             counted = terms_in(value)
             if any(term.sort in NUMERIC for term in counted):
                 raise Untranslatable("`count` of computed numbers")
             shape: Shape = [term.sort for term in counted]
-            return replace(column, form="set", shape=shape), Listed([list(counted)])
-        if self._values.is_any(value := self._stored(value, column)) and arg.name in ("min", "max"):
+            return replace(column, form="set", shape=shape), SetLiteral([list(counted)])
+        if self._values.is_any(value := self._as_column_value(value, column)) and arg.name in (
+            "min",
+            "max",
+        ):
             raise Untranslatable("the order of Any")  # `min_` and `max_` skip None
         compared = terms_in(value)
         if arg.by is not None:
-            compared = [*terms_in(self._expressions.value(arg.by, self._bound)), *compared]
+            compared = [
+                *terms_in(self._expressions.translate_value(arg.by, self._bound)),
+                *compared,
+            ]
         if any(term.sort == "Real" for term in compared):
             raise Untranslatable("an aggregate of quotients")
         rising = () if arg.name == "choose" else ("max" in arg.name,) * len(compared)
         sorts: Shape = [term.sort for term in compared]
         return replace(column, form="chain", shape=sorts, rising=rising), list(compared)
 
-    def _result(self, arg: ir.Aggregate, merged: Value, column: Column) -> Value:
+    def _aggregate_result(self, arg: ir.Aggregate, merged: Value, column: ColumnEncoding) -> Value:
         if column.form == "hidden":
             return merged
-        if isinstance(merged, Hidden):
+        if isinstance(merged, UntranslatedValue):
             return self._any_value(column, Untranslatable(f"`{arg.name}`"))
-        if isinstance(merged, Members) and merged.size is not None:
-            return self._stored(merged.size(), column)
+        if isinstance(merged, SymbolicSet) and merged.size is not None:
+            return self._as_column_value(merged.size(), column)
         terms = terms_in(merged)
-        return shaped(column.shape, iter(terms[len(terms) - len(sorts_in(column.shape)) :]))
+        return nest_terms(column.shape, iter(terms[len(terms) - len(sorts_in(column.shape)) :]))

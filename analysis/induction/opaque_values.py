@@ -12,9 +12,9 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Sequence
 
-from bloomish.analysis.induction.quantifiers import every, some
-from bloomish.analysis.induction.sorts import NODE, Shape, sorts_in
-from bloomish.analysis.induction.theory import StepTheory, true
+from bloomish.analysis.induction.quantifiers import existential_formula, universal_formula
+from bloomish.analysis.induction.sort_inference import NODE, Shape, sorts_in
+from bloomish.analysis.induction.theory import StepTheory, positive_use
 from bloomish.analysis.logic.formulas import (
     Function,
     Sort,
@@ -36,7 +36,7 @@ TAGS = {"bool": -1, "int": -2, "float": -3, "str": -4}
 length."""
 
 
-class Opaque:
+class OpaqueValues:
     """The symbols and the laws of opaque values, in one theory."""
 
     def __init__(self, theory: StepTheory) -> None:
@@ -51,7 +51,7 @@ class Opaque:
     def _symbol(self, key: Hashable, sorts: Sequence[Sort], result: Sort) -> Function:
         return self._theory.function(sorts, result, key=("opaque", key))
 
-    def _constructed(
+    def _construct_value(
         self, key: Hashable, terms: Sequence[Term], parts: Sequence[Function], sort: Sort
     ) -> Term:
         """Return the opaque value that consists of `terms`, such as a record or a tuple.
@@ -67,71 +67,73 @@ class Opaque:
             law = all_equal([part(made) for part in parts], items)
             if isinstance(key, int):
                 law = and_(law, equal(self._symbol("tag", [sort], "Int")(made), number(key, "Int")))
-            theory.know(forall(items, law, [made]), true(make))
+            theory.add_axiom(forall(items, law, [made]), positive_use(make))
         return make(*terms)
 
     # ------------------------------------------------------------------- records
 
     def field_symbols(self, sort: Sort) -> list[Function]:
         """Return the functions that give the terms of a record, from left to right."""
-        fields = sorts_in(self._sorts.fields(sort))
+        fields = sorts_in(self._sorts.field_sorts(sort))
         return [
             self._symbol(("field", at), [sort], field_sort) for at, field_sort in enumerate(fields)
         ]
 
-    def record(self, sort: Sort, terms: Sequence[Term]) -> Term:
+    def make_record(self, sort: Sort, terms: Sequence[Term]) -> Term:
         """Return the record that consists of these terms."""
-        return self._constructed("record", terms, self.field_symbols(sort), sort)
+        return self._construct_value("record", terms, self.field_symbols(sort), sort)
 
     # ----------------------------------------------------------------------- Any
 
     def _item_symbol(self, place: int) -> Function:
         return self._symbol(("item", place), [self._sorts.any], self._sorts.any)
 
-    def item(self, whole: Term, place: int) -> Term:
+    def tuple_item(self, whole: Term, place: int) -> Term:
         """Return an item of an `Any` that is a tuple."""
         item = self._item_symbol(place)(whole)
         self._places[item] = place
         return item
 
-    def tuple_(self, items: Sequence[Term]) -> Term:
+    def make_tuple(self, items: Sequence[Term]) -> Term:
         """Return the tuple of `items` as a value of type `Any`."""
         parts = [self._item_symbol(place) for place in range(len(items))]
-        made = self._constructed(len(items), items, parts, self._sorts.any)
+        made = self._construct_value(len(items), items, parts, self._sorts.any)
         if not items and self._theory.first_time(("opaque", "empty")):
             item = self._theory.variable(made.sort)
-            self._theory.know(every([item], not_(self.has(made, [item]))), (made.text, True))
+            self._theory.add_axiom(
+                universal_formula([item], not_(self.contains(made, [item]))), (made.text, True)
+            )
         return made
 
-    def _reader(self, sort: Sort) -> Function:
+    def _cast_symbol(self, sort: Sort) -> Function:
         return self._symbol("read", [self._sorts.any], sort)
 
     def as_any(self, term: Term) -> Term:
         """Return a value of another sort as an `Any`."""
         is_whole = self._sorts.type_of(term.sort) is not None
         key = "whole" if is_whole else TAGS.get(self._sorts.kind(term.sort), "other")
-        return self._constructed(key, [term], [self._reader(term.sort)], self._sorts.any)
+        return self._construct_value(key, [term], [self._cast_symbol(term.sort)], self._sorts.any)
 
-    def read(self, term: Term, sort: Sort) -> Term:
+    def cast_from_any(self, term: Term, sort: Sort) -> Term:
         """Return an `Any` as a value of a sort.  If it has another type, the tick fails."""
         if sort == NODE:
             self._node_places[self._places.get(term)] = None
-        return self._reader(sort)(term)
+        return self._cast_symbol(sort)(term)
 
     # -------------------------------------------------------------- sets and maps
 
     def key_shape(self, container: Term) -> Shape:
         """Return the sorts of the elements of a set or an `Any`, or of the keys of a map."""
         sorts = self._sorts
-        return sorts.any if container.sort == sorts.any else sorts.keys(container.sort)
+        return sorts.any if container.sort == sorts.any else sorts.key_sorts(container.sort)
 
-    def has(self, container: Term, key: Sequence[Term]) -> Term:
+    def contains(self, container: Term, key: Sequence[Term]) -> Term:
         """Return the formula that a set or an `Any` has an element, or that a map has a key."""
         return self._theory.unknown(("opaque", "has"), [container, *key], "Bool")
 
-    def entry(self, container: Term, key: Sequence[Term]) -> list[Term]:
+    def map_value(self, container: Term, key: Sequence[Term]) -> list[Term]:
         """Return the terms of the value that a map has for a key.  A set has none."""
-        sorts = enumerate(sorts_in(self._sorts.entries(container.sort)))
+        sorts = enumerate(sorts_in(self._sorts.map_value_sorts(container.sort)))
         return [self._theory.unknown(("opaque", at), [container, *key], sort) for at, sort in sorts]
 
     def _size_symbol(self, sort: Sort) -> Function:
@@ -141,7 +143,7 @@ class Opaque:
         """Return the size of a set, a map or an `Any`."""
         return self._size_symbol(container.sort)(container)
 
-    def state_quorum_law(self, sort: Sort) -> None:
+    def assert_quorum_intersection(self, sort: Sort) -> None:
         """State that two sets of nodes intersect if their sizes add up to more than a roster's.
 
         Here the roster is a list of members, of type `Any`.  The law does not apply if one of the
@@ -152,12 +154,16 @@ class Opaque:
         any_ = self._sorts.any
         for place in self._node_places:
             term, other, members, member, node = theory.variables([sort, sort, any_, any_, NODE])
-            named = self._reader(NODE)(member if place is None else self.item(member, place))
-            stranger = every([member], not_(and_(self.has(members, [member]), equal(named, node))))
-            inside = [self.has(term, [node]), self.has(other, [node])]
-            witness = some([node], or_(and_(*inside), and_(or_(*inside), stranger)))
+            named = self._cast_symbol(NODE)(
+                member if place is None else self.tuple_item(member, place)
+            )
+            stranger = universal_formula(
+                [member], not_(and_(self.contains(members, [member]), equal(named, node)))
+            )
+            inside = [self.contains(term, [node]), self.contains(other, [node])]
+            witness = existential_formula([node], or_(and_(*inside), and_(or_(*inside), stranger)))
             sizes = [self.size(term), self.size(other), self.size(members)]
             larger = compare(">", apply("+", *sizes[:2], sort="Int"), sizes[2])
             law = forall([term, other, members], implies(larger, witness), sizes)
-            uses = [true(self._size_symbol(sort)), true(self._size_symbol(any_))]
-            theory.know(law, *uses, remote=True)
+            uses = [positive_use(self._size_symbol(sort)), positive_use(self._size_symbol(any_))]
+            theory.add_axiom(law, *uses, remote=True)

@@ -10,11 +10,11 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
 from bloomish import ir
-from bloomish.analysis.induction.quantifiers import Tree, parsed
+from bloomish.analysis.induction.quantifiers import Tree, parse_term
 from bloomish.analysis.induction.relations import SymbolicRows
-from bloomish.analysis.induction.sorts import NODE, Shape, sorts_in
-from bloomish.analysis.induction.steps import Transition
-from bloomish.analysis.induction.values import NUMERIC, Constant, Members, Value, shaped
+from bloomish.analysis.induction.sort_inference import NODE, Shape, sorts_in
+from bloomish.analysis.induction.transitions import Transition
+from bloomish.analysis.induction.values import NUMERIC, Constant, SymbolicSet, Value, nest_terms
 from bloomish.analysis.logic.formulas import FALSE, TRUE, Function, Term
 from bloomish.analysis.logic.quantified import Points
 from bloomish.ir.text import value_text
@@ -25,7 +25,7 @@ BLANK = "?"
 """A placeholder for an argument whose values are to be looked up in the model."""
 
 
-class PartialValues:
+class PartialModelReader:
     """Names the values of one partial model.  `roles` has the nodes that were named so far."""
 
     def __init__(self, transition: Transition, points: Points) -> None:
@@ -42,7 +42,7 @@ class PartialValues:
         self.roles: dict[str, list[str]] = {role: [] for role in transition.system.roles}
         self._numbered: defaultdict[str, list[str]] = defaultdict(list)
         self._names = {
-            self._element(symbol()): value_text(value)
+            self._model_element(symbol()): value_text(value)
             for literals in self._theory.literals.values()
             for value, symbol in literals.items()
         } | {TRUE.text: "True", FALSE.text: "False", OPEN: OPEN}
@@ -52,48 +52,60 @@ class PartialValues:
         layout = relation.layout
         cells = relation.cells
         plain = [column.shape for column in layout if column.form == "plain"]
-        for key in self._holding(relation.has, plain):
+        for key in self._true_arguments(relation.has, plain):
             terms = iter(key)
             yield [
-                self.text(cells[place](key) if place in cells else shaped(column.shape, terms))
+                self.value_text(
+                    cells[place](key) if place in cells else nest_terms(column.shape, terms)
+                )
                 for place, column in enumerate(layout)
             ]
 
-    def text(self, value: Value) -> str:
+    def value_text(self, value: Value) -> str:
         """Return a value as people read it."""
         if isinstance(value, list):
-            return f"({', '.join(map(self.text, value))})"
-        if isinstance(value, Members):
-            found = self._holding(lambda *terms: value.has(terms), value.shape)
-            return _set_text(self.text(shaped(value.shape, iter(arguments))) for arguments in found)
+            return f"({', '.join(map(self.value_text, value))})"
+        if isinstance(value, SymbolicSet):
+            found = self._true_arguments(lambda *terms: value.has(terms), value.shape)
+            return _set_text(
+                self.value_text(nest_terms(value.shape, iter(arguments))) for arguments in found
+            )
         if not isinstance(value, Term):
             return value_text(value.value) if isinstance(value, Constant) else OPEN
-        element = self._element(value)
+        element = self._model_element(value)
         if element not in self._names and value.sort not in NUMERIC:
             self._names[element] = OPEN  # a value may seem to contain itself
-            self._names[element] = self._described(Term(element, value.sort))
+            self._names[element] = self._describe_term(Term(element, value.sort))
         return self._names.get(element, element)
 
     # --------------------------------------------------------------------- terms
 
-    def _element(self, term: Term) -> str:
-        return self._read(parsed(term.text))
+    def _model_element(self, term: Term) -> str:
+        return self._evaluate_tree(parse_term(term.text))
 
-    def _read(self, tree: Tree) -> str:
+    def _evaluate_tree(self, tree: Tree) -> str:
         match tree:
             case str() if tree in self._elements or tree in (TRUE.text, FALSE.text):
                 return tree
             case ["ite", test, then, otherwise]:
-                return self._read(then if self._read(test) == TRUE.text else otherwise)
+                return self._evaluate_tree(
+                    then if self._evaluate_tree(test) == TRUE.text else otherwise
+                )
             case ["=", left, right]:
-                return (TRUE if self._read(left) == self._read(right) != OPEN else FALSE).text
+                return (
+                    TRUE
+                    if self._evaluate_tree(left) == self._evaluate_tree(right) != OPEN
+                    else FALSE
+                ).text
         symbol, *arguments = [tree] if isinstance(tree, str) else tree
-        return self._points.get(str(symbol), {}).get(tuple(map(self._read, arguments)), OPEN)
+        return self._points.get(str(symbol), {}).get(
+            tuple(map(self._evaluate_tree, arguments)), OPEN
+        )
 
-    def _holding(self, predicate: Function, shape: Shape) -> list[list[Term]]:
+    def _true_arguments(self, predicate: Function, shape: Shape) -> list[list[Term]]:
         """Return the arguments for which a predicate is known to hold."""
         sorts = sorts_in(shape)
-        pattern = parsed(predicate(*(Term(BLANK, sort) for sort in sorts)).text)
+        pattern = parse_term(predicate(*(Term(BLANK, sort) for sort in sorts)).text)
         symbol, *places = [pattern] if isinstance(pattern, str) else pattern
         keys = dict.fromkeys(
             tuple(
@@ -104,55 +116,63 @@ class PartialValues:
             for arguments in self._points.get(str(symbol), {})
         )
         found = (list(map(Term, key, sorts)) for key in keys)
-        return [key for key in found if self._element(predicate(*key)) == TRUE.text]
+        return [key for key in found if self._model_element(predicate(*key)) == TRUE.text]
 
     # --------------------------------------------------------------------- names
 
-    def _described(self, term: Term) -> str:
+    def _describe_term(self, term: Term) -> str:
         kind = self._sorts.kind(term.sort)
         type_ = self._sorts.type_of(term.sort)
         if term.sort == NODE:
-            return self._node(term)
+            return self._node_name(term)
         if kind == "int" and (rank := self._rank(term)) is not None:
             return str(rank)
         if isinstance(type_, ir.TupleOf):
-            fields = self._values.opened(term)
+            fields = self._values.unpack_record(term)
             assert isinstance(fields, list)
             names = type_.fields or [str(place) for place in range(len(fields))]
-            known = self._known(zip(names, fields, strict=True))
-            return self._name(type_.record or "tuple", term) + known
+            known = self._known_parts_text(zip(names, fields, strict=True))
+            return self._placeholder_name(type_.record or "tuple", term) + known
         if type_ is None and kind != "Any":
-            return self._name(kind, term)
-        name = self._name(kind, term) if type_ is None else self._container(term)
-        return name + self._known([("size", self._values.opaque.size(term))])
+            return self._placeholder_name(kind, term)
+        name = self._placeholder_name(kind, term) if type_ is None else self._container_text(term)
+        return name + self._known_parts_text([("size", self._values.opaque.size(term))])
 
-    def _node(self, term: Term) -> str:
+    def _node_name(self, term: Term) -> str:
         for role, nodes in self.roles.items():
-            if self._element(self._theory.role(role)(term)) == TRUE.text:
+            if self._model_element(self._theory.role_predicate(role)(term)) == TRUE.text:
                 nodes.append(f"{role}-{len(nodes)}")
                 return nodes[-1]
-        return self._name("Address", term)
+        return self._placeholder_name("Address", term)
 
-    def _container(self, term: Term) -> str:
+    def _container_text(self, term: Term) -> str:
         opaque = self._values.opaque
-        keys = self._sorts.keys(term.sort)
-        entries = self._sorts.entries(term.sort)
+        keys = self._sorts.key_sorts(term.sort)
+        entries = self._sorts.map_value_sorts(term.sort)
         return _set_text(
-            self.text(shaped(keys, iter(key)))
-            + (f": {self.text(shaped(entries, iter(opaque.entry(term, key))))}" if entries else "")
-            for key in self._holding(lambda *key: opaque.has(term, key), keys)
+            self.value_text(nest_terms(keys, iter(key)))
+            + (
+                f": {self.value_text(nest_terms(entries, iter(opaque.map_value(term, key))))}"
+                if entries
+                else ""
+            )
+            for key in self._true_arguments(lambda *key: opaque.contains(term, key), keys)
         )
 
-    def _known(self, parts: Iterable[tuple[str, Value]]) -> str:
+    def _known_parts_text(self, parts: Iterable[tuple[str, Value]]) -> str:
         """Return, in parentheses, the parts of a value that the solver has chosen."""
-        texts = [f"{name}={text}" for name, part in parts if (text := self.text(part)) != OPEN]
+        texts = [
+            f"{name}={text}" for name, part in parts if (text := self.value_text(part)) != OPEN
+        ]
         return f"({', '.join(texts)})" if texts else ""
 
     def _rank(self, term: Term) -> int | None:
         rank = self._theory.ranks.get(term.sort)
-        return None if rank is None or (text := self._element(rank(term))) == OPEN else int(text)
+        return (
+            None if rank is None or (text := self._model_element(rank(term))) == OPEN else int(text)
+        )
 
-    def _name(self, type_: str, term: Term) -> str:
+    def _placeholder_name(self, type_: str, term: Term) -> str:
         """Return a name such as `str#2` for a value.
 
         Values that the model has ordered get the first numbers, in ascending order.

@@ -8,8 +8,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from html import escape
 
-from bloomish.analysis.induction.report import ADVICE, SKETCH, assumed, scene_of, why
-from bloomish.analysis.induction.result import SENT, Proof, Scene
+from bloomish.analysis.induction.report import (
+    ADVICE,
+    SKETCH,
+    assumption_sentences,
+    counterexample_scene,
+    why_not_proved,
+)
+from bloomish.analysis.induction.result import SENT, CounterexampleScene, InductionResult
 from bloomish.notation.claims import CompiledClaims
 
 STYLE = """
@@ -33,7 +39,7 @@ ARROW = (
 )
 
 
-def page(target: str, claims: CompiledClaims, proof: Proof) -> str:
+def render_page(target: str, claims: CompiledClaims, proof: InductionResult) -> str:
     """Return a page that needs no other file."""
     title = escape(f"bloomish prove {target}")
     parts = [
@@ -42,7 +48,7 @@ def page(target: str, claims: CompiledClaims, proof: Proof) -> str:
         f"<h1>{title}</h1><table>",
     ]
     for answer in proof.answers:
-        reasons = "; ".join(filter(None, (why(answer), *map(str, answer.gaps))))
+        reasons = "; ".join(filter(None, (why_not_proved(answer), *map(str, answer.gaps))))
         parts.append(
             f'<tr><td class="{answer.word}">{answer.word}<td>{escape(answer.invariant)}'
             f"<td>{escape(reasons)}"
@@ -51,35 +57,44 @@ def page(target: str, claims: CompiledClaims, proof: Proof) -> str:
     for answer in proof.answers:
         heading = f"<h2>{escape(answer.invariant)}</h2><pre>{escape(answer.rule.text)}</pre>"
         if answer.counterexample is not None:
-            scene = scene_of(claims, answer.invariant, *answer.counterexample)
-            parts += [heading, *_scene(scene, "broken", "Violated", ADVICE)]
+            scene = counterexample_scene(claims, answer.invariant, *answer.counterexample)
+            parts += [heading, *_counterexample_html(scene, "broken", "Violated", ADVICE)]
         elif answer.sketch is not None:
-            parts += [heading, *_scene(answer.sketch, "unknown", "The rule matches with", SKETCH)]
-    parts.append(f"<h2>Assumed</h2><ul>{_items(assumed(claims))}</ul></html>\n")
+            parts += [
+                heading,
+                *_counterexample_html(answer.sketch, "unknown", "The rule matches with", SKETCH),
+            ]
+    parts.append(
+        f"<h2>Assumed</h2><ul>{_list_items_html(assumption_sentences(claims))}</ul></html>\n"
+    )
     return "\n".join(parts)
 
 
-def _items(lines: Iterable[str], tag: str = "span") -> str:
+def _list_items_html(lines: Iterable[str], tag: str = "span") -> str:
     return "".join(f"<li><{tag}>{escape(line)}</{tag}>" for line in lines)
 
 
-def _scene(scene: Scene, word: str, result: str, note: Iterable[str]) -> Iterator[str]:
+def _counterexample_html(
+    scene: CounterexampleScene, word: str, result: str, note: Iterable[str]
+) -> Iterator[str]:
     nodes = (node for nodes in scene.roles.values() for node in nodes)
     places = list(dict.fromkeys((*nodes, *scene.before, *scene.added)))
     yield '<div class="scene"><div><h3>Before</h3>'
     for place in places:
-        yield _place(scene, place, _items(scene.before.get(place, ())))
+        yield _location_html(scene, place, _list_items_html(scene.before.get(place, ())))
     yield f'</div><div class="step"><b>{escape(scene.step)}</b>{ARROW}'
-    yield f"<ul>{_items(scene.arrives)}</ul></div><div><h3>After</h3>"
+    yield f"<ul>{_list_items_html(scene.arrives)}</ul></div><div><h3>After</h3>"
     for place in places:
         gone = scene.removed.get(place, ())
-        kept = _items(row for row in scene.before.get(place, ()) if row not in gone)
-        changes = _items(gone, "del") + _items(scene.added.get(place, ()), "ins")
-        yield _place(scene, place, kept + changes)
+        kept = _list_items_html(row for row in scene.before.get(place, ()) if row not in gone)
+        changes = _list_items_html(gone, "del") + _list_items_html(
+            scene.added.get(place, ()), "ins"
+        )
+        yield _location_html(scene, place, kept + changes)
     yield f'</div></div><p class="{word}">{result}: {escape(", ".join(scene.violated))}</p>'
     yield f"<p>{escape(' '.join(note))}</p>"
 
 
-def _place(scene: Scene, place: str, items: str) -> str:
+def _location_html(scene: CounterexampleScene, place: str, items: str) -> str:
     kind = "stepping" if place == scene.node else "network" if place == SENT else ""
     return f'<div class="place {kind}"><b>{escape(place)}</b><ul>{items}</ul></div>'

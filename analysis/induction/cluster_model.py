@@ -8,7 +8,7 @@ from dataclasses import replace
 import networkx as nx
 
 from bloomish import ir
-from bloomish.analysis.induction.sorts import Form, Layout, Sorts
+from bloomish.analysis.induction.sort_inference import Form, InferredSorts, Layout
 from bloomish.analysis.untyped_sets import set_flattening_sends
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.claims import CompiledClaims, Observed
@@ -16,7 +16,7 @@ from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.elaborate import Compiled
 
 
-class Part:
+class ProgramModel:
     """The program of one role, or that of the claims.
 
     `observed` has the collections of a role that the claims look at.  The prover ignores the rules
@@ -27,7 +27,7 @@ class Part:
         self,
         name: str,
         source: Compiled,
-        sorts: Sorts,
+        sorts: InferredSorts,
         observed: Mapping[str, Observed],
         arbitrary: Set[str] = frozenset(),
     ) -> None:
@@ -49,7 +49,7 @@ class Part:
         self.recursive = {
             rule.name
             for rule in now
-            if rule.head in self.behind(atom.collection for atom in atoms_of(rule))
+            if rule.head in self.same_tick_dependencies(atom.collection for atom in atoms_of(rule))
         }
         """The names of the recursive rules."""
         self.remote = {name for name in self.collections if self._is_remote(name)}
@@ -58,12 +58,12 @@ class Part:
         self.flattening = set_flattening_sends(source.program)
         """The names of the rules whose messages may arrive with a tuple in place of a set."""
 
-    def behind(self, names: Iterable[str]) -> set[str]:
+    def same_tick_dependencies(self, names: Iterable[str]) -> set[str]:
         """Return these collections, and the collections that feed them within one tick."""
         return {reached for name in names for reached in (name, *nx.descendants(self._reads, name))}
 
     def _is_remote(self, name: str) -> bool:
-        sources = self.behind([name])
+        sources = self.same_tick_dependencies([name])
         has_table = any(self.collections[source].kind == "table" for source in sources)
         return bool(self.observed) and has_table and sources.isdisjoint(self.observed)
 
@@ -108,7 +108,8 @@ class Part:
         elif name in self.observed:
             owner = ("observed", self.observed[name].name)
         return tuple(
-            self._sorts.column((*owner, column.name), column) for column in collection.columns
+            self._sorts.column_encoding((*owner, column.name), column)
+            for column in collection.columns
         )
 
     def event_layout(self, name: str) -> Layout:
@@ -126,16 +127,16 @@ class Part:
         )
 
 
-class System:
+class ClusterModel:
     """The roles of a cluster, and the claims about them."""
 
     def __init__(self, cluster: CompiledCluster, claims: CompiledClaims) -> None:
         self.claims = claims
-        self.sorts = Sorts(claims.guidance.opaque)
-        self.judge = Part("", claims.source, self.sorts, {})
+        self.sorts = InferredSorts(claims.guidance.opaque)
+        self.judge = ProgramModel("", claims.source, self.sorts, {})
         """The program of the claims."""
         self.roles = {
-            role.name: Part(
+            role.name: ProgramModel(
                 f"role {role.name}",
                 Compiled(role.program, cluster.externals[role.name]),
                 self.sorts,
@@ -159,21 +160,21 @@ class System:
             for name in filter(lambda name: self.is_input(part, name), part.collections):
                 for column in part.layout(name):
                     if column.form in ("chain", "container"):
-                        self.sorts.hide(column)
+                        self.sorts.hide_column(column)
 
-    def is_input(self, part: Part, name: str) -> bool:
+    def is_input(self, part: ProgramModel, name: str) -> bool:
         """Return whether the rows of a collection come from outside the cluster."""
         collection = part.collections[name]
         if collection.kind == "channel":
             return collection.wire not in self.wires
         return collection.kind in ("input", "periodic")
 
-    def writers(self, role: str, claim: ir.Span) -> list[ir.Span]:
+    def rules_affecting_claim(self, role: str, claim: ir.Span) -> list[ir.Span]:
         """Return a role's rules that change a collection which the rule at `claim` reads."""
         part = self.roles[role]
         rules = self.judge.source.program.rules
         atoms = (atom for rule in rules if rule.span == claim for atom in atoms_of(rule))
-        read = self.judge.behind(atom.collection for atom in atoms)
+        read = self.judge.same_tick_dependencies(atom.collection for atom in atoms)
         heads = {
             observed.sources.get(role) for observed in self.claims.observed if observed.name in read
         }

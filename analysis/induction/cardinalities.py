@@ -11,9 +11,9 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import product
 
-from bloomish.analysis.induction.quantifiers import every, some
-from bloomish.analysis.induction.sorts import NODE
-from bloomish.analysis.induction.theory import StepTheory, true
+from bloomish.analysis.induction.quantifiers import existential_formula, universal_formula
+from bloomish.analysis.induction.sort_inference import NODE
+from bloomish.analysis.induction.theory import StepTheory, positive_use
 from bloomish.analysis.logic.formulas import (
     FALSE,
     Function,
@@ -38,7 +38,7 @@ ONE = number(1, "Int")
 
 
 @dataclass(frozen=True)
-class Family:
+class SetFamily:
     """One set for each key.
 
     `member` takes the terms of a key, followed by the terms of an element.
@@ -52,28 +52,28 @@ class Family:
 
 
 @dataclass(frozen=True)
-class _Set:
-    """An arbitrary set of a `Family`: the variables of its key, its elements, and its size."""
+class _ArbitrarySet:
+    """An arbitrary set of a `SetFamily`: the variables of its key, its elements, and its size."""
 
     key: Sequence[Term]
     has: Test
     size: Term
 
 
-class Sizes:
+class SymbolicCardinalities:
     """The sizes that the rules of one step ask for."""
 
     def __init__(self, theory: StepTheory) -> None:
         self._theory = theory
-        self._families: dict[str, Family] = {}
+        self._families: dict[str, SetFamily] = {}
 
-    def of(self, member: Function, key: Sequence[Term], elements: Sequence[Sort]) -> Term:
+    def set_size(self, member: Function, key: Sequence[Term], elements: Sequence[Sort]) -> Term:
         """Return the size of the set of all `element` for which `member(*key, *element)` holds."""
         return self._size(member, key, elements, is_roster=False)
 
-    def of_role(self, role: str) -> Term:
+    def role_size(self, role: str) -> Term:
         """Return the number of nodes of a role."""
-        return self._size(self._theory.role(role), (), [NODE], is_roster=True)
+        return self._size(self._theory.role_predicate(role), (), [NODE], is_roster=True)
 
     def _size(
         self, member: Function, key: Sequence[Term], elements: Sequence[Sort], is_roster: bool
@@ -87,71 +87,80 @@ class Sizes:
         if name not in self._families:
             keys = [term.sort for term in key]
             size = theory.function(keys, "Int")
-            self._families[name] = Family(keys, elements, member, size, is_roster)
+            self._families[name] = SetFamily(keys, elements, member, size, is_roster)
         return self._families[name].size(*key)
 
-    def state_laws(self) -> None:
+    def add_axioms(self) -> None:
         """Add the laws about all sizes to the theory.  Call this after the last translation."""
         families = list(self._families.values())
         for place, family in enumerate(families):
-            self._about_one(family)
+            self._add_single_set_axioms(family)
             for other_place, other in enumerate(families):
                 if list(family.elements) != list(other.elements):
                     continue
                 if family.keys or other is not family:
-                    self._about_two(family, other)
+                    self._add_set_pair_axioms(family, other)
                 if place <= other_place and not (family.is_roster or other.is_roster):
                     for roster in families:
                         if roster.is_roster and list(family.elements) == [NODE]:
-                            self._intersection(family, other, roster)
+                            self._add_quorum_intersection_axiom(family, other, roster)
 
-    def _any_of(self, family: Family) -> _Set:
+    def _arbitrary_set(self, family: SetFamily) -> _ArbitrarySet:
         key = self._theory.variables(family.keys)
-        return _Set(key, lambda element: family.member(*key, *element), family.size(*key))
+        return _ArbitrarySet(key, lambda element: family.member(*key, *element), family.size(*key))
 
-    def _state(
-        self, law: Term, sets: Sequence[_Set], families: Sequence[Family], remote: bool = False
+    def _add_axiom(
+        self,
+        law: Term,
+        sets: Sequence[_ArbitrarySet],
+        families: Sequence[SetFamily],
+        remote: bool = False,
     ) -> None:
         variables = [term for set_ in sets for term in set_.key]
         formula = forall(variables, law, [set_.size for set_ in sets if set_.key])
-        about = [true(family.size) for family in families if not family.is_roster]
-        self._theory.know(
-            formula, *(true(family.size) for family in families), remote=remote, about=about
+        about = [positive_use(family.size) for family in families if not family.is_roster]
+        self._theory.add_axiom(
+            formula, *(positive_use(family.size) for family in families), remote=remote, about=about
         )
 
-    def _about_one(self, family: Family) -> None:
-        first_set = self._any_of(family)
+    def _add_single_set_axioms(self, family: SetFamily) -> None:
+        first_set = self._arbitrary_set(family)
         least = ONE if family.is_roster else ZERO
         law = forall(first_set.key, compare(">=", first_set.size, least), [first_set.size])
-        self._theory.know(law, true(family.size))
-        empty = _Set((), lambda element: FALSE, ZERO)
+        self._theory.add_axiom(law, positive_use(family.size))
+        empty = _ArbitrarySet((), lambda element: FALSE, ZERO)
         first, second = (self._theory.variables(family.elements) for _ in range(2))
         second_set = and_(
             first_set.has(first), first_set.has(second), not_(all_equal(first, second))
         )
         for law in (
-            *self._differences(first_set, empty, family.elements),
-            implies(some(first, first_set.has(first)), compare(">", first_set.size, ZERO)),
-            implies(some([*first, *second], second_set), compare(">", first_set.size, ONE)),
+            *self._difference_axioms(first_set, empty, family.elements),
+            implies(
+                existential_formula(first, first_set.has(first)), compare(">", first_set.size, ZERO)
+            ),
+            implies(
+                existential_formula([*first, *second], second_set),
+                compare(">", first_set.size, ONE),
+            ),
         ):
-            self._state(law, [first_set], [family], remote=True)
+            self._add_axiom(law, [first_set], [family], remote=True)
 
-    def _about_two(self, family: Family, other_family: Family) -> None:
-        first = self._any_of(family)
-        second = self._any_of(other_family)
+    def _add_set_pair_axioms(self, family: SetFamily, other_family: SetFamily) -> None:
+        first = self._arbitrary_set(family)
+        second = self._arbitrary_set(other_family)
         both = [family, other_family]
-        by_one, by_two = self._differences(first, second, family.elements)
-        self._state(by_one, [first, second], both, remote=family.is_roster)
-        self._state(by_two, [first, second], both, remote=True)
+        by_one, by_two = self._difference_axioms(first, second, family.elements)
+        self._add_axiom(by_one, [first, second], both, remote=family.is_roster)
+        self._add_axiom(by_two, [first, second], both, remote=True)
         # A subset that is not smaller is the whole set.
         element = self._theory.variables(family.elements)
-        inside = every(element, implies(first.has(element), second.has(element)))
-        covers = every(element, implies(second.has(element), first.has(element)))
+        inside = universal_formula(element, implies(first.has(element), second.has(element)))
+        covers = universal_formula(element, implies(second.has(element), first.has(element)))
         law = implies(and_(inside, compare(">=", first.size, second.size)), covers)
-        self._state(law, [first, second], both, remote=not other_family.is_roster)
+        self._add_axiom(law, [first, second], both, remote=not other_family.is_roster)
 
-    def _differences(
-        self, first_set: _Set, second_set: _Set, sorts: Sequence[Sort]
+    def _difference_axioms(
+        self, first_set: _ArbitrarySet, second_set: _ArbitrarySet, sorts: Sequence[Sort]
     ) -> Iterator[Term]:
         """Yield two laws about the sets `first_set` and `second_set`.
 
@@ -163,21 +172,27 @@ class Sizes:
         def own(element: Sequence[Term]) -> Term:
             return and_(first_set.has(element), not_(second_set.has(element)))
 
-        yield implies(compare(">", first_set.size, second_set.size), some(first, own(first)))
-        two = some([*first, *second], and_(own(first), own(second), not_(all_equal(first, second))))
+        yield implies(
+            compare(">", first_set.size, second_set.size), existential_formula(first, own(first))
+        )
+        two = existential_formula(
+            [*first, *second], and_(own(first), own(second), not_(all_equal(first, second)))
+        )
         yield implies(
             compare(">", first_set.size, apply("+", second_set.size, ONE, sort="Int")), two
         )
 
-    def _intersection(self, family: Family, other_family: Family, roster: Family) -> None:
+    def _add_quorum_intersection_axiom(
+        self, family: SetFamily, other_family: SetFamily, roster: SetFamily
+    ) -> None:
         """State that two sets intersect if their sizes add up to more than the roster's size.
 
         The exception is that one of them has a node outside the roster.
         """
-        first, second = self._any_of(family), self._any_of(other_family)
+        first, second = self._arbitrary_set(family), self._arbitrary_set(other_family)
         node = self._theory.variables([NODE])
         stranger = and_(or_(first.has(node), second.has(node)), not_(roster.member(*node)))
         together = apply("+", first.size, second.size, sort="Int")
-        witness = some(node, or_(and_(first.has(node), second.has(node)), stranger))
+        witness = existential_formula(node, or_(and_(first.has(node), second.has(node)), stranger))
         law = implies(compare(">", together, roster.size()), witness)
-        self._state(law, [first, second], [family, other_family, roster])
+        self._add_axiom(law, [first, second], [family, other_family, roster])
