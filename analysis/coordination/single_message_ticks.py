@@ -10,11 +10,17 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
-from bloomish.analysis.logic.clauses import EMPTY, PICKING, Clause, Moment, SymbolicRelation
+from bloomish.analysis.logic.clauses import (
+    EMPTY,
+    PICKING,
+    Clause,
+    EvaluationContext,
+    SymbolicRelation,
+)
 from bloomish.analysis.logic.formulas import TRUE
-from bloomish.analysis.logic.integers import IntegerEncoder
+from bloomish.analysis.logic.integer_encoding import IntegerEncoder
 from bloomish.analysis.logic.solver import solve
-from bloomish.analysis.logic.values import Unsupported
+from bloomish.analysis.logic.values import UnsupportedRule
 from bloomish.checks.ephemeral import SOURCES
 from bloomish.checks.types import RuleChecker
 
@@ -29,7 +35,7 @@ def needs_two_messages(system: AnalysisGraph, unit: RuleNode, sources: frozenset
             for source in sorted(sources)
         )
         return all(alone) and not _SingleMessageTick(system, unit.role, None).never_matches(unit)
-    except Unsupported:
+    except UnsupportedRule:
         return False
 
 
@@ -45,13 +51,15 @@ class _SingleMessageTick:
         self.source = source
         self.encoder = IntegerEncoder()
         checker = RuleChecker(system.program(role))
-        self.moment = Moment(checker, self._relation_for_atom, self.encoder.theory.constant(), 0)
+        self.moment = EvaluationContext(
+            checker, self._relation_for_atom, self.encoder.theory.constant(), 0
+        )
         self._relations: dict[str, SymbolicRelation] = {}
 
     def never_matches(self, unit: RuleNode) -> bool:
         """Return whether a rule is proved to have no match."""
-        goal = self.encoder.clause(unit.rule, self.moment).some()
-        self.encoder.values.bound_singletons()
+        goal = self.encoder.clause(unit.rule, self.moment).exists_match()
+        self.encoder.values.add_singleton_axioms()
         return solve(self.encoder.theory, goal, RLIMIT).result == "unsat"
 
     def _relation_for_atom(self, atom: ir.Atom) -> SymbolicRelation:
@@ -68,7 +76,7 @@ class _SingleMessageTick:
         collection = node.collection
         if node.kind in SOURCES and self.source is not None:
             row = [
-                encoder.values.of_type(column.type, encoder.theory.constant)
+                encoder.values.arbitrary_value(column.type, encoder.theory.constant)
                 for column in node.columns
             ]
             return (

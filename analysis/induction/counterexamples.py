@@ -32,7 +32,7 @@ from bloomish.analysis.logic.formulas import (
     number,
     or_,
 )
-from bloomish.analysis.logic.quantified import ModelSearch
+from bloomish.analysis.logic.induction_solver import ModelSearch
 from bloomish.ir.order import order_key
 from bloomish.lattices.values import Values as Lattices
 

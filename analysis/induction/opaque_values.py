@@ -61,7 +61,7 @@ class OpaqueValues:
         theory = self._theory
         sorts = [term.sort for term in terms]
         make = self._symbol(key, sorts, sort)
-        if theory.bounds is None and theory.first_time(("opaque", key, sort, *sorts)):
+        if theory.bounds is None and theory.is_first_use(("opaque", key, sort, *sorts)):
             items = theory.variables(sorts)
             made = make(*items)
             law = all_equal([part(made) for part in parts], items)
@@ -98,7 +98,7 @@ class OpaqueValues:
         """Return the tuple of `items` as a value of type `Any`."""
         parts = [self._item_symbol(place) for place in range(len(items))]
         made = self._construct_value(len(items), items, parts, self._sorts.any)
-        if not items and self._theory.first_time(("opaque", "empty")):
+        if not items and self._theory.is_first_use(("opaque", "empty")):
             item = self._theory.variable(made.sort)
             self._theory.add_axiom(
                 universal_formula([item], not_(self.contains(made, [item]))), (made.text, True)

@@ -27,7 +27,7 @@ from bloomish.analysis.logic.formulas import (
     number,
     or_,
 )
-from bloomish.analysis.logic.quantified import PartialSearch
+from bloomish.analysis.logic.induction_solver import PartialSearch
 
 STEPS = 2_000_000
 SHRINK_STEPS = 300_000
@@ -51,7 +51,9 @@ def find_partial_counterexample(
         return None
     for wishes in _minimizing_constraints(transition, nodes, question):
         any(search.add(f"(assert {term.text})", SHRINK_STEPS) for term in wishes)
-    return _build_scene(transition, PartialModelReader(transition, search.points()), rows, is_step)
+    return _build_scene(
+        transition, PartialModelReader(transition, search.last_model()), rows, is_step
+    )
 
 
 def _minimizing_constraints(

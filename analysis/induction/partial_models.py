@@ -16,7 +16,7 @@ from bloomish.analysis.induction.sort_inference import NODE, Shape, sorts_in
 from bloomish.analysis.induction.transitions import Transition
 from bloomish.analysis.induction.values import NUMERIC, Constant, SymbolicSet, Value, nest_terms
 from bloomish.analysis.logic.formulas import FALSE, TRUE, Function, Term
-from bloomish.analysis.logic.quantified import Points
+from bloomish.analysis.logic.induction_solver import Points
 from bloomish.ir.text import value_text
 
 OPEN = "_"

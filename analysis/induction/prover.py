@@ -30,7 +30,7 @@ from bloomish.analysis.induction.transitions import (
     step_kinds,
 )
 from bloomish.analysis.logic.formulas import FALSE, TRUE, Term, and_, not_
-from bloomish.analysis.logic.quantified import recall, refute
+from bloomish.analysis.logic.induction_solver import cached_result, refute
 from bloomish.ir.errors import ProgramError
 from bloomish.notation.claims import CompiledClaims
 from bloomish.notation.cluster import CompiledCluster
@@ -251,7 +251,9 @@ class InductionProver:
         transition = self._transition(question.step)
         goal = question.goal.violated
         premises = transition.premises(self._claims.invariants)
-        return any(self._proves_goal(transition, goal, premises, stage, recall) for stage in stages)
+        return any(
+            self._proves_goal(transition, goal, premises, stage, cached_result) for stage in stages
+        )
 
     def _proves_goal(
         self,

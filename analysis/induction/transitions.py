@@ -324,7 +324,7 @@ class Transition:
         part = self.system.roles[self.step.role]
         relations = self.relations
         syncs = self.theory.function((), "Bool", key="syncs")
-        if self.theory.first_time("syncs"):
+        if self.theory.is_first_use("syncs"):
             regained = regained_tables(part.source.program)
             for table, shown in part.observed.items():
                 if (

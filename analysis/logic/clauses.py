@@ -1,7 +1,7 @@
 """Rules as clauses, and collections as relations.
 
 A relation is a predicate on the plain columns of a collection.  Each lattice column, a *cell*, is
-a function of them.  A client says in a `Moment` which relation each atom reads.
+a function of them.  A client says in a `EvaluationContext` which relation each atom reads.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from functools import cache, partial
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.logic.expressions import Scope
+from bloomish.analysis.logic.expressions import MatchScope
 from bloomish.analysis.logic.formulas import (
     FALSE,
     TRUE,
@@ -32,7 +32,14 @@ from bloomish.analysis.logic.formulas import (
     number,
     or_,
 )
-from bloomish.analysis.logic.values import Unsupported, Value, Values, carrier, is_chain, parts
+from bloomish.analysis.logic.values import (
+    SymbolicValue,
+    UnsupportedRule,
+    ValueEncoder,
+    carrier,
+    is_chain,
+    lattice_arguments,
+)
 from bloomish.checks.type_relations import ANY, BOOL, DECIMAL, FLOAT, INT
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.binding import assigned, firmness, is_positive, ranged
@@ -50,7 +57,7 @@ class SymbolicRelation(NamedTuple):
     """
 
     has: Function
-    cells: Mapping[int, Callable[..., Value]] = {}
+    cells: Mapping[int, Callable[..., SymbolicValue]] = {}
 
 
 EMPTY = SymbolicRelation(lambda *plain: FALSE)
@@ -61,7 +68,7 @@ class Clause(NamedTuple):
 
     variables: Sequence[Term]
     condition: Term
-    row: Sequence[Value] = ()
+    row: Sequence[SymbolicValue] = ()
 
     def where(self, condition: Term) -> Clause:
         """Return the clause with one more condition."""
@@ -71,7 +78,7 @@ class Clause(NamedTuple):
         """Return the terms in some columns of the row."""
         return [self.row[i].term for i in places]
 
-    def some(self, own: Sequence[Term] = (), given: Sequence[Term] = ()) -> Term:
+    def exists_match(self, own: Sequence[Term] = (), given: Sequence[Term] = ()) -> Term:
         """Return the formula that the clause has a match in which the terms `own` equal `given`.
 
         The given terms must not contain variables of this clause.
@@ -89,7 +96,7 @@ class Clause(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Moment:
+class EvaluationContext:
     """What the rules of a program see: the relation behind each atom, the node, and the clocks.
 
     Moments with the same `tick` share `now()`, the tick's number and random numbers.  If `tick` is
@@ -103,30 +110,30 @@ class Moment:
     tick: int | str | None
 
 
-class Match(NamedTuple):
+class BodyMatch(NamedTuple):
     """The matches of a body.  `holds` has the formula of each literal, by its place."""
 
     variables: list[Term]
     holds: dict[int, Term]
-    scope: Scope
+    scope: MatchScope
 
 
-def plain_places(collection: ir.Collection) -> list[int]:
+def plain_column_indices(collection: ir.Collection) -> list[int]:
     """Return the indices of the columns that are no lattices."""
     return [
         i for i, column in enumerate(collection.columns) if not isinstance(column.type, ir.Lattice)
     ]
 
 
-def cell_places(collection: ir.Collection) -> list[int]:
+def lattice_column_indices(collection: ir.Collection) -> list[int]:
     """Return the indices of the lattice columns."""
     return [i for i, column in enumerate(collection.columns) if isinstance(column.type, ir.Lattice)]
 
 
-class Encoder:
+class RuleEncoder:
     """Translates rules into one theory.  `nodes` has the nodes of the roles that are known."""
 
-    scope = Scope
+    scope = MatchScope
     whole: Sort = "Real"
     lean = True
     """Whether to use fewer variables and axioms, and to translate more kinds of aggregates."""
@@ -134,12 +141,14 @@ class Encoder:
     def __init__(self, nodes: Mapping[str, Sequence[str]] = {}) -> None:
         self.theory = Theory()
         self.nodes = nodes
-        self.values = Values(self.theory, self.whole)
+        self.values = ValueEncoder(self.theory, self.whole)
         self._bests: dict[object, Function] = {}
 
     def sorts(self, collection: ir.Collection) -> list[Sort]:
         """Return the sorts of the plain columns."""
-        return [self.values.sort(collection.columns[i].type) for i in plain_places(collection)]
+        return [
+            self.values.sort(collection.columns[i].type) for i in plain_column_indices(collection)
+        ]
 
     def clock(self, expr: ir.Now | ir.TickNumber, tick: int | str) -> Term:
         """Return `now()` or the tick's number, in the moments that have this `tick`."""
@@ -153,21 +162,21 @@ class Encoder:
         """Return the formula that an address is that of a node of a role."""
         if role in self.nodes:
             return or_(*(equal(address, self.theory.text(node)) for node in self.nodes[role]))
-        return self.theory.unknown("in", [self._roster(role), address], "Bool")
+        return self.theory.unknown("in", [self._roster_set(role), address], "Bool")
 
-    def _roster(self, role: str) -> Term:
+    def _roster_set(self, role: str) -> Term:
         """Return the set of the nodes of a role."""
         return self.theory.unknown(("roster", role), (), "Real")
 
-    def _size(self, role: str) -> Term:
+    def _roster_size(self, role: str) -> Term:
         """Return the size of a roster.
 
         The roster is encoded as a set, so that the solver knows that no subset is larger.
         """
-        size = self.values.total("size", self._roster(role), ["Real"])
-        if role in self.nodes and self.theory.first_time(("roster", role)):
+        size = self.values.aggregate_total("size", self._roster_set(role), ["Real"])
+        if role in self.nodes and self.theory.is_first_use(("roster", role)):
             x = self.theory.variable()
-            member = self.theory.unknown("in", [self._roster(role), x], "Bool")
+            member = self.theory.unknown("in", [self._roster_set(role), x], "Bool")
             self.theory.assume(forall([x], equal(member, self.is_node(role, x))))
             self.theory.assume(equal(size, number(len(self.nodes[role]), self.whole)))
         return size
@@ -181,7 +190,7 @@ class Encoder:
 
         `known` fixes the values of some plain columns, by their index.
         """
-        sorts = zip(plain_places(collection), self.sorts(collection), strict=True)
+        sorts = zip(plain_column_indices(collection), self.sorts(collection), strict=True)
         at = {place: known.get(place) or self.theory.variable(sort) for place, sort in sorts}
         variables = [term for place, term in at.items() if place not in known]
         plain = [*at.values()]
@@ -194,11 +203,11 @@ class Encoder:
 
         for place, column in enumerate(collection.columns):
             if place in at:
-                row.append(Value(at[place], carrier(column.type)))
+                row.append(SymbolicValue(at[place], carrier(column.type)))
             elif place in relation.cells:
                 row.append(relation.cells[place](*plain))
             else:
-                row.append(self.values.of_type(column.type, fresh))
+                row.append(self.values.arbitrary_value(column.type, fresh))
         return Clause(variables, relation.has(*plain), row)
 
     def fact(self, collection: ir.Collection, row: Sequence[object]) -> Clause:
@@ -209,25 +218,29 @@ class Encoder:
     def union(self, collection: ir.Collection, clauses: Sequence[Clause]) -> SymbolicRelation:
         """Return the relation with the rows of all clauses, in which cells are merged."""
         clauses = [clause for clause in clauses if clause.condition != FALSE]
-        keys = [clause.terms(plain_places(collection)) for clause in clauses]
+        keys = [clause.terms(plain_column_indices(collection)) for clause in clauses]
         xs = self.theory.variables(self.sorts(collection))
-        has = or_(*(clause.some(key, xs) for clause, key in zip(clauses, keys, strict=True)))
+        has = or_(
+            *(clause.exists_match(key, xs) for clause, key in zip(clauses, keys, strict=True))
+        )
 
         @cache
         # Computed on first use, because it adds axioms, and unused axioms slow the solver down.
-        def merged(place: int) -> Callable[..., Value]:
+        def merged(place: int) -> Callable[..., SymbolicValue]:
             """Return the merged cells of one lattice column."""
-            return self._cell(collection.columns[place].type, place, clauses, keys, xs)
+            return self._merged_lattice_function(
+                collection.columns[place].type, place, clauses, keys, xs
+            )
 
-        def cell(place: int, *key: Term) -> Value:
+        def cell(place: int, *key: Term) -> SymbolicValue:
             """Return the merged cell of one key."""
             return merged(place)(*key)
 
-        places = cell_places(collection)
+        places = lattice_column_indices(collection)
         cells = {place: partial(cell, place) if self.lean else merged(place) for place in places}
         return SymbolicRelation(self.theory.define(xs, has), cells)
 
-    def _cell(
+    def _merged_lattice_function(
         self,
         type_: ir.Type,
         place: int,
@@ -235,7 +248,7 @@ class Encoder:
         keys: Sequence[Sequence[Term]],
         xs: Sequence[Term],
         total: bool = False,
-    ) -> Callable[..., Value]:
+    ) -> Callable[..., SymbolicValue]:
         """Return a function from a key to its merged lattice value.
 
         With `total`, the function gives the lattice's bottom for a key that has no row.
@@ -245,10 +258,12 @@ class Encoder:
         plain = carrier(type_)
         cells = [clause.row[place] for clause in clauses]
 
-        def somewhere(test: Callable[[Value], Term]) -> Term:
+        def somewhere(test: Callable[[SymbolicValue], Term]) -> Term:
             """Return the formula that some row with the key has a cell that passes a test."""
             both = zip(clauses, cells, keys, strict=True)
-            return or_(*(clause.where(test(cell)).some(key, xs) for clause, cell, key in both))
+            return or_(
+                *(clause.where(test(cell)).exists_match(key, xs) for clause, cell, key in both)
+            )
 
         bottom = theory.define((), FALSE)
         copied = len(clauses) == 1 and keys[0] == [*clauses[0].variables] and not total
@@ -263,42 +278,46 @@ class Encoder:
                 clause.where(not_(cell.bottom)) for clause, cell in zip(clauses, cells, strict=True)
             ]
             matches = [*zip(known, keys, (cell.term for cell in cells), strict=True)]
-            term = self._best(matches, xs, values.sort(type_), least=type_.name == "Min")
+            term = self._group_extremum(matches, xs, values.sort(type_), least=type_.name == "Min")
             if total or any(cell.bottom != FALSE for cell in cells):
                 bottom = theory.define(xs, not_(somewhere(lambda cell: not_(cell.bottom))))
-        elif entry := parts(plain, "MapUnion"):  # a map merges as a table of its entries does
+        elif entry := lattice_arguments(
+            plain, "MapUnion"
+        ):  # a map merges as a table of its entries does
             term = theory.function((variable.sort for variable in xs), "Real")
             entries = []
             longer = []
             for clause, cell, key in zip(clauses, cells, keys, strict=True):
-                for entry_clause in self._entries(cell):
+                for entry_clause in self._map_entry_clauses(cell):
                     variables = [*clause.variables, *entry_clause.variables]
                     entries.append(Clause(variables, clause.condition, entry_clause.row))
                     longer.append([*key, entry_clause.row[0].term])
             ys = [*xs, theory.variable(values.sort(entry[0]))]
-            inner = self._cell(entry[1], 1, entries, longer, ys, total=True)(*ys)
-            found = values.entry(Value(term(*xs), plain), ys[-1])
+            inner = self._merged_lattice_function(entry[1], 1, entries, longer, ys, total=True)(*ys)
+            found = values.map_lookup(SymbolicValue(term(*xs), plain), ys[-1])
             theory.assume(forall(ys, values.same(found, inner)))
         else:
             term = theory.function((variable.sort for variable in xs), "Real")
             atom = theory.variables(values.atom_sorts(type_))
-            merged = values.has_atom(Value(term(*xs), plain), type_, atom)
+            merged = values.has_atom(SymbolicValue(term(*xs), plain), type_, atom)
             given = somewhere(lambda cell: values.has_atom(cell, type_, atom))
             theory.assume(forall([*xs, *atom], equal(merged, given)))
-        return lambda *key: Value(term(*key), plain, bottom(*key))
+        return lambda *key: SymbolicValue(term(*key), plain, bottom(*key))
 
-    def _entries(self, whole: Value) -> list[Clause]:
+    def _map_entry_clauses(self, whole: SymbolicValue) -> list[Clause]:
         """Return the `(key, value)` pairs of a map as clauses.
 
         They may include absent keys, whose value is the lattice's bottom.
         """
         if whole.items is not None:
             return [Clause((), TRUE, whole.items[i : i + 2]) for i in range(0, len(whole.items), 2)]
-        type_ = parts(whole.type, "MapUnion")[0]
+        type_ = lattice_arguments(whole.type, "MapUnion")[0]
         key = self.theory.variable(self.values.sort(type_))
-        return [Clause([key], TRUE, [Value(key, type_), self.values.entry(whole, key)])]
+        return [
+            Clause([key], TRUE, [SymbolicValue(key, type_), self.values.map_lookup(whole, key)])
+        ]
 
-    def _best(
+    def _group_extremum(
         self,
         matches: Sequence[tuple[Clause, Sequence[Term], Term]],
         xs: Sequence[Term],
@@ -313,25 +332,28 @@ class Encoder:
         for clause, group, value in matches:
             bounds = compare("<=" if least else ">=", best(*group), value)
             self.theory.assume(forall(clause.variables, implies(clause.condition, bounds)))
-        there = or_(*(clause.some(group, xs) for clause, group, _ in matches))
+        there = or_(*(clause.exists_match(group, xs) for clause, group, _ in matches))
         has = or_(
-            *(clause.some([*group, value], [*xs, best(*xs)]) for clause, group, value in matches)
+            *(
+                clause.exists_match([*group, value], [*xs, best(*xs)])
+                for clause, group, value in matches
+            )
         )
         self.theory.assume(forall(xs, implies(there, has)))
         return best
 
     # ------------------------------------------------------------------- rules
 
-    def match(self, rule: ir.Rule, moment: Moment) -> Match:
+    def match(self, rule: ir.Rule, moment: EvaluationContext) -> BodyMatch:
         """Return the matches of a rule's body; raise Unsupported."""
         if any(isinstance(literal, ir.Atom) and literal.at is not None for literal in rule.body):
-            raise Unsupported("it reads a collection at a tick")
+            raise UnsupportedRule("it reads a collection at a tick")
         if any(isinstance(literal, ir.Each) for literal in rule.body) and mentions(rule, ir.Random):
-            raise Unsupported("it has both `random()` and `each`")
+            raise UnsupportedRule("it has both `random()` and `each`")
         try:
             types = moment.checker.rule(rule)
         except ProgramError:
-            raise Unsupported("its variables have no types") from None
+            raise UnsupportedRule("its variables have no types") from None
         collections = moment.checker.schema.collections
         variables: list[Term] = []
         clocks: dict[ir.Expr, Term] = {}
@@ -341,7 +363,7 @@ class Encoder:
             if isinstance(expr, ir.Here):
                 return moment.here
             if isinstance(expr, ir.Size):
-                return self._size(collections[str(expr.of)].role)
+                return self._roster_size(collections[str(expr.of)].role)
             if moment.tick is None:
                 if expr not in clocks:
                     clocks[expr] = self.theory.variable(self._clock_sort(expr))
@@ -354,13 +376,13 @@ class Encoder:
         scope = self.scope(self.values, moment.checker, types, outside)
         holds: dict[int, Term] = {}
         joined: dict[tuple[ir.Expr, ir.Type], Term] = {}  # a join needs no second variable
-        given: list[tuple[int, ir.Expr, Value, ir.Type]] = []
+        given: list[tuple[int, ir.Expr, SymbolicValue, ir.Type]] = []
         for place, literal in enumerate(rule.body):
             if is_positive(literal):
                 collection = collections[literal.collection]
                 keys = {
                     i: (literal.args[i], carrier(collection.columns[i].type))
-                    for i in plain_places(collection)
+                    for i in plain_column_indices(collection)
                     if self.lean and isinstance(literal.args[i], ir.Var)
                 }
                 known = {i: joined[key] for i, key in keys.items() if key in joined}
@@ -377,19 +399,24 @@ class Encoder:
         ):
             if isinstance(arg, ir.Var):
                 scope.bound.setdefault(arg.name, value)
-        self._bind(rule, Match(variables, holds, scope), given)
+        self._bind_variables(rule, BodyMatch(variables, holds, scope), given)
         for place, arg, value, type_ in given:
-            holds[place] = and_(holds[place], self._agrees(scope, arg, value, type_))
+            holds[place] = and_(holds[place], self._argument_matches(scope, arg, value, type_))
         for place, literal in enumerate(rule.body):
             if isinstance(literal, ir.Condition) and place not in holds:
-                holds[place] = scope.truth(literal.test)
+                holds[place] = scope.condition_formula(literal.test)
             elif isinstance(literal, ir.Atom) and literal.negated:
                 collection = collections[literal.collection]
-                holds[place] = not_(self._found(scope, literal, collection, moment.read(literal)))
-        return Match(variables, holds, scope)
+                holds[place] = not_(
+                    self._atom_holds(scope, literal, collection, moment.read(literal))
+                )
+        return BodyMatch(variables, holds, scope)
 
-    def _bind(
-        self, rule: ir.Rule, match: Match, given: list[tuple[int, ir.Expr, Value, ir.Type]]
+    def _bind_variables(
+        self,
+        rule: ir.Rule,
+        match: BodyMatch,
+        given: list[tuple[int, ir.Expr, SymbolicValue, ir.Type]],
     ) -> None:
         """Bind the variables of `each` and of `x == value`, in the order of the evaluators."""
         variables, holds, scope = match
@@ -417,45 +444,51 @@ class Encoder:
                     if isinstance(item, ir.Var):
                         scope.bound.setdefault(item.name, value)
                     elif not isinstance(item, ir.Wild):
-                        raise Unsupported("`each` has an item that is no variable")
+                        raise UnsupportedRule("`each` has an item that is no variable")
                     given.append((place, item, value, value.type))
             elif not waiting or variables_of(rule) <= scope.bound.keys():
                 return
             else:
-                raise Unsupported("its variables depend on each other")
+                raise UnsupportedRule("its variables depend on each other")
 
-    def each(self, scope: Scope, literal: ir.Each) -> Clause:
+    def each(self, scope: MatchScope, literal: ir.Each) -> Clause:
         """Return the items over which `each` ranges.  Only those of a set or a map are known."""
         values = self.values
         source = scope.value(literal.source)
         count = len(literal.items)
-        element = parts(source.type, "SetUnion")
-        entry = parts(source.type, "MapUnion")
+        element = lattice_arguments(source.type, "SetUnion")
+        entry = lattice_arguments(source.type, "MapUnion")
         if not element and not entry:
-            row = [Value(self.theory.variable(), ANY) for _ in range(count)]
+            row = [SymbolicValue(self.theory.variable(), ANY) for _ in range(count)]
             there = values.unknown("each", [source, *row], BOOL).term
             return Clause([value.term for value in row], there, row)
         type_ = (element or entry)[0]
-        x = Value(self.theory.variable(values.sort(type_)), type_)
+        x = SymbolicValue(self.theory.variable(values.sort(type_)), type_)
         if element:
             return Clause([x.term], values.has_atom(source, source.type, [x.term]), [x])
-        found = values.entry(source, x.term)
+        found = values.map_lookup(source, x.term)
         there = not_(values.is_bottom(found, entry[1]))
         return Clause([x.term], there, [x, found._replace(bottom=FALSE)])
 
-    def _agrees(self, scope: Scope, arg: ir.Expr, value: Value, type_: ir.Type) -> Term:
+    def _argument_matches(
+        self, scope: MatchScope, arg: ir.Expr, value: SymbolicValue, type_: ir.Type
+    ) -> Term:
         """Return the formula that a column with this value matches an argument of an atom."""
         if isinstance(arg, ir.Wild):
             return TRUE
         if isinstance(arg, ir.Const):
-            return self.values.same(scope.column(arg, type_), value)
+            return self.values.same(scope.column_value(arg, type_), value)
         mine = scope.value(arg)
         if isinstance(arg, ir.Var) or value.type in (mine.type, ANY):
             return self.values.same(mine, value)
         return self.values.unknown("matches", [mine, value], BOOL).term
 
-    def _found(
-        self, scope: Scope, atom: ir.Atom, collection: ir.Collection, relation: SymbolicRelation
+    def _atom_holds(
+        self,
+        scope: MatchScope,
+        atom: ir.Atom,
+        collection: ir.Collection,
+        relation: SymbolicRelation,
     ) -> Term:
         """Return the formula that some row matches an atom whose variables are all bound."""
         rows = self.rows(collection, relation)
@@ -468,17 +501,18 @@ class Encoder:
                 given.append(mine.term)
                 rows = rows.where(not_(value.bottom))
             else:
-                rows = rows.where(self._agrees(scope, arg, value, column.type))
-        return rows.some(own, given)
+                rows = rows.where(self._argument_matches(scope, arg, value, column.type))
+        return rows.exists_match(own, given)
 
-    def clause(self, rule: ir.Rule, moment: Moment) -> Clause:
+    def clause(self, rule: ir.Rule, moment: EvaluationContext) -> Clause:
         """Return the rows that a rule derives; raise Unsupported."""
         variables, holds, scope = self.match(rule, moment)
         head = moment.checker.schema.collections[rule.head]
         aggregates = [arg for arg in rule.args if isinstance(arg, ir.Aggregate)]
         if moment.tick is not None and FALSE in holds.values():
             row = [
-                self.values.of_type(column.type, self.theory.constant) for column in head.columns
+                self.values.arbitrary_value(column.type, self.theory.constant)
+                for column in head.columns
             ]
             return Clause((), FALSE, row)
 
@@ -491,21 +525,23 @@ class Encoder:
         row = []
         for place, (arg, column) in enumerate(zip(rule.args, head.columns, strict=True)):
             if not isinstance(arg, ir.Aggregate):
-                row.append(scope.column(arg, column.type))
+                row.append(scope.column_value(arg, column.type))
             elif moment.tick is not None:
-                value = self._aggregate(rule, place, matches, scope)
+                value = self._encode_aggregate(rule, place, matches, scope)
                 row.append(self.values.cast(value, column.type))
             elif len(aggregates) == 1 and arg.name in PICKING and arg.value is not None:
-                row.append(scope.column(arg.value, column.type))
+                row.append(scope.column_value(arg.value, column.type))
             else:
-                row.append(self.values.of_type(column.type, fresh))
+                row.append(self.values.arbitrary_value(column.type, fresh))
         # A row whose plain column would be None is left out.
-        known = and_(*(not_(row[place].bottom) for place in plain_places(head)))
-        for place in plain_places(head):
+        known = and_(*(not_(row[place].bottom) for place in plain_column_indices(head)))
+        for place in plain_column_indices(head):
             row[place] = row[place]._replace(bottom=FALSE)
         return Clause(variables, and_(matches.condition, known), row)
 
-    def _aggregate(self, rule: ir.Rule, place: int, matches: Clause, scope: Scope) -> Value:
+    def _encode_aggregate(
+        self, rule: ir.Rule, place: int, matches: Clause, scope: MatchScope
+    ) -> SymbolicValue:
         """Return an aggregate of a group: its best value, or a function of its set of matches."""
         theory = self.theory
         values = self.values
@@ -522,8 +558,8 @@ class Encoder:
         exact = all(operand.is_certain for operand in operands)
         if arg.name == "index":
             if not exact or not self.lean:
-                raise Unsupported("it uses `index`")
-            return self._rank(matches, *(operand.term for operand in operands))
+                raise UnsupportedRule("it uses `index`")
+            return self._encode_rank(matches, *(operand.term for operand in operands))
         # Unlike `min_` and `max_`, `argmin` and `argmax` sort None as they do any value.
         sorts_all = all(
             operand.bottom == FALSE and not isinstance(operand.type, ir.Lattice)
@@ -540,10 +576,10 @@ class Encoder:
                 # `max_` and `argmax` share the function.
                 if not self.lean or key not in self._bests:
                     found = [(matches, group, operand.term)]
-                    self._bests[key] = self._best(found, xs, operand.term.sort, least)
+                    self._bests[key] = self._group_extremum(found, xs, operand.term.sort, least)
                 best = self._bests[key](*group)
                 matches = matches.where(equal(best, operand.term))
-            return Value(best, operands[0].type)
+            return SymbolicValue(best, operands[0].type)
         element = [term for value in operands for term in values.terms(value)]
         if not operands or arg.name in ("sum", "avg"):
             element = [*matches.variables, *element]
@@ -554,27 +590,31 @@ class Encoder:
         bag = theory.function((term.sort for term in xs), "Real")
         ws = theory.variables(term.sort for term in element)
         member = theory.unknown("in", [bag(*xs), *ws], "Bool")
-        theory.assume(forall(xs + ws, equal(member, matches.some(group + element, xs + ws))))
+        theory.assume(
+            forall(xs + ws, equal(member, matches.exists_match(group + element, xs + ws)))
+        )
         sorts = [term.sort for term in ws]
         if arg.name == "count" and exact and operands and len(ws) == 1:
             ints = [
                 variable
                 for variable, term in zip(xs, group, strict=True)
-                if Value(term, INT) in plain
+                if SymbolicValue(term, INT) in plain
             ]
-            counted = Clause(xs, member, [Value(ws[0], operands[0].type)])
-            limits = [Clause((), TRUE, [Value(term, INT)]) for term in ints]
-            for expr in _limits(rule, arg.value):
+            counted = Clause(xs, member, [SymbolicValue(ws[0], operands[0].type)])
+            limits = [Clause((), TRUE, [SymbolicValue(term, INT)]) for term in ints]
+            for expr in _upper_bound_variables(rule, arg.value):
                 limit = scope.value(expr)
                 if limit.type == INT and limit.is_certain and limit not in plain:
                     limits.append(matches.where(all_equal(group, xs))._replace(row=[limit]))
-            self.bound_count(rule, place, counted, values.total("size", bag(*xs), sorts), limits)
+            self.bound_count(
+                rule, place, counted, values.aggregate_total("size", bag(*xs), sorts), limits
+            )
         if arg.name == "count" or (arg.name == "sum" and exact and operands[0].type == INT):
             name = "size" if arg.name == "count" else "sum"
-            return Value(values.total(name, bag(*group), sorts), INT)
+            return SymbolicValue(values.aggregate_total(name, bag(*group), sorts), INT)
         type_ = operands[0].type if exact and arg.name in ("choose", "sum") else ANY
         if self.lean and arg.name == "sum" and type_ in (FLOAT, DECIMAL):
-            return Value(values.total(type_, bag(*group), sorts), type_)
+            return SymbolicValue(values.aggregate_total(type_, bag(*group), sorts), type_)
         if self.lean and arg.name == "avg" and exact and operands[0].type in (INT, FLOAT):
             type_ = FLOAT
         key = (
@@ -584,28 +624,28 @@ class Encoder:
             *(operand.type for operand in operands),
         )
         result = theory.function(["Real", *(term.sort for term in xs)], values.sort(type_), key)
-        if theory.first_time((key, *sorts)):
+        if theory.is_first_use((key, *sorts)):
             i, j = theory.variables(["Real", "Real"])
             differ = not_(equal(*(theory.unknown("in", [term, *ws], "Bool") for term in (i, j))))
             trigger = [result(i, *xs), result(j, *xs)]
             theory.assume(forall([i, j, *xs], or_(equal(i, j), exists(ws, differ)), trigger))
         if arg.name == "choose" and exact:
-            chosen = matches.some(group + element, [*xs, result(bag(*xs), *xs)])
-            theory.assume(forall(xs, implies(matches.some(group, xs), chosen)))
-        return Value(result(bag(*group), *group), type_)
+            chosen = matches.exists_match(group + element, [*xs, result(bag(*xs), *xs)])
+            theory.assume(forall(xs, implies(matches.exists_match(group, xs), chosen)))
+        return SymbolicValue(result(bag(*group), *group), type_)
 
-    def _rank(self, matches: Clause, value: Term, *per: Term) -> Value:
+    def _encode_rank(self, matches: Clause, value: Term, *per: Term) -> SymbolicValue:
         """Return the rank of `value`: the number of distinct lesser values with the same `per`."""
         if value.sort == "Bool":
-            raise Unsupported("it uses `index` on bools")
+            raise UnsupportedRule("it uses `index` on bools")
         theory = self.theory
         *xs, x, w = theory.variables(term.sort for term in (*per, value, value))
         bag = theory.function((term.sort for term in (*xs, x)), "Real")
-        less = and_(compare("<", w, x), matches.some([*per, value], [*xs, w]))
+        less = and_(compare("<", w, x), matches.exists_match([*per, value], [*xs, w]))
         theory.assume(
             forall([*xs, x, w], equal(theory.unknown("in", [bag(*xs, x), w], "Bool"), less))
         )
-        return Value(self.values.total("size", bag(*per, value), ["Real"]), INT)
+        return SymbolicValue(self.values.aggregate_total("size", bag(*per, value), ["Real"]), INT)
 
     def bound_count(
         self, rule: ir.Rule, place: int, counted: Clause, size: Term, limits: Sequence[Clause]
@@ -616,7 +656,7 @@ class Encoder:
         """
 
 
-def _limits(rule: ir.Rule, value: ir.Expr | None) -> Iterator[ir.Expr]:
+def _upper_bound_variables(rule: ir.Rule, value: ir.Expr | None) -> Iterator[ir.Expr]:
     """Yield each variable `x` for which the rule has a condition such as `value <= x`."""
     tests = (literal.test for literal in rule.body if isinstance(literal, ir.Condition))
     for whole in tests:

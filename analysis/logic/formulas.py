@@ -43,7 +43,9 @@ def is_positive_number(term: Term) -> bool:
     return bool(re.fullmatch(r"[1-9]\d{,300}\.0|\(/ \d+\.0 \d+\.0\)", term.text))
 
 
-def _connect(symbol: str, neutral: Term, deciding: Term, parts: Iterable[Term]) -> Term:
+def _simplified_connective(
+    symbol: str, neutral: Term, deciding: Term, parts: Iterable[Term]
+) -> Term:
     """Return a conjunction or disjunction, without the parts that make no difference."""
     kept: list[Term] = []
     for part in parts:
@@ -55,17 +57,17 @@ def _connect(symbol: str, neutral: Term, deciding: Term, parts: Iterable[Term]) 
 
 def and_(*parts: Term) -> Term:
     """Return the formula that all parts hold."""
-    return _connect("and", TRUE, FALSE, parts)
+    return _simplified_connective("and", TRUE, FALSE, parts)
 
 
 def or_(*parts: Term) -> Term:
     """Return the formula that some part holds."""
-    return _connect("or", FALSE, TRUE, parts)
+    return _simplified_connective("or", FALSE, TRUE, parts)
 
 
-def some_of(parts: Iterable[Term]) -> Term:
+def lazy_or(parts: Iterable[Term]) -> Term:
     """Return `or_` of parts.  The iterable is not read past the first part that is true."""
-    return _connect("or", FALSE, TRUE, parts)
+    return _simplified_connective("or", FALSE, TRUE, parts)
 
 
 def not_(part: Term) -> Term:
@@ -89,7 +91,7 @@ def compare(symbol: str, left: Term, right: Term) -> Term:
     """Return `left < right`, or the same with `<=`, `>` or `>=`.  False is less than true."""
     if left.sort == right.sort != "Bool":
         return apply(symbol, left, right)
-    return apply(symbol, _real(left), _real(right))
+    return apply(symbol, _to_real(left), _to_real(right))
 
 
 def equal(left: Term, right: Term) -> Term:
@@ -98,7 +100,7 @@ def equal(left: Term, right: Term) -> Term:
     Terms of different sorts are compared as reals.
     """
     if left.sort != right.sort:
-        left, right = _real(left), _real(right)
+        left, right = _to_real(left), _to_real(right)
     return TRUE if left == right else apply("=", left, right)
 
 
@@ -107,14 +109,14 @@ def all_equal(left: Sequence[Term], right: Sequence[Term]) -> Term:
     return and_(*(equal(a, b) for a, b in zip(left, right, strict=True)))
 
 
-def _real(term: Term) -> Term:
+def _to_real(term: Term) -> Term:
     """Return a term as a real.  False is 0, and true is 1."""
     if term.sort == "Bool":
         return if_(term, number(1), number(0))
     return apply("to_real", term, sort="Real") if term.sort == "Int" else term
 
 
-def _binders(variables: Sequence[Term]) -> str:
+def _binder_text(variables: Sequence[Term]) -> str:
     """Return the text that declares the variables of a quantifier."""
     return " ".join(f"({variable.text} {variable.sort})" for variable in variables)
 
@@ -123,7 +125,7 @@ def exists(variables: Sequence[Term], body: Term) -> Term:
     """Return the formula that a formula holds for some values of these variables."""
     if not variables or body in (TRUE, FALSE):
         return body
-    return Term(f"(exists ({_binders(variables)}) {body.text})")
+    return Term(f"(exists ({_binder_text(variables)}) {body.text})")
 
 
 def forall(variables: Sequence[Term], body: Term, trigger: Sequence[Term] = ()) -> Term:
@@ -132,7 +134,7 @@ def forall(variables: Sequence[Term], body: Term, trigger: Sequence[Term] = ()) 
         return body
     pattern = " ".join(term.text for term in trigger)
     text = f"(! {body.text} :pattern ({pattern}))" if trigger else body.text
-    return Term(f"(forall ({_binders(variables)}) {text})")
+    return Term(f"(forall ({_binder_text(variables)}) {text})")
 
 
 def let(pairs: Sequence[tuple[Term, Term]], body: Term) -> Term:
@@ -191,7 +193,7 @@ class Theory:
         if body in (TRUE, FALSE):
             return lambda *args: body
         name = f"d{next(self._numbers)}"
-        head = f"{name} ({_binders(parameters)}) {body.sort}"
+        head = f"{name} ({_binder_text(parameters)}) {body.sort}"
         self._declarations.append(f"(define-fun {head} {body.text})")
         return lambda *args: apply(name, *args, sort=body.sort)
 
@@ -199,7 +201,7 @@ class Theory:
         """Return a string as a number.  Strings keep their order."""
         return self._texts.setdefault(value, Term(f"s{len(self._texts)}", "Real"))
 
-    def texts(self) -> list[str | bytes]:
+    def string_constants(self) -> list[str | bytes]:
         """Return the strings of the theory.  The number of each is its place in this list."""
         return sorted(self._texts, key=lambda value: (isinstance(value, bytes), value))
 
@@ -208,7 +210,7 @@ class Theory:
         if axiom != TRUE:
             self.axioms.append(axiom)
 
-    def first_time(self, key: Hashable) -> bool:
+    def is_first_use(self, key: Hashable) -> bool:
         """Return whether this is the first call with a key, so that an axiom is stated once."""
         new = key not in self._done
         self._done.add(key)
@@ -218,7 +220,7 @@ class Theory:
         """Return SMT-LIB text that declares all symbols and asserts these formulas."""
         strings = (
             f"(define-fun {self._texts[value].text} () Real {place}.0)"
-            for place, value in enumerate(self.texts())
+            for place, value in enumerate(self.string_constants())
         )
         asserted = (f"(assert {formula.text})" for formula in formulas)
         return "\n".join((*strings, *self._declarations, *asserted))

@@ -8,11 +8,11 @@ from fractions import Fraction
 from typing import Any
 
 from bloomish.analysis.logic.formulas import Term, Theory, apply
-from bloomish.analysis.logic.solver import run, solve
+from bloomish.analysis.logic.solver import run_z3, solve
 from bloomish.ir.scalars import BY_NAME, EXACT
 
 
-class Model:
+class SolverModel:
     """An interpretation in which a goal holds.  It may be unreachable: replay it before use."""
 
     def __init__(self, theory: Theory, model: Any) -> None:
@@ -26,7 +26,8 @@ class Model:
         script = self._theory.script(apply("=", term, term) for term in terms)
         parsed = z3.parse_smt2_string(script, ctx=self._model.ctx)
         return [
-            _python(self._model.eval(equation.arg(0), model_completion=True)) for equation in parsed
+            _to_python_value(self._model.eval(equation.arg(0), model_completion=True))
+            for equation in parsed
         ]
 
     def numbers(self) -> list[Fraction]:
@@ -47,13 +48,13 @@ class Model:
             term = waiting.pop()
             if term is not None and term.get_id() not in seen:
                 seen.add(term.get_id())
-                if isinstance(value := _python(term), Fraction):
+                if isinstance(value := _to_python_value(term), Fraction):
                     found.add(value)
                 waiting += term.children()
         return sorted(found)
 
 
-def _python(term: Any) -> bool | Fraction | None:
+def _to_python_value(term: Any) -> bool | Fraction | None:
     import z3
 
     if z3.is_true(term) or z3.is_false(term):
@@ -63,12 +64,12 @@ def _python(term: Any) -> bool | Fraction | None:
     return None
 
 
-def model(theory: Theory, goal: Term, rlimit: int) -> Model | None:
+def find_model(theory: Theory, goal: Term, rlimit: int) -> SolverModel | None:
     """Return a model of the axioms and the goal, if the solver finds one.  It is not cached."""
     if solve(theory, goal, rlimit).result != "sat":
         return None
-    answer, solver = run(theory.script((*theory.axioms, goal)), rlimit)
-    return Model(theory, solver.model()) if answer.result == "sat" else None
+    answer, solver = run_z3(theory.script((*theory.axioms, goal)), rlimit)
+    return SolverModel(theory, solver.model()) if answer.result == "sat" else None
 
 
 def scalar_near(name: str, point: Fraction) -> object:

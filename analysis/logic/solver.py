@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import Any, Literal, NamedTuple, cast
 
 from bloomish.analysis.cache_folder import cache_folder
-from bloomish.analysis.logic.answer_file import answer_file
 from bloomish.analysis.logic.formulas import FALSE, Term, Theory
-from bloomish.analysis.logic.watch import watched
+from bloomish.analysis.logic.solver_cache_file import answer_file
+from bloomish.analysis.logic.solver_watchdog import interrupt_on_timeout
 
 Result = Literal["unsat", "sat", "unknown", "stuck", "no solver"]
 Search = Literal["plain", "narrow", "wide"]
@@ -42,7 +42,7 @@ def solve(theory: Theory, goal: Term, rlimit: int, search: Search = "plain") -> 
     # The playground has no solver, only cached answers.
     if not solver_version() and known.get(digest) is None:
         return SolverAnswer("no solver")
-    line = known.answer(digest, lambda: "{} {}".format(*run(script, rlimit, search)[0]))
+    line = known.get_or_compute(digest, lambda: "{} {}".format(*run_z3(script, rlimit, search)[0]))
     result, steps = line.split()
     return SolverAnswer(cast(Result, result), int(steps))
 
@@ -60,7 +60,7 @@ def solver_version() -> str:
     return ""
 
 
-def run(script: str, rlimit: int, search: Search = "plain") -> tuple[SolverAnswer, Any]:
+def run_z3(script: str, rlimit: int, search: Search = "plain") -> tuple[SolverAnswer, Any]:
     """Return the answer of z3, and its solver."""
     import z3  # late: it takes a tenth of a second, and the cache may know all answers
 
@@ -77,7 +77,7 @@ def run(script: str, rlimit: int, search: Search = "plain") -> tuple[SolverAnswe
         solver = z3.Then(*steps, smt, ctx=context).solver()
     solver.set(rlimit=rlimit)
     solver.from_string(script)
-    with watched(context.interrupt, rlimit) as stuck:
+    with interrupt_on_timeout(context.interrupt, rlimit) as stuck:
         result = str(solver.check())
     if result == "unknown" and stuck.is_set():
         return SolverAnswer("stuck", 50 * rlimit), solver

@@ -48,11 +48,11 @@ INFINITY = 10**400
 """The number of the float `inf`: it is greater than every other float."""
 
 
-class Unsupported(Exception):
+class UnsupportedRule(Exception):
     """A rule that has no translation.  Nothing is proved about it."""
 
 
-class Value(NamedTuple):
+class SymbolicValue(NamedTuple):
     """A value whose `type` is a result of `carrier`.  If the formula `bottom` holds, it is None.
 
     If a rule builds a set or a map, `atoms` gives its atoms.  If a rule builds a tuple or a map,
@@ -63,7 +63,7 @@ class Value(NamedTuple):
     type: ir.Type
     bottom: Term = FALSE
     atoms: Callable[..., Term] | None = None
-    items: tuple[Value, ...] | None = None
+    items: tuple[SymbolicValue, ...] | None = None
 
     @property
     def is_certain(self) -> bool:
@@ -100,21 +100,21 @@ def carrier(type_: ir.Type) -> ir.Type:
             return ir.Plain(type_.name, carrier(type_.of))
         return _plain_carrier(type_.name)
     if isinstance(type_, ir.TupleOf):
-        return ir.TupleOf(tuple(map(_inside, type_.items)))
+        return ir.TupleOf(tuple(map(_nested_carrier, type_.items)))
     if is_chain(type_):
         return carrier(type_.args[0]) if type_.args else BOOL
     core = expand(type_)
-    return ir.Lattice(core.name, tuple(map(_inside, core.args)))
+    return ir.Lattice(core.name, tuple(map(_nested_carrier, core.args)))
 
 
-def _inside(type_: ir.Type) -> ir.Type:
+def _nested_carrier(type_: ir.Type) -> ir.Type:
     """Return the carrier of a part of a value.  There, a `Max` or `Min` stays a lattice."""
     if isinstance(type_, ir.Lattice) and is_chain(type_):
         return ir.Lattice(type_.name, tuple(map(carrier, type_.args)))
     return carrier(type_)
 
 
-def parts(type_: ir.Type, name: str) -> tuple[ir.Type, ...]:
+def lattice_arguments(type_: ir.Type, name: str) -> tuple[ir.Type, ...]:
     """Return the type arguments of `type_` if it is the lattice `name`; otherwise return ().
 
     `name` is "SetUnion" or "MapUnion".  The elements or keys must be of an ordered type other than
@@ -126,7 +126,7 @@ def parts(type_: ir.Type, name: str) -> tuple[ir.Type, ...]:
     return ()
 
 
-class Values:
+class ValueEncoder:
     """Makes and compares values.  `whole` is the sort of ints."""
 
     def __init__(self, theory: Theory, whole: Sort) -> None:
@@ -141,75 +141,81 @@ class Values:
         plain = carrier(type_)
         return "Bool" if plain == BOOL else self.whole if plain == INT else "Real"
 
-    def of_type(self, type_: ir.Type, make: Callable[[Sort], Term], bottom: bool = True) -> Value:
+    def arbitrary_value(
+        self, type_: ir.Type, make: Callable[[Sort], Term], bottom: bool = True
+    ) -> SymbolicValue:
         """Return an arbitrary value of a column, made of terms from `make`.
 
         The value may be None only if `bottom` is set.
         """
         optional = bottom and is_chain(type_) and type_ != ir.Lattice("Bool")
-        return Value(make(self.sort(type_)), carrier(type_), make("Bool") if optional else FALSE)
+        return SymbolicValue(
+            make(self.sort(type_)), carrier(type_), make("Bool") if optional else FALSE
+        )
 
-    def function_of(
+    def uninterpreted_value(
         self, name: Hashable, args: Sequence[Term], type_: ir.Type, bottom: bool = True
-    ) -> Value:
+    ) -> SymbolicValue:
         """Return an arbitrary value of a column that depends only on a name and on these terms."""
         parts = iter(range(2))
-        return self.of_type(
+        return self.arbitrary_value(
             type_, lambda sort: self.theory.unknown((name, next(parts)), args, sort), bottom
         )
 
-    def constant(self, value: object, type_: ir.Type) -> Value:
+    def constant(self, value: object, type_: ir.Type) -> SymbolicValue:
         """Return a constant as a value of a column."""
         plain = carrier(type_)
         kind = type(value)
         if value is None and is_chain(type_):
-            return Value(self._zero(self.sort(plain)), plain, TRUE)
+            return SymbolicValue(self._none_placeholder(self.sort(plain)), plain, TRUE)
         if isinstance(value, (str, bytes)) and plain == (STR if kind is str else BYTES):
-            return Value(self.theory.text(value), plain)
+            return SymbolicValue(self.theory.text(value), plain)
         if isinstance(value, bool) and plain == BOOL:
-            return Value(TRUE if value else FALSE, plain)
+            return SymbolicValue(TRUE if value else FALSE, plain)
         if isinstance(value, int) and kind is int and plain == INT:
-            return Value(number(value, self.whole), plain)
+            return SymbolicValue(number(value, self.whole), plain)
         if isinstance(value, (int, float)) and kind is not bool and plain == FLOAT:
             exact = Fraction(float(value)) if isfinite(value) else INFINITY * (2 * (value > 0) - 1)
-            return Value(number(exact), plain)
+            return SymbolicValue(number(exact), plain)
         scalar = BY_CLASS.get(Decimal if kind is int else kind)
         if scalar is not None and plain == ir.Plain(scalar.name):
-            return Value(number(Fraction(scalar.to_number(value))), plain)
+            return SymbolicValue(number(Fraction(scalar.to_number(value))), plain)
         if isinstance(value, tuple) and isinstance(plain, ir.TupleOf) and is_ordered(plain):
             if len(value) == len(plain.items):
                 return self.tuple_of([*map(self.constant, value, plain.items)])
-        if isinstance(value, frozenset) and (element := parts(plain, "SetUnion")):
+        if isinstance(value, frozenset) and (element := lattice_arguments(plain, "SetUnion")):
             return self.set_of(
                 [self.constant(member, element[0]) for member in sorted(value)], plain
             )
         if plain == ANY and is_ordered(own := type_of(value)):
             return self.cast(self.constant(value, own), ANY)
         if is_ordered(plain):
-            raise Unsupported(f"{value!r} does not fit its column")
-        return Value(self.theory.unknown(("constant", repr(value), plain), (), "Real"), plain)
+            raise UnsupportedRule(f"{value!r} does not fit its column")
+        return SymbolicValue(
+            self.theory.unknown(("constant", repr(value), plain), (), "Real"), plain
+        )
 
-    def tuple_of(self, items: Sequence[Value]) -> Value:
+    def tuple_of(self, items: Sequence[SymbolicValue]) -> SymbolicValue:
         """Return the tuple of `items`.  It is an unknown value unless each item `is_certain`."""
         if not all(item.is_certain for item in items):
             return self.unknown("tuple", items, ANY)
         type_ = ir.TupleOf(tuple(item.type for item in items))
-        term = self._one_to_one(type_, [item.term for item in items])
-        return Value(term, type_, items=tuple(items))
+        term = self._apply_injection(type_, [item.term for item in items])
+        return SymbolicValue(term, type_, items=tuple(items))
 
-    def item(self, whole: Value, place: int) -> Value:
+    def item(self, whole: SymbolicValue, place: int) -> SymbolicValue:
         """Return an item of a tuple of an ordered type."""
         assert isinstance(whole.type, ir.TupleOf)
         if whole.items is not None:
             return whole.items[place]
         type_ = whole.type.items[place]
         term = self.theory.unknown((whole.type, place), [whole.term], self.sort(type_))
-        return Value(term, type_, whole.bottom)
+        return SymbolicValue(term, type_, whole.bottom)
 
-    def _one_to_one(self, key: Hashable, args: Sequence[Term]) -> Term:
+    def _apply_injection(self, key: Hashable, args: Sequence[Term]) -> Term:
         """Apply the unknown injective function that `key` names to `args`."""
         theory = self.theory
-        if theory.first_time(key):
+        if theory.is_first_use(key):
             xs = theory.variables(arg.sort for arg in args)
             made = theory.unknown(key, xs, "Real")
             back = [
@@ -218,31 +224,38 @@ class Values:
             theory.assume(forall(xs, all_equal(back, xs), [made]))
         return theory.unknown(key, args, "Real")
 
-    def _zero(self, sort: Sort) -> Term:
+    def _none_placeholder(self, sort: Sort) -> Term:
         """Return the term that stands in for None."""
         return FALSE if sort == "Bool" else number(0, sort)
 
-    def terms(self, value: Value) -> list[Term]:
+    def terms(self, value: SymbolicValue) -> list[Term]:
         """Return terms that identify a value: they are equal exactly if the values are equal."""
         if value.bottom == FALSE:
             return [value.term]
-        return [if_(value.bottom, self._zero(value.term.sort), value.term), value.bottom]
+        return [
+            if_(value.bottom, self._none_placeholder(value.term.sort), value.term),
+            value.bottom,
+        ]
 
     def unknown(
-        self, name: Hashable, args: Sequence[Value], type_: ir.Type, bottom: bool = False
-    ) -> Value:
+        self, name: Hashable, args: Sequence[SymbolicValue], type_: ir.Type, bottom: bool = False
+    ) -> SymbolicValue:
         """Return the result of an unknown function.  With `bottom`, the result may be None."""
         key = (name, type_, *(arg.type for arg in args))
         terms = [term for arg in args for term in self.terms(arg)]
         # Add to the key which arguments can be None, so that one key always means one function.
         key += tuple(arg.bottom == FALSE for arg in args)
         for place, arg in enumerate(args):
-            if isinstance(arg.type, ir.Lattice) and self.theory.first_time((key, place)):
-                self._extensional(key, terms, terms.index(self.terms(arg)[0]), arg.type, type_)
+            if isinstance(arg.type, ir.Lattice) and self.theory.is_first_use((key, place)):
+                self._add_extensionality_axiom(
+                    key, terms, terms.index(self.terms(arg)[0]), arg.type, type_
+                )
         none = self.theory.unknown((key, "bottom"), terms, "Bool") if bottom else FALSE
-        return Value(self.theory.unknown(key, terms, self.sort(type_)), carrier(type_), none)
+        return SymbolicValue(
+            self.theory.unknown(key, terms, self.sort(type_)), carrier(type_), none
+        )
 
-    def _extensional(
+    def _add_extensionality_axiom(
         self, key: Hashable, args: Sequence[Term], place: int, lattice: ir.Type, result: ir.Type
     ) -> None:
         """Add the axiom that two lattice values with the same atoms are equal.
@@ -250,21 +263,21 @@ class Values:
         It applies to the values that are passed as argument `place` of the function `key`.
         """
         xs, ys = (self.theory.variables(arg.sort for arg in args) for _ in "xy")
-        alike = self.same(Value(xs[place], lattice), Value(ys[place], lattice))
+        alike = self.same(SymbolicValue(xs[place], lattice), SymbolicValue(ys[place], lattice))
         trigger = [self.theory.unknown(key, zs, self.sort(result)) for zs in (xs, ys)]
         self.theory.assume(forall(xs + ys, implies(alike, equal(xs[place], ys[place])), trigger))
 
-    def cast(self, value: Value, type_: ir.Type) -> Value:
+    def cast(self, value: SymbolicValue, type_: ir.Type) -> SymbolicValue:
         """Return a value as a column of this type holds it."""
         plain = carrier(type_)
         if value.type == plain:
             return value
         if plain == ANY and value.is_certain:
-            return Value(self._one_to_one(("any", value.type), [value.term]), ANY)
+            return SymbolicValue(self._apply_injection(("any", value.type), [value.term]), ANY)
         optional = not takes_none(plain)
         return self.unknown("cast", [value], plain, bottom=optional and not value.is_certain)
 
-    def same(self, left: Value, right: Value) -> Term:
+    def same(self, left: SymbolicValue, right: SymbolicValue) -> Term:
         """Return the formula that two values are identical, as a join compares them."""
         if left.type != right.type:
             left, right = self.cast(left, ANY), self.cast(right, ANY)
@@ -283,11 +296,13 @@ class Values:
         """Return the sorts of the terms that name one atom of a lattice."""
         if is_chain(type_) and isinstance(type_, ir.Lattice):
             return [self.sort(arg) for arg in type_.args]
-        if entry := parts(carrier(type_), "MapUnion"):
+        if entry := lattice_arguments(carrier(type_), "MapUnion"):
             return [self.sort(entry[0]), *self.atom_sorts(entry[1])]
-        return [self.sort(part) for part in parts(carrier(type_), "SetUnion")] or ["Real"]
+        return [self.sort(part) for part in lattice_arguments(carrier(type_), "SetUnion")] or [
+            "Real"
+        ]
 
-    def has_atom(self, value: Value, type_: ir.Type, atom: Sequence[Term]) -> Term:
+    def has_atom(self, value: SymbolicValue, type_: ir.Type, atom: Sequence[Term]) -> Term:
         """Return the formula that a value of a lattice has an atom.
 
         A `Max` has all numbers up to its own.
@@ -299,36 +314,36 @@ class Values:
             return and_(
                 not_(value.bottom), compare(order, value.term, *atom) if atom else value.term
             )
-        if entry := parts(value.type, "MapUnion"):
-            return self.has_atom(self.entry(value, atom[0]), entry[1], atom[1:])
-        key = "in" if parts(value.type, "SetUnion") else ("atom", value.type)
+        if entry := lattice_arguments(value.type, "MapUnion"):
+            return self.has_atom(self.map_lookup(value, atom[0]), entry[1], atom[1:])
+        key = "in" if lattice_arguments(value.type, "SetUnion") else ("atom", value.type)
         return self.theory.unknown(key, [value.term, *atom], "Bool")
 
-    def below(self, low: Value, high: Value, type_: ir.Type) -> Term:
+    def leq_formula(self, low: SymbolicValue, high: SymbolicValue, type_: ir.Type) -> Term:
         """Return the formula `low <= high` in a lattice: `high` has each atom of `low`."""
         atom = self.theory.variables(self.atom_sorts(type_))
         return forall(atom, implies(*(self.has_atom(value, type_, atom) for value in (low, high))))
 
-    def is_bottom(self, value: Value, type_: ir.Type) -> Term:
+    def is_bottom(self, value: SymbolicValue, type_: ir.Type) -> Term:
         """Return the formula that a value of a lattice has no atom."""
         if is_chain(type_) and type_ != ir.Lattice("Bool"):
             return value.bottom
         atom = self.theory.variables(self.atom_sorts(type_))
         return not_(exists(atom, self.has_atom(value, type_, atom)))
 
-    def entry(self, whole: Value, key: Term) -> Value:
+    def map_lookup(self, whole: SymbolicValue, key: Term) -> SymbolicValue:
         """Return the value of a key in a map, which is the bottom if the key is missing."""
-        type_ = parts(whole.type, "MapUnion")[1]
-        return self.function_of(("at", whole.type), [whole.term, key], type_)
+        type_ = lattice_arguments(whole.type, "MapUnion")[1]
+        return self.uninterpreted_value(("at", whole.type), [whole.term, key], type_)
 
-    def set_of(self, elements: Sequence[Value], type_: ir.Type) -> Value:
+    def set_of(self, elements: Sequence[SymbolicValue], type_: ir.Type) -> SymbolicValue:
         """Return the set that has just these elements."""
         name = self.unknown("set", elements, type_)
         return name._replace(
             atoms=lambda atom: or_(*(equal(atom, element.term) for element in elements))
         )
 
-    def total(self, name: Hashable, bag: Term, sorts: Sequence[Sort]) -> Term:
+    def aggregate_total(self, name: Hashable, bag: Term, sorts: Sequence[Sort]) -> Term:
         """Return a total of `bag`, which is a finite set of tuples.
 
         If `name` is "size", the total is the number of tuples.  If it is "sum", the total is the
@@ -336,7 +351,7 @@ class Values:
         """
         theory = self.theory
         total = theory.function(["Real"], self.whole, (name, *sorts))
-        if theory.first_time((name, *sorts)):
+        if theory.is_first_use((name, *sorts)):
             self._totals += [(total, sorts)] if name in ("size", "sum") else []
             i, j = theory.variables(["Real", "Real"])
             w = theory.variables(sorts)
@@ -360,7 +375,7 @@ class Values:
                 theory.assume(forall([i, j], or_(equal(i, j), differ), both))
         return total(bag)
 
-    def bound_singletons(self) -> None:
+    def add_singleton_axioms(self) -> None:
         """State that a set without two different elements has a size of at most 1."""
         theory = self.theory
         for total, sorts in self._totals:
@@ -373,7 +388,7 @@ class Values:
                 small = compare("<=", total(i), number(1, self.whole))
                 theory.assume(forall([i], or_(small, two), [total(i)]))
 
-    def add_totals(self) -> None:
+    def add_disjoint_union_axioms(self) -> None:
         """State that the totals of two disjoint sets add up to the total of their union."""
         theory = self.theory
         while self._totals:

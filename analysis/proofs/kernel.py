@@ -13,7 +13,7 @@ from typing import NamedTuple, TypeVar
 
 from bloomish.analysis.logic.formulas import Term, Theory
 from bloomish.analysis.logic.solver import Search, SolverAnswer, solve
-from bloomish.analysis.logic.values import Unsupported
+from bloomish.analysis.logic.values import UnsupportedRule
 from bloomish.analysis.proofs.normal import Place
 from bloomish.analysis.proofs.promises import Promise
 
@@ -95,7 +95,7 @@ def proves(*facts: Fact, method: str = "core") -> Callable[[Step], Step]:
 def require(condition: object, why: str = "") -> None:
     """Give up a step unless a condition holds.  `why` is for the report."""
     if not condition:
-        raise Unsupported(why)
+        raise UnsupportedRule(why)
 
 
 def derive(

@@ -19,7 +19,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.analysis import untyped_sets
 from bloomish.analysis.analysis_graph import AnalysisGraph, reachable_from
-from bloomish.analysis.logic.clauses import cell_places, plain_places
+from bloomish.analysis.logic.clauses import lattice_column_indices, plain_column_indices
 from bloomish.analysis.proofs import promises
 from bloomish.analysis.proofs.promises import covers, is_shipped, is_shipped_seal, is_within, under
 from bloomish.analysis.shipped_programs import is_library_file
@@ -92,8 +92,8 @@ class Place:
         self.name = collection.name
         self.kind = collection.kind
         self.types = [column.type for column in collection.columns]
-        self.plain = plain_places(collection)
-        self.cells = cell_places(collection)
+        self.plain = plain_column_indices(collection)
+        self.cells = lattice_column_indices(collection)
         self.is_sent = self.name.endswith("~")
         self._reads: dict[tuple[str, ...], list[Place]] = {}
 

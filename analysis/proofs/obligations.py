@@ -99,7 +99,7 @@ def merge_states(place: Place, totals: bool) -> Premises:
     for source in filter(is_state, places):
         for goal in _equal(node.question, source, apart.after(source), together.after(source)):
             if totals:
-                node.question.values.add_totals()
+                node.question.values.add_disjoint_union_axioms()
             yield goal
 
 
@@ -165,7 +165,9 @@ def pace(place: Place, within: bool, waits: bool) -> Premises:
         direct = Tick(node, state, command)
         late = idle.then(command)
         if busy is not None:
-            question.theory.assume(not_(question.rows(busy.collection, idle.content(busy)).some()))
+            question.theory.assume(
+                not_(question.rows(busy.collection, idle.content(busy)).exists_match())
+            )
             yield question.never(idle.then(nothing).content(busy).has(*question.row(busy)))
         for source in filter(is_state, places):
             yield from _equal(question, source, late.after(source), direct.after(source))
@@ -255,7 +257,9 @@ def refresh(place: Place) -> Premises:
     for read in reads:
         if read.table and read.loses_rows and all(rule.op != "<-" for rule in read.rules):
             old, new = (question.rows(read.collection, rows(read)) for rows in (node.state, later))
-            stays = new.some(new.terms(read.key), old.terms(read.key))  # overwriting keeps a key
+            stays = new.exists_match(
+                new.terms(read.key), old.terms(read.key)
+            )  # overwriting keeps a key
             question.theory.assume(forall(old.variables, implies(old.condition, stays)))
         else:
             yield Fact.KEEPS(read)
@@ -265,7 +269,7 @@ def refresh(place: Place) -> Premises:
     def derives(moment: State) -> Term:
         """Return the formula that some rule derives the key in the state `moment`."""
         clauses = [node.clause(rule, moment) for rule in place.rules]
-        return or_(*(clause.some(clause.terms(place.key), key) for clause in clauses))
+        return or_(*(clause.exists_match(clause.terms(place.key), key) for clause in clauses))
 
     yield question.never(derives(node.views(node.state)), not_(derives(node.views(later))))
 

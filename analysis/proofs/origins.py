@@ -16,9 +16,22 @@ from itertools import count
 from bloomish import ir
 from bloomish.analysis.analysis_graph import reachable_from
 from bloomish.analysis.logic import formulas as f
-from bloomish.analysis.logic.clauses import EMPTY, Clause, Encoder, Moment, SymbolicRelation
+from bloomish.analysis.logic.clauses import (
+    EMPTY,
+    Clause,
+    EvaluationContext,
+    RuleEncoder,
+    SymbolicRelation,
+)
 from bloomish.analysis.logic.formulas import TRUE, Term, and_, equal, forall, implies, not_, or_
-from bloomish.analysis.logic.values import Unsupported, Value, carrier, is_chain, is_ordered, parts
+from bloomish.analysis.logic.values import (
+    SymbolicValue,
+    UnsupportedRule,
+    carrier,
+    is_chain,
+    is_ordered,
+    lattice_arguments,
+)
 from bloomish.analysis.proofs import search
 from bloomish.analysis.proofs.core import to_all
 from bloomish.analysis.proofs.forms import are_names
@@ -37,7 +50,7 @@ Barred = tuple[str, Sequence[Term]]
 values."""
 
 
-class ObligationEncoder(Encoder):
+class ObligationEncoder(RuleEncoder):
     """The formulas of one obligation."""
 
     def __init__(self, normal: Normal) -> None:
@@ -65,7 +78,7 @@ class ObligationEncoder(Encoder):
         """Return a clause for each fact of a place, or one for all nodes of a roster."""
         if place.kind == "roster":
             x = self.theory.variable()
-            return [Clause([x], self.is_node(place.collection.role, x), [Value(x, STR)])]
+            return [Clause([x], self.is_node(place.collection.role, x), [SymbolicValue(x, STR)])]
         require(len(place.facts) <= search.FACTS, f"{place} has more than {search.FACTS} facts")
         return [self.fact(place.collection, row) for row in place.facts]
 
@@ -91,7 +104,9 @@ class ObligationEncoder(Encoder):
         The predicate hides the other variables of the body, which the solver would otherwise
         instantiate without end.
         """
-        moment = Moment(role.checker, lambda atom: read(role.places[atom.collection]), here, tick)
+        moment = EvaluationContext(
+            role.checker, lambda atom: read(role.places[atom.collection]), here, tick
+        )
         rows = self.clause(rule, moment)
         if not rows.variables or not mentions(rule, ir.Aggregate):
             return rows
@@ -167,7 +182,7 @@ class ObligationEncoder(Encoder):
 
         def exactly(n: int) -> Clause:
             """Return the constant `n` in the form that `bound` takes as its limit."""
-            return Clause((), TRUE, [Value(f.number(n), INT)])
+            return Clause((), TRUE, [SymbolicValue(f.number(n), INT)])
 
         for own, xs in lists:
             if carrier(own) == type_:
@@ -203,7 +218,7 @@ class ObligationEncoder(Encoder):
         row: Sequence[Term],
         path: tuple[Place, ...] = (),
         barred: Barred = ("", ()),
-        focus: Callable[[Sequence[Value]], Term] = lambda row: TRUE,
+        focus: Callable[[Sequence[SymbolicValue]], Term] = lambda row: TRUE,
         copies: tuple[Place, ...] = (),
     ) -> Term:
         """Return the formula that a fact, rule or sender could produce a row.
@@ -244,12 +259,12 @@ class ObligationEncoder(Encoder):
                     clause = clause.where(self.is_node(role.name, sender))
                     yield clause._replace(variables=[*clause.variables, sender])
 
-        with suppress(Unsupported):
+        with suppress(UnsupportedRule):
             ways = (
-                clause.where(focus(clause.row)).some(clause.terms(place.plain), row)
+                clause.where(focus(clause.row)).exists_match(clause.terms(place.plain), row)
                 for clause in clauses()
             )
-            known.append(f.some_of(ways))
+            known.append(f.lazy_or(ways))
         return and_(*known)
 
     def possible(
@@ -295,7 +310,7 @@ class ObligationEncoder(Encoder):
                 mentions(source_rule, ir.Here) for source_rule in rules
             ):
                 return self._total(role, rule)  # exactly the rows that all nodes derive
-        return self.clause(rule, Moment(role.checker, read, node, None))
+        return self.clause(rule, EvaluationContext(role.checker, read, node, None))
 
     def _promised(self, place: Place, node: Term, row: Sequence[Term]) -> Iterator[Term]:
         """Yield the constraints on `row` that follow from an input's key, and from `assume`."""
@@ -313,7 +328,7 @@ class ObligationEncoder(Encoder):
                     args = [*where, *(at[position] for position in key)]
                     yield equal(at[i], self.theory.unknown(name, args, at[i].sort))
 
-    def _fixed(self, place: Place, i: int, at: dict[int, Term], depth: int) -> Value | None:
+    def _fixed(self, place: Place, i: int, at: dict[int, Term], depth: int) -> SymbolicValue | None:
         """Return the lattice value that an `assume` determines from the columns `at`, or None.
 
         This also works for a place that only copies the collection which the `assume` names.
@@ -322,7 +337,7 @@ class ObligationEncoder(Encoder):
             if i in value and at.keys() >= {*key}:
                 self.promises.add(assumption)
                 name = (place.role.name, place.name, i, *key)
-                return self.values.function_of(
+                return self.values.uninterpreted_value(
                     name, [at[position] for position in key], place.types[i]
                 )
         if place.arrives or place.facts or place.opaque or len(place.rules) != 1 or not depth:
@@ -371,14 +386,14 @@ class ObligationEncoder(Encoder):
             """Return the term for the plain column `i`, as a function of the key `args`."""
             return own.get(i) or theory.unknown((name, i), args, sorts[i])
 
-        def cell(i: int, *row: Term) -> Value:
+        def cell(i: int, *row: Term) -> SymbolicValue:
             """Return the lattice value in column `i` of a row, as a function of the row's key.
 
             If an `assume` says which columns determine the value, it is a function of those
             columns.
             """
             known = key_of(row)
-            return self._fixed(place, i, known, search.DEPTH) or values.function_of(
+            return self._fixed(place, i, known, search.DEPTH) or values.uninterpreted_value(
                 (name, i), [*known.values()], place.types[i], _may_be_none(place, i)
             )
 
@@ -386,7 +401,7 @@ class ObligationEncoder(Encoder):
         has = theory.function((term.sort for term in ks), "Bool")
         theory.assume(forall(ks, implies(has(*ks), self.origin(place)(here, *row))))
         for i in place.cells:
-            if not parts(carrier(place.types[i]), "SetUnion"):
+            if not lattice_arguments(carrier(place.types[i]), "SetUnion"):
                 continue
             x = theory.variables(values.atom_sorts(type_ := place.types[i]))
             inside = and_(has(*ks), values.has_atom(cell(i, *row), type_, x))

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from functools import cache
 
 from bloomish.analysis.analysis_graph import AnalysisGraph, reachable_from
-from bloomish.analysis.logic.values import Unsupported
+from bloomish.analysis.logic.values import UnsupportedRule
 from bloomish.analysis.proofs import (
     closing,
     facts,
@@ -202,7 +202,7 @@ class Prover:
             theorem = derive(claim, step, hints, find)
         except _Unproved as unproved:
             return Proof(gap=unproved.args[0].gap)
-        except Unsupported as reason:
+        except UnsupportedRule as reason:
             opaque = "" if claim.fact is Fact.IN_TIME else "opaque: "
             return _missing(claim, f"{opaque}{reason}" if str(reason) else NO_PROOF)
         except RecursionError:

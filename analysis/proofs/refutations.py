@@ -10,7 +10,7 @@ from bloomish import ir
 from bloomish.analysis.logic.clauses import Clause
 from bloomish.analysis.logic.formulas import TRUE, Term, and_, equal, forall, implies, not_, or_
 from bloomish.analysis.logic.solver import solve
-from bloomish.analysis.logic.values import Unsupported
+from bloomish.analysis.logic.values import UnsupportedRule
 from bloomish.analysis.proofs import search
 from bloomish.analysis.proofs.keys import conflicts
 from bloomish.analysis.proofs.normal import Place, slice_of
@@ -34,7 +34,7 @@ def is_refuted(place: Place, assumption: ir.Assume) -> bool:
             continue
         sources = [[source] for source in slice_of(maker) if source.arrives and not source.given]
         for arriving in ([], *sources):
-            with suppress(Unsupported):
+            with suppress(UnsupportedRule):
                 node = Node(maker.role)
                 rows = [*_first_rows(node, maker, arriving)]
                 if maker.role.normal.sizes.get(maker.role.name, 1) > 1:
@@ -89,7 +89,7 @@ def stops_a_log(place: Place) -> bool:
             for _ in range(max(1, search.delay(place))):
                 tick = tick.then(nothing)
                 late += conflicts_in(place, tick)
-    except Unsupported:
+    except UnsupportedRule:
         return False
     stops = and_(*accepted, or_(*late))
     return solve(node.question.theory, stops, search.USUAL, "narrow").result == "sat"

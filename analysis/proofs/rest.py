@@ -16,7 +16,7 @@ from bloomish import ir
 from bloomish.analysis.analysis_graph import reachable_from
 from bloomish.analysis.logic.clauses import Clause, SymbolicRelation
 from bloomish.analysis.logic.formulas import TRUE, Term, and_, equal, forall, implies, not_, or_
-from bloomish.analysis.logic.values import Unsupported
+from bloomish.analysis.logic.values import UnsupportedRule
 from bloomish.analysis.proofs import search
 from bloomish.analysis.proofs.core import is_ignored, shape, to_all
 from bloomish.analysis.proofs.forms import without_own
@@ -57,7 +57,7 @@ class Flow:
         for rule in place.rules:
             if rule.op not in ops or not hops:
                 continue
-            with suppress(Unsupported):
+            with suppress(UnsupportedRule):
                 yield from self._clause(node, place, rule, again, hops)
 
     def _clause(
@@ -200,7 +200,7 @@ def spreads(table: Place) -> Premises:
         """Return the formula that the first node has `row`, and that none of `clauses` has it."""
         return and_(
             own.has(*row),
-            not_(or_(*(clause.some(clause.terms(table.plain), row) for clause in clauses))),
+            not_(or_(*(clause.exists_match(clause.terms(table.plain), row) for clause in clauses))),
         )
 
     yield question.never(lacks(got))
@@ -285,7 +285,7 @@ def drains(table: Place) -> Premises:
             own = (place for place in sends if place.role is role and table in place.reads())
             sent = [clause for place in own for clause in alone.derived(node, place, ("<=",))]
             some, it = (
-                or_(*(clause.some(clause.terms([0]), [term]) for clause in sent))
+                or_(*(clause.exists_match(clause.terms([0]), [term]) for clause in sent))
                 for term in (x, nodes[-1].here)
             )
             question.theory.assume(

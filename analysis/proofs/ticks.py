@@ -92,7 +92,7 @@ class Node:
             """Return at most one row, with any values."""
             if place not in places:
                 return []
-            row = [question.values.of_type(type_, make) for type_ in place.types]
+            row = [question.values.arbitrary_value(type_, make) for type_ in place.types]
             return [question.union(place.collection, [Clause((), there or make("Bool"), row)])]
 
         return arrivals
@@ -235,10 +235,12 @@ class Tick:
             old = question.rows(collection, self.content(place))
             for gone in self._derived(place, "<-"):
                 same = and_(*(question.values.same(gone.row[i], old.row[i]) for i in place.cells))
-                deleted = gone.where(same).some(gone.terms(place.plain), old.terms(place.plain))
+                deleted = gone.where(same).exists_match(
+                    gone.terms(place.plain), old.terms(place.plain)
+                )
                 old = old.where(not_(deleted))
             for new in replacing:
-                old = old.where(not_(new.some(new.terms(place.key), old.terms(place.key))))
+                old = old.where(not_(new.exists_match(new.terms(place.key), old.terms(place.key))))
             clauses.append(old)
         return question.union(collection, clauses)
 

@@ -20,8 +20,8 @@ from bloomish.analysis.logic.formulas import (
     implies,
     let,
 )
-from bloomish.analysis.logic.integers import IntegerEncoder
-from bloomish.analysis.logic.values import Value, carrier
+from bloomish.analysis.logic.integer_encoding import IntegerEncoder
+from bloomish.analysis.logic.values import SymbolicValue, carrier
 
 
 class KeyEncoder(IntegerEncoder):
@@ -43,7 +43,7 @@ class KeyEncoder(IntegerEncoder):
         key = self.theory.variables(self.sorts(collection)[: min(columns)])
         terms = [*key, *(column(*key) for column in columns.values())]
         types = (carrier(column.type) for column in collection.columns)
-        return Clause(key, has(*key), [*map(Value, terms, types)])
+        return Clause(key, has(*key), [*map(SymbolicValue, terms, types)])
 
 
 def one_for(theory: Theory, clause: Clause, key: list[Term]) -> tuple[Term, list[Term]]:
@@ -60,6 +60,6 @@ def one_for(theory: Theory, clause: Clause, key: list[Term]) -> tuple[Term, list
         for variable in clause.variables
     ]
     has = theory.define(key, let(choices, and_(clause.condition, all_equal(own, key))))
-    if choices and theory.first_time(name):
+    if choices and theory.is_first_use(name):
         theory.assume(forall(clause.variables, implies(clause.condition, has(*own))))
     return has(*key), [let(choices, term) for term in row]

@@ -8,7 +8,7 @@ from functools import cached_property
 from itertools import combinations, product
 
 from bloomish import ir
-from bloomish.analysis.logic.clauses import Clause, SymbolicRelation, plain_places
+from bloomish.analysis.logic.clauses import Clause, SymbolicRelation, plain_column_indices
 from bloomish.analysis.logic.formulas import (
     TRUE,
     Function,
@@ -23,7 +23,7 @@ from bloomish.analysis.logic.formulas import (
     not_,
     or_,
 )
-from bloomish.analysis.logic.values import Unsupported
+from bloomish.analysis.logic.values import UnsupportedRule
 from bloomish.analysis.services.by_key import one_for
 from bloomish.analysis.services.footprints import Change
 from bloomish.analysis.services.keys import one_match_per_key
@@ -64,14 +64,14 @@ class Writes:
         if change.kind == "add" and not one_match_per_key(machine.written, rule, self.size):
             *key, amount = rule.args
             if any(isinstance(arg, ir.Aggregate) for arg in rule.args):
-                raise Unsupported("an aggregate is a part of a counter's key")
+                raise UnsupportedRule("an aggregate is a part of a counter's key")
             assert not isinstance(amount, ir.Aggregate)
             rule = replace(rule, args=(*key, ir.Aggregate("sum", amount)))
         clause = machine.clause(rule, self.state)
         if change.kind != "drop":
             return clause
         there = machine.table(self.name, self.state).relation
-        plain = [clause.row[place].term for place in plain_places(self.collection)]
+        plain = [clause.row[place].term for place in plain_column_indices(self.collection)]
         cells = (machine.values.same(clause.row[i], there.cells[i](*plain)) for i in there.cells)
         return clause.where(and_(there.has(*plain), *cells))
 
@@ -81,7 +81,7 @@ class Writes:
     def _at(self, clauses: Iterable[Clause]) -> Function:
         key = self.machine.key(self.name)
         return self.machine.theory.define(
-            key, or_(*(clause.some(self._key(clause), key) for clause in clauses))
+            key, or_(*(clause.exists_match(self._key(clause), key) for clause in clauses))
         )
 
     @cached_property
@@ -109,7 +109,7 @@ class Writes:
         places = [*range(self.size), *([] if value is None else [place])]
         given = [*key, *([] if value is None else [value])]
         clauses = map(self._clause, self.setting.get(place, ()))
-        return or_(*(clause.some(clause.terms(places), given) for clause in clauses))
+        return or_(*(clause.exists_match(clause.terms(places), given) for clause in clauses))
 
     def _columns(self, table: Table) -> Mapping[int, Function]:
         """Return each column after the key as a function of the key."""
@@ -170,7 +170,7 @@ class Writes:
             # If a rule adds the same amount in two states, both states share one function.
             name = "amount", clause.condition, *(value.term for value in clause.row)
             amount = theory.function((term.sort for term in key), "Int", name)
-            if theory.first_time(name):
+            if theory.is_first_use(name):
                 agrees = equal(amount(*self._key(clause)), clause.row[-1].term)
                 theory.assume(forall(clause.variables, implies(clause.condition, agrees)))
             terms.append(if_(self._at([clause])(*key), amount(*key), ZERO))
@@ -182,7 +182,7 @@ class Writes:
         key = self.machine.key(self.name)
         for a, b in combinations(self.does, 2):
             yield exists(key, and_(self.does[a](*key), self.does[b](*key)))
-        plain = [place for place in plain_places(self.collection) if place >= self.size]
+        plain = [place for place in plain_column_indices(self.collection) if place >= self.size]
         for kind, places in (("put", [*self.rest]), ("merge", plain)):
             rules = [change.rule for change in self.changes if change.kind == kind]
             yield machine.clash(rules, self.state, self.size, places)

@@ -12,8 +12,14 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.analysis.logic.formulas import Term, equal, forall, implies, not_, or_
-from bloomish.analysis.logic.models import model, scalar_near
-from bloomish.analysis.logic.values import Value, carrier, is_chain, is_ordered, parts
+from bloomish.analysis.logic.models import find_model, scalar_near
+from bloomish.analysis.logic.values import (
+    SymbolicValue,
+    carrier,
+    is_chain,
+    is_ordered,
+    lattice_arguments,
+)
 from bloomish.analysis.services.states import Machine
 from bloomish.checks.type_relations import BOOL, BYTES, FLOAT, INT
 from bloomish.ir.scalars import BY_NAME
@@ -95,12 +101,12 @@ class Small:
         """
         theory = self.machine.theory
         self._other = other
-        if (found := model(theory, goal, rlimit)) is None:
+        if (found := find_model(theory, goal, rlimit)) is None:
             return None
         self._found = [
             Fraction(0) if number is None else number for number in found.values(self._terms)
         ]
-        constants = {Fraction(place): text for place, text in enumerate(theory.texts())}
+        constants = {Fraction(place): text for place, text in enumerate(theory.string_constants())}
         unused = (name for name in names() if name not in constants.values())
         numbers = sorted({self._found[place] for place in self._texts} - constants.keys())
         texts = constants | dict(zip(numbers, unused, strict=False))
@@ -123,7 +129,7 @@ class Small:
         self._texts.append(len(self._terms))
         return self._term(term)
 
-    def _value(self, value: Value, type_: ir.Type) -> Reader:
+    def _value(self, value: SymbolicValue, type_: ir.Type) -> Reader:
         values = self.machine.values
         plain = carrier(type_)
         if isinstance(type_, ir.Plain) and type_.of:
@@ -156,11 +162,11 @@ class Small:
                 for i, item_type in enumerate(plain.items)
             ]
             return lambda: tuple(item() for item in items)
-        if inside := parts(plain, "SetUnion") or parts(plain, "MapUnion"):
+        if inside := lattice_arguments(plain, "SetUnion") or lattice_arguments(plain, "MapUnion"):
             return self._elements(value, inside)
         return lambda: self._other(type_)
 
-    def _optional(self, value: Value, type_: ir.Type) -> Reader:
+    def _optional(self, value: SymbolicValue, type_: ir.Type) -> Reader:
         """Return the reader of a value that is None or has a type."""
         values = self.machine.values
         inner = values.cast(value, type_)
@@ -169,7 +175,7 @@ class Small:
         read = self._value(inner, type_)
         return lambda: None if is_none() else read()
 
-    def _elements(self, whole: Value, inside: tuple[ir.Type, ...]) -> Reader:
+    def _elements(self, whole: SymbolicValue, inside: tuple[ir.Type, ...]) -> Reader:
         """Return the reader of a set, or of the pairs of a map."""
         theory = self.machine.theory
         values = self.machine.values
@@ -177,7 +183,7 @@ class Small:
 
         def has(x: Term) -> Term:
             if inside[1:]:
-                return not_(values.is_bottom(values.entry(whole, x), inside[1]))
+                return not_(values.is_bottom(values.map_lookup(whole, x), inside[1]))
             return values.has_atom(whole, whole.type, [x])
 
         keys = [theory.constant(values.sort(sort)) for _ in range(ROWS)]
@@ -186,8 +192,8 @@ class Small:
         elements = [
             (
                 self._term(has(key)),
-                self._value(Value(key, carrier(sort)), sort),
-                *(self._value(values.entry(whole, key), type_) for type_ in inside[1:]),
+                self._value(SymbolicValue(key, carrier(sort)), sort),
+                *(self._value(values.map_lookup(whole, key), type_) for type_ in inside[1:]),
             )
             for key in keys
         ]

@@ -13,8 +13,8 @@ from hashlib import blake2b
 from typing import Any
 
 from bloomish.analysis.cache_folder import cache_folder
-from bloomish.analysis.logic.answer_file import answer_file
 from bloomish.analysis.logic.solver import solver_version
+from bloomish.analysis.logic.solver_cache_file import answer_file
 from bloomish.analysis.result_cache import source_version
 from bloomish.analysis.services.effort import is_limited
 from bloomish.analysis.services.footprints import Footprints
@@ -39,7 +39,7 @@ class Known:
             return find_out()
         digest = _digest(question, self._read_by_all, *map(self._read_by, operations))
         file = answer_file(cache_folder() / "questions.txt", r".*\]")
-        line = file.answer(digest, lambda: json.dumps([find_out()]))
+        line = file.get_or_compute(digest, lambda: json.dumps([find_out()]))
         try:
             return json.loads(line)[0]
         except ValueError:  # the file is damaged

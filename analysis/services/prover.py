@@ -23,7 +23,7 @@ from typing import Literal as OneOf
 
 from bloomish import ir
 from bloomish.analysis.logic.formulas import TRUE, Term, Theory, and_, compare, exists, not_
-from bloomish.analysis.logic.values import Unsupported
+from bloomish.analysis.logic.values import UnsupportedRule
 from bloomish.analysis.services.bounds import asked_for, bounds_of
 from bloomish.analysis.services.calls import Outcome
 from bloomish.analysis.services.effort import solve
@@ -268,7 +268,7 @@ class Prover:
             return "unsat", False, False
         try:
             machine, goal = self.negation(question)
-        except Unsupported as why:
+        except UnsupportedRule as why:
             return f"a rule has no translation: {why}", False, False
         result = solve(machine.theory, goal, QUICK)
         if result == "unknown" and (near := self._near(question)) is not None:
@@ -293,7 +293,7 @@ class Prover:
                 return False
             try:
                 return relaxed._refuted(question, relaxed._near(question)) is not None
-            except Unsupported:
+            except UnsupportedRule:
                 return False
 
         if not self.recalled("race", question, has_race):
@@ -381,7 +381,7 @@ class Prover:
         try:
             legal = machine.legal(self.footprints.constraining(name), start)
             goal = and_(legal, outcome.succeeds(), negation(machine, outcome))
-        except Unsupported:
+        except UnsupportedRule:
             return False
         return solve(machine.theory, goal, QUICK) == "unsat"
 
@@ -398,7 +398,7 @@ class Prover:
         for rows, prover, tables in tries:
             try:
                 small, goal = prover._small(question, rows, tables)
-            except Unsupported:
+            except UnsupportedRule:
                 return
             if solve(small.machine.theory, goal, SMALL * (rows - 1)) == "sat":
                 yield from filter(None, [small.example(goal, SMALL * (rows - 1), other)])

@@ -14,12 +14,11 @@ from bloomish import ir
 from bloomish.analysis.logic.clauses import (
     EMPTY,
     Clause,
-    Moment,
+    EvaluationContext,
     SymbolicRelation,
-    cell_places,
-    plain_places,
+    lattice_column_indices,
+    plain_column_indices,
 )
-from bloomish.analysis.logic.failures import fails
 from bloomish.analysis.logic.formulas import (
     FALSE,
     TRUE,
@@ -38,7 +37,8 @@ from bloomish.analysis.logic.formulas import (
     not_,
     or_,
 )
-from bloomish.analysis.logic.values import Unsupported, Value
+from bloomish.analysis.logic.rule_failures import failure_formula
+from bloomish.analysis.logic.values import SymbolicValue, UnsupportedRule
 from bloomish.analysis.services.by_key import KeyEncoder
 from bloomish.analysis.services.footprints import Footprints
 from bloomish.analysis.services.keys import one_row_per_key
@@ -75,7 +75,7 @@ class Call:
 
     operation: str
     id: Term
-    args: Sequence[Value]
+    args: Sequence[SymbolicValue]
     tick: int
 
 
@@ -121,7 +121,7 @@ class Machine:
         """Maps each rule variable that reads a counter to the term for the counter's value."""
         self._totals = Totals(self.encoder, self._counts)
         self.first: dict[str, Table] = {}
-        self.slots: dict[str, list[tuple[Term, list[Value]]]] = {}
+        self.slots: dict[str, list[tuple[Term, list[SymbolicValue]]]] = {}
         """The rows that a table may have in the first state, each with the formula that the table
         has that row."""
         self.calls: list[Call] = []
@@ -145,7 +145,7 @@ class Machine:
         """Return an arbitrary call of an operation, whose id differs from all other calls' ids."""
         theory = self.theory
         columns = self.written.collections[operation].columns
-        args = [self.values.of_type(column.type, theory.constant) for column in columns]
+        args = [self.values.arbitrary_value(column.type, theory.constant) for column in columns]
         call = Call(operation, theory.constant(), args, len(self.calls))
         for other in self.calls:
             theory.assume(not_(equal(call.id, other.id)))
@@ -170,8 +170,8 @@ class Machine:
         """Return new variables for a key of a table."""
         collection = self.written.collections[table]
         size = self.written.key_size(table)
-        if any(place < size for place in cell_places(collection)):
-            raise Unsupported("a key is a lattice")
+        if any(place < size for place in lattice_column_indices(collection)):
+            raise UnsupportedRule("a key is a lattice")
         return self.theory.variables(self.encoder.sorts(collection)[:size])
 
     def grown(self, name: str) -> Table:
@@ -210,14 +210,14 @@ class Machine:
         size = len(sorts)
         has = theory.function(sorts, "Bool")
 
-        def cell(place: int, key: Sequence[Term]) -> Value:
+        def cell(place: int, key: Sequence[Term]) -> SymbolicValue:
             return self._unknown_value((name, version, place), collection.columns[place].type, key)
 
         if self.rows:
             slots = self.slots[name] = []
             for _ in range(self.rows if self.filled is None or name in self.filled else 0):
                 row = [
-                    self.values.of_type(declared_column.type, theory.constant)
+                    self.values.arbitrary_value(declared_column.type, theory.constant)
                     for declared_column in collection.columns
                 ]
                 key = [value.term for value in row[:size]]
@@ -236,19 +236,21 @@ class Machine:
                     theory.assume(forall(others, not_(has(*key[:place], new, *key[place + 1 :]))))
 
         def has_row(*plain: Term) -> Term:
-            stored = [cell(place, plain[:size]).term for place in plain_places(collection)[size:]]
+            stored = [
+                cell(place, plain[:size]).term for place in plain_column_indices(collection)[size:]
+            ]
             return and_(has(*plain[:size]), all_equal(plain[size:], stored))
 
-        def reader(place: int) -> Callable[..., Value]:
+        def reader(place: int) -> Callable[..., SymbolicValue]:
             return lambda *plain: cell(place, plain[:size])
 
         def column(place: int) -> Function:
             return lambda *key: cell(place, key).term
 
         relation = SymbolicRelation(
-            has_row, {place: reader(place) for place in cell_places(collection)}
+            has_row, {place: reader(place) for place in lattice_column_indices(collection)}
         )
-        columns = {place: column(place) for place in plain_places(collection)[size:]}
+        columns = {place: column(place) for place in plain_column_indices(collection)[size:]}
         if self.is_read_by_key(name):
             return self.keyed(has, columns)
         return Table(relation, has, column(size), columns, () if version == "first" else None)
@@ -281,22 +283,22 @@ class Machine:
         keys = []
         for prefix, call in product(prefixes, self.calls):
             scope = self.encoder.scope(self.values, self.checker, {"id": STR}, _reads_no_clock)
-            scope.bound["id"] = Value(call.id, STR)
+            scope.bound["id"] = SymbolicValue(call.id, STR)
             key: ir.Expr = id_
             for text in filter(None, reversed(prefix.partition(HASHED))):  # as rules compute it
                 key = ir.Binary("+", ir.Const(text), key)
-            keys.append(scope.column(key, type_).term)
+            keys.append(scope.column_value(key, type_).term)
         for term, other in combinations(keys if any(prefixes) else (), 2):
             self.theory.assume(not_(equal(term, other)))
         return keys
 
-    def _unknown_value(self, name: Hashable, type_: ir.Type, args: Sequence[Term]) -> Value:
+    def _unknown_value(self, name: Hashable, type_: ir.Type, args: Sequence[Term]) -> SymbolicValue:
         terms = iter(range(2))
 
         def term(sort: Sort) -> Term:
             return self.theory.unknown((name, next(terms)), args, sort)
 
-        return self.values.of_type(type_, term)
+        return self.values.arbitrary_value(type_, term)
 
     # ------------------------------------------------------------------ rules in a state
 
@@ -336,9 +338,9 @@ class Machine:
         if collection.kind == "input":
             if call is None or name not in (call.operation, part(call.operation, ID)):
                 return EMPTY
-            row = call.args if name == call.operation else [Value(call.id, STR)]
+            row = call.args if name == call.operation else [SymbolicValue(call.id, STR)]
             relation = self.encoder.union(collection, [Clause((), TRUE, row)])
-            args = [row[place].term for place in plain_places(collection)]
+            args = [row[place].term for place in plain_column_indices(collection)]
 
             def has(*variables: Term) -> Term:
                 self._arguments.update(zip(variables, args, strict=True))
@@ -359,16 +361,20 @@ class Machine:
         )
 
     def _any_relation(self, collection: ir.Collection, key: Hashable) -> SymbolicRelation:
-        def reader(place: int) -> Callable[..., Value]:
+        def reader(place: int) -> Callable[..., SymbolicValue]:
             type_ = collection.columns[place].type
             return lambda *plain: self._unknown_value((key, place), type_, plain)
 
         has = self.theory.function(self.encoder.sorts(collection), "Bool", key)
-        return SymbolicRelation(has, {place: reader(place) for place in cell_places(collection)})
+        return SymbolicRelation(
+            has, {place: reader(place) for place in lattice_column_indices(collection)}
+        )
 
-    def _moment(self, state: State) -> Moment:
+    def _moment(self, state: State) -> EvaluationContext:
         tick = state.call.tick if state.call else "no call"
-        return Moment(self.checker, lambda atom: self.relation(atom.collection, state), ZERO, tick)
+        return EvaluationContext(
+            self.checker, lambda atom: self.relation(atom.collection, state), ZERO, tick
+        )
 
     def _rule_version(self, rule: ir.Rule, state: State) -> Hashable:
         read = (atom.collection for atom in atoms_of(rule))
@@ -382,7 +388,7 @@ class Machine:
                 if mentions(rule, ir.Aggregate) and (twin := self.twin(rule, state)):
                     return self._clauses.setdefault((version, copy), self.clause(rule, twin, copy))
                 clause = self._totals.clause(rule, self._moment(state), self._changed(rule, state))
-            except Unsupported:
+            except UnsupportedRule:
                 if rule.op != "<=":
                     raise
                 head = self.written.collections[rule.head]
@@ -427,9 +433,9 @@ class Machine:
             if variable in self._arguments
         ]
 
-        def filled(value: Value) -> Value:
+        def filled(value: SymbolicValue) -> SymbolicValue:
             has = value.atoms
-            return Value(
+            return SymbolicValue(
                 self._arguments.get(value.term)
                 or (value.term if value.term in free else let(pairs, value.term)),
                 value.type,
@@ -469,21 +475,23 @@ class Machine:
         for rule in rules:
             if mentions(rule, ir.Binary, ir.Call, ir.Method, ir.Field):
                 try:
-                    found.append(fails(self.encoder, rule, self._moment(state)))
-                except Unsupported:
+                    found.append(failure_formula(self.encoder, rule, self._moment(state)))
+                except UnsupportedRule:
                     key = "fails", self._rule_version(rule, state)
                     found.append(self.theory.unknown(key, (), "Bool"))
             if rule.op == "<=" and not rule.head.endswith(part("", ANSWER)):  # an answer has no key
                 heads[rule.head] = self.written.collections[rule.head]
         for name, head in heads.items():
             size = self.written.key_size(name)
-            places = [place for place in plain_places(head) if place >= size]
+            places = [place for place in plain_column_indices(head) if place >= size]
             found.append(self.clash(self.footprints.rules[name], state, size, places))
         return or_(*found)
 
     def some(self, name: str, state: State) -> Term:
         """Return the formula that a derived collection has a row."""
-        return self.encoder.rows(self.written.collections[name], self.relation(name, state)).some()
+        return self.encoder.rows(
+            self.written.collections[name], self.relation(name, state)
+        ).exists_match()
 
     def legal(self, invariants: Sequence[str], state: State) -> Term:
         """Return the formula that invariants hold, and can be computed."""
@@ -510,4 +518,4 @@ class Machine:
 
 
 def _reads_no_clock(expr: ir.Expr) -> Term:
-    raise Unsupported("a minted key depends on more than the id")
+    raise UnsupportedRule("a minted key depends on more than the id")

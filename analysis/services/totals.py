@@ -18,7 +18,7 @@ from itertools import combinations
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.logic.clauses import Clause, Encoder, Moment
+from bloomish.analysis.logic.clauses import Clause, EvaluationContext, RuleEncoder
 from bloomish.analysis.logic.formulas import (
     Function,
     Term,
@@ -35,7 +35,7 @@ from bloomish.analysis.logic.formulas import (
     number,
     or_,
 )
-from bloomish.analysis.logic.values import Value
+from bloomish.analysis.logic.values import SymbolicValue
 from bloomish.checks.type_relations import DECIMAL, INT
 
 ZERO = number(0, "Int")
@@ -55,14 +55,16 @@ class _Total(NamedTuple):
 class Totals:
     """The totals of one question.  `counts` has the value of each variable that holds a count."""
 
-    def __init__(self, encoder: Encoder, counts: Mapping[Term, Term]) -> None:
+    def __init__(self, encoder: RuleEncoder, counts: Mapping[Term, Term]) -> None:
         self.encoder = encoder
         self._counts = counts
         self.known: dict[ir.Rule, list[_Total]] = {}
         """The totals of each rule, state by state."""
         self._first: dict[ir.Rule, _Total] = {}
 
-    def clause(self, rule: ir.Rule, moment: Moment, changed: Rows | None = None) -> Clause:
+    def clause(
+        self, rule: ir.Rule, moment: EvaluationContext, changed: Rows | None = None
+    ) -> Clause:
         """Return the rows of any rule; raise Unsupported.
 
         If the rule reads only one table, `changed` may have all rows in which that table differs
@@ -96,7 +98,7 @@ class Totals:
             for function in functions:
                 theory.assume(forall(gs, holds, [function(*gs)]))
 
-        some = equal(there(*gs), matches.some(group, gs))
+        some = equal(there(*gs), matches.exists_match(group, gs))
         law(and_(some, or_(there(*gs), equal(total(*gs), zero))), total, there)
         for sign in "<>":
             has_sign = exists(ms, compare(sign, weight(*gs, *ms), zero))
@@ -116,10 +118,10 @@ class Totals:
             self._first[rule] = new
         xs = theory.variables(term.sort for term in gs)
         values = [
-            Value(term, cell.type)
+            SymbolicValue(term, cell.type)
             for term, cell in zip(xs, row[:place] + row[place + 1 :], strict=True)
         ]
-        values.insert(place, Value(total(*xs), amount.type))
+        values.insert(place, SymbolicValue(total(*xs), amount.type))
         return Clause(xs, there(*xs), values)
 
 
@@ -148,7 +150,7 @@ def _by_rows(new: _Total, first: _Total, gs: Sequence[Term], changed: Rows) -> T
     return equal(new.value(*gs), total)
 
 
-def _zero(amount: Value) -> Term:
+def _zero(amount: SymbolicValue) -> Term:
     return number(0, amount.term.sort)
 
 
@@ -156,7 +158,7 @@ def _balance(a: Term, b: Term, c: Term, d: Term) -> Term:
     return equal(apply("+", a, b, sort=a.sort), apply("+", c, d, sort=a.sort))
 
 
-def _summand(rule: ir.Rule, moment: Moment) -> tuple[int, ir.Expr] | None:
+def _summand(rule: ir.Rule, moment: EvaluationContext) -> tuple[int, ir.Expr] | None:
     """Return the index of a rule's only aggregate, and the amount that each match adds.
 
     Return None unless the aggregate is a total that can be translated exactly.

@@ -36,7 +36,7 @@ from bloomish.analysis.induction.transitions import (
     step_kinds,
 )
 from bloomish.analysis.logic.formulas import FALSE, Term
-from bloomish.analysis.logic.quantified import refute
+from bloomish.analysis.logic.induction_solver import refute
 from bloomish.checks.passes import check
 from bloomish.checks.regained import regained_tables
 from bloomish.ir.text import rule_text

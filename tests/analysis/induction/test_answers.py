@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from bloomish import ProgramError
-from bloomish.analysis.logic import quantified
+from bloomish.analysis.logic import induction_solver
 from bloomish.cli.main import run
 from bloomish.runtime.simulation.claims.proving import prover_of
 from bloomish.targets.load import load
@@ -140,8 +140,8 @@ def test_a_proof_shows_progress_and_is_cached(monkeypatch: pytest.MonkeyPatch) -
     target, shown = load(str(PROGRAMS / "election.py")), []
     assert prover_of(target, show=shown.append).prove().status == 0
     assert "keep unelected_leader?" in shown[-1]
-    quantified.answer_file.cache_clear()
-    monkeypatch.setattr(quantified, "_solver", None)
+    induction_solver.answer_file.cache_clear()
+    monkeypatch.setattr(induction_solver, "_make_solver", None)
     assert prover_of(target).prove().status == 0
 
 

@@ -36,7 +36,7 @@ from bloomish.analysis.logic.formulas import (
     number,
     or_,
 )
-from bloomish.analysis.logic.quantified import refute
+from bloomish.analysis.logic.induction_solver import refute
 from bloomish.runtime.evaluate.evaluator import RowRefused
 from bloomish.runtime.simulation.claims.observing import ObservingEvaluator
 from bloomish.runtime.simulation.claims.proving import replay

@@ -12,8 +12,8 @@ from dataclasses import replace
 
 import pytest
 
-from bloomish.analysis.logic import integers
-from bloomish.analysis.logic.clauses import Encoder, plain_places
+from bloomish.analysis.logic import integer_encoding
+from bloomish.analysis.logic.clauses import RuleEncoder, plain_column_indices
 from bloomish.analysis.logic.formulas import (
     FALSE,
     TRUE,
@@ -26,7 +26,7 @@ from bloomish.analysis.logic.formulas import (
     or_,
 )
 from bloomish.analysis.logic.solver import solve
-from bloomish.analysis.logic.values import Unsupported, Value, is_ordered
+from bloomish.analysis.logic.values import SymbolicValue, UnsupportedRule, is_ordered
 from bloomish.analysis.services import calls, states, totals
 from bloomish.analysis.services.footprints import Footprints
 from bloomish.checks.type_relations import BOOL, INT
@@ -70,7 +70,7 @@ def exactly(machine, name, relation, rows):
     facts = [encoder.fact(collection, row) for row in rows]
     xs = machine.theory.variables(encoder.sorts(collection))
     cells = (
-        machine.values.same(cell(*fact.terms(plain_places(collection))), fact.row[i])
+        machine.values.same(cell(*fact.terms(plain_column_indices(collection))), fact.row[i])
         for fact in facts
         for i, cell in relation.cells.items()
     )
@@ -82,8 +82,8 @@ def exactly(machine, name, relation, rows):
 def listed(machine, whole, items):
     """Yield what a list holds.  The formulas know lists only by these three functions."""
     values, type_ = machine.values, whole.type.of
-    item = Value(machine.theory.variable(values.sort(type_)), type_)
-    place = Value(machine.theory.variable("Int"), INT)
+    item = SymbolicValue(machine.theory.variable(values.sort(type_)), type_)
+    place = SymbolicValue(machine.theory.variable("Int"), INT)
     known = [values.constant(one, type_) for one in items]
     places = [values.constant(one, INT) for one in range(len(items))]
     for name, x, real in (("has item", item, known), ("has place", place, places)):
@@ -178,11 +178,11 @@ def answers(cls, seed, most):
     checker = RuleChecker(footprints.program)
     for before, made in real_calls(model, seed, most):
         machine = states.Machine(footprints, checker)
-        with suppress(Unsupported):
+        with suppress(UnsupportedRule):
             facts, reached = happened(machine, before, made)
             result = solved(machine, before, facts)
             # With more facts, the solver finds more contradictions, but seldom a model.
-            with suppress(Unsupported):
+            with suppress(UnsupportedRule):
                 facts += in_addition(machine, model, made, reached)
                 result = "unsat" if solved(machine, before, facts) == "unsat" else result
             yield result, f"with {before}: " + "; ".join(f"{call}: {real}" for call, real in made)
@@ -255,7 +255,7 @@ FEATURES = {
     ),
     "failure": (
         f"{KEYED}; v=int; f.answer(1 // (v - v)) <= f(_, v)",
-        (states, "fails", lambda *args: FALSE),
+        (states, "failure_formula", lambda *args: FALSE),
     ),
     "refusal": (
         f"{KEYED}; v=int; f.refuse('taken') <= f(_, _) & rows(0, _); left(k, v) <+- f(k, v)",
@@ -273,7 +273,7 @@ FEATURES = {
     ),
     "computed stamp": (
         "table(k=int, t=float); v=int; left(k, now() + 30) <+ f(k, _)",
-        (Encoder, "clock", lambda *args: number(0, "Real")),
+        (RuleEncoder, "clock", lambda *args: number(0, "Real")),
     ),
     "caller": (
         "table(who=Key(str), v=int); v=int; left(caller(), v) <+- f(_, v)",
@@ -302,7 +302,7 @@ FEATURES = {
         "table(k=Key(int), v=int | None); v=int; left <= [(0, None), (1, 1)];"
         "f.answer(k) <= f(_, _) & left(k, n) & (n == None); f.answer(n) <= f(_, _) & rows(n, _) & "
         "left(_, n)",
-        (integers.OptionalValues, "_as_any", lambda self, value: self.none),
+        (integer_encoding.OptionalValues, "_as_any", lambda self, value: self.none),
     ),
     "merge": ("table(k=Key(int), v=Max(int)); v=int; left(0, v) <+ f(_, v)", None),
     "rank": (f"{KEYED}; v=int; f.answer(index(n)) <= f(_, _) & rows(_, n)", None),

@@ -11,11 +11,11 @@ from functools import cache
 import pytest
 
 from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.logic.clauses import Encoder
-from bloomish.analysis.logic.expressions import Scope
+from bloomish.analysis.logic.clauses import RuleEncoder
+from bloomish.analysis.logic.expressions import MatchScope
 from bloomish.analysis.logic.formulas import FALSE, and_, equal, forall
 from bloomish.analysis.logic.solver import solve
-from bloomish.analysis.logic.values import Unsupported, Values
+from bloomish.analysis.logic.values import UnsupportedRule, ValueEncoder
 from bloomish.analysis.proofs import origins, search, ticks
 from bloomish.analysis.proofs.forms import WithForms
 from bloomish.analysis.proofs.normal import slice_of
@@ -76,7 +76,7 @@ def answers(program, externals, seed):
         question = ObligationEncoder(normal)
         node = Node(role, question, question.theory.text(HERE))
         question.theory.assume(question.is_node(role.name, node.here))
-        with suppress(Unsupported):
+        with suppress(UnsupportedRule):
             yield solve(question.theory, and_(*claim(node, places, real)), STEPS, "narrow").result
 
 
@@ -119,7 +119,7 @@ class Near(Program):
     puts(k, v) <= put(k, v)
     stops(k) <= stop(k)
 """
-BEST, TOTAL = Encoder._best, Values.total
+BEST, TOTAL = RuleEncoder._group_extremum, ValueEncoder.aggregate_total
 ROWS, CELLS = "scratch(k=int, v=int)", "table(k=Key(int), v={})"
 FEATURES = {
     "deletion": (
@@ -128,19 +128,19 @@ FEATURES = {
     ),
     "negation": (
         f"{ROWS}; left(k, v) <= puts(k, v) & notin(stops(k))",
-        (Encoder, "_found", lambda *args: FALSE),
+        (RuleEncoder, "_atom_holds", lambda *args: FALSE),
     ),
     "arithmetic": (
         f"{ROWS}; left(k, v * 2 - k) <= puts(k, v)",
-        (Scope, "arithmetic", lambda self, op, left, right: left),
+        (MatchScope, "arithmetic", lambda self, op, left, right: left),
     ),
     "least": (
         f"{ROWS}; left(0, min_(v)) <= puts(_, v)",
-        (Encoder, "_best", lambda self, *args, **named: BEST(self, *args[:3], False)),
+        (RuleEncoder, "_group_extremum", lambda self, *args, **named: BEST(self, *args[:3], False)),
     ),
     "sum": (
         f"{ROWS}; left(k, sum_(v - 1)) <= puts(k, v)",
-        (Values, "total", lambda self, name, *args: TOTAL(self, "size", *args)),
+        (ValueEncoder, "aggregate_total", lambda self, name, *args: TOTAL(self, "size", *args)),
     ),
     "origin": (
         f"{CELLS.format('Max(int)')}; left(k, v) <= put(k, v)",

@@ -30,14 +30,14 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.logic import solver
-from bloomish.analysis.logic.answer_file import AnswerFile
-from bloomish.analysis.logic.clauses import Moment, plain_places
-from bloomish.analysis.logic.failures import fails
+from bloomish.analysis.logic.clauses import EvaluationContext, plain_column_indices
 from bloomish.analysis.logic.formulas import TRUE, Theory, and_, compare, equal, number
 from bloomish.analysis.logic.formulas import not_ as no
-from bloomish.analysis.logic.integers import IntegerEncoder
-from bloomish.analysis.logic.models import model
+from bloomish.analysis.logic.integer_encoding import IntegerEncoder
+from bloomish.analysis.logic.models import find_model
+from bloomish.analysis.logic.rule_failures import failure_formula
 from bloomish.analysis.logic.solver import solve
+from bloomish.analysis.logic.solver_cache_file import AnswerFile
 from bloomish.checks.types import RuleChecker
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
@@ -108,7 +108,9 @@ def translated():
         return encoder.union(COLLECTIONS[name], clauses)
 
     here = encoder.theory.constant()
-    moment = Moment(RuleChecker(PROGRAM), lambda atom: relation(atom.collection), here, 1)
+    moment = EvaluationContext(
+        RuleChecker(PROGRAM), lambda atom: relation(atom.collection), here, 1
+    )
     return encoder, moment, relation
 
 
@@ -126,7 +128,7 @@ def test_a_view_has_exactly_the_rows_that_the_evaluator_derives(name):
     collection = COLLECTIONS[name]
     expected = encoder.union(collection, [encoder.fact(collection, r) for r in node.contents(name)])
     row = [encoder.theory.constant(sort) for sort in encoder.sorts(collection)]
-    assert len(row) == len(plain_places(collection))
+    assert len(row) == len(plain_column_indices(collection))
     mine, theirs = relation(name).has(*row), expected.has(*row)
     assert solve(encoder.theory, no(equal(mine, theirs)), LIMIT).result == "unsat"
     assert solve(encoder.theory, TRUE, 50_000).result != "unsat"
@@ -150,7 +152,9 @@ def test_a_count_is_at_least_one():
 )
 def test_a_rule_fails_unless_a_literal_excludes_the_match(name, may_fail, may_succeed):
     encoder, moment, _relation = translated()
-    failing = fails(encoder, next(rule for rule in PROGRAM.rules if rule.head == name), moment)
+    failing = failure_formula(
+        encoder, next(rule for rule in PROGRAM.rules if rule.head == name), moment
+    )
     found = [
         solve(encoder.theory, goal, LIMIT).result != "unsat" for goal in (failing, no(failing))
     ]
@@ -161,7 +165,7 @@ def test_a_model_has_values():
     theory = Theory()
     x, f = theory.constant(), theory.function(["Real"], "Int")
     between = and_(compare("<", theory.text("a"), x), compare("<", x, theory.text("b")))
-    found = model(theory, and_(between, equal(f(x), number(-4, "Int"))), LIMIT)
+    found = find_model(theory, and_(between, equal(f(x), number(-4, "Int"))), LIMIT)
     value, image, truth = found.values([x, f(x), between])
     assert (0 < value < 1, image, truth) == (True, -4, True)
     assert Fraction(-4) in found.numbers()
@@ -175,7 +179,7 @@ def test_answers_are_cached_and_a_damaged_line_is_ignored(tmp_path, monkeypatch)
     (file,) = tmp_path.glob("bloomish/answers-*")
     file.write_bytes(b"\xff cut\n" + file.read_bytes())
     solver.answer_file.cache_clear()
-    monkeypatch.setattr(solver, "run", None)
+    monkeypatch.setattr(solver, "run_z3", None)
     assert first.result == "unsat"
     assert solve(theory, compare("<", x, x), LIMIT) == first
 
@@ -184,7 +188,7 @@ def test_a_process_finds_the_answers_that_another_adds_later(tmp_path):
     path = tmp_path / "answers.txt"
     one, other = AnswerFile(path, r"\d+"), AnswerFile(path, r"\d+")
     assert one.get("a") is None
-    assert other.answer("a", lambda: "12") == one.answer("a", lambda: "0") == "12"
+    assert other.get_or_compute("a", lambda: "12") == one.get_or_compute("a", lambda: "0") == "12"
     for part, whole in (("b 3", None), ("4\n", "34")):
         with path.open("a") as file:
             file.write(part)

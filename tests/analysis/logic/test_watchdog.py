@@ -14,6 +14,6 @@ def test_the_search_of_the_classifier_is_watched(monkeypatch):
             stuck.set()
         yield stuck
 
-    monkeypatch.setattr(solver, "watched", gives_up)
+    monkeypatch.setattr(solver, "interrupt_on_timeout", gives_up)
     script = "(declare-const x Int) (declare-const y Int) (assert (= (* x y y) (+ x 1234567)))"
-    assert solver.run(script, 1)[0].result == "stuck"
+    assert solver.run_z3(script, 1)[0].result == "stuck"

@@ -18,7 +18,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from bloomish.analysis import check
-from bloomish.analysis.logic import watch
+from bloomish.analysis.logic import solver_watchdog
 from bloomish.analysis.logic.solver import solve
 from bloomish.analysis.proofs import kernel
 from bloomish.ir.json import to_json
@@ -102,7 +102,7 @@ def main():
         kernel.solve = lambda theory, goal, most, way: solve(
             theory, goal, min(most, asked.steps), way
         )
-        watch.seconds_for = lambda steps: 0.5
+        solver_watchdog.time_limit_for = lambda steps: 0.5
     start, green, wrong = time.process_time(), 0, 0
     with verdicts_of(asked.against) if asked.against else nullcontext(verdicts_here) as verdicts:
         for found in contradictions(range(asked.first, asked.first + asked.programs), verdicts):

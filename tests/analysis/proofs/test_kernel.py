@@ -7,8 +7,8 @@ from threading import Event
 import pytest
 
 from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.logic import watch
-from bloomish.analysis.logic.values import Unsupported
+from bloomish.analysis.logic import solver_watchdog
+from bloomish.analysis.logic.values import UnsupportedRule
 from bloomish.analysis.proofs import facts
 from bloomish.analysis.proofs.core import shape
 from bloomish.analysis.proofs.kernel import Fact, derive
@@ -22,10 +22,10 @@ FALLING = "left = output(k=int); left(k) <= puts(k, _) & notin(stops(k))"
 def concludes(prover, claim, step, *hints, find=None):
     def honest(premise):
         if (theorem := prover.prove(premise).theorem) is None:
-            raise Unsupported
+            raise UnsupportedRule
         return theorem
 
-    with suppress(Unsupported):
+    with suppress(UnsupportedRule):
         return derive(claim, step, hints, find or honest).claim == claim
     return False
 
@@ -79,9 +79,9 @@ def test_the_solver_is_stopped_by_processor_time_alone(monkeypatch):
             looked.set()
         return clock[0]
 
-    monkeypatch.setattr(watch, "LOOK", 0.001)
-    monkeypatch.setattr(watch, "process_time", process_time)
-    with watch.watched(interrupted.set, 30_000) as stuck:
+    monkeypatch.setattr(solver_watchdog, "LOOK", 0.001)
+    monkeypatch.setattr(solver_watchdog, "process_time", process_time)
+    with solver_watchdog.interrupt_on_timeout(interrupted.set, 30_000) as stuck:
         assert looked.wait(60) and not stuck.is_set()
-        clock[0] = watch.seconds_for(30_000) + 1
+        clock[0] = solver_watchdog.time_limit_for(30_000) + 1
         assert interrupted.wait(60) and stuck.is_set()

@@ -7,8 +7,8 @@ import pytest
 
 from bloomish import compile, ir
 from bloomish.analysis import check
-from bloomish.analysis.logic.clauses import Encoder
-from bloomish.analysis.logic.expressions import Scope
+from bloomish.analysis.logic.clauses import RuleEncoder
+from bloomish.analysis.logic.expressions import MatchScope
 from bloomish.analysis.logic.formulas import FALSE, TRUE
 from bloomish.analysis.proofs import core, obligations, origins, rest, ticks
 from tests.analysis.mutants import mutated
@@ -73,7 +73,7 @@ class Near(Program):
     puts(k, v) <= put(k, v)
     stops(k) <= stop(k)
 """
-BEST = Encoder._best
+BEST = RuleEncoder._group_extremum
 FAULTS = {
     "a batch is empty": (
         (ticks.Node, "batch", lambda *args, **named: ticks.nothing),
@@ -84,16 +84,16 @@ FAULTS = {
         "left = table(k=int); left(k) <= put(k, _); left(k) <- stop(k)",
     ),
     "the least is taken for the greatest": (
-        (Encoder, "_best", lambda self, *args, **named: BEST(self, *args[:3], False)),
+        (RuleEncoder, "_group_extremum", lambda self, *args, **named: BEST(self, *args[:3], False)),
         "low = scratch(v=int); low(min_(v)) <= puts(_, v); left = table(k=int);"
         "left(0) <= low(v) & (v >= 1)",
     ),
     "a negation always holds": (
-        (Encoder, "_found", lambda *args: FALSE),
+        (RuleEncoder, "_atom_holds", lambda *args: FALSE),
         "left = table(k=int); left(k) <= puts(k, _) & notin(stops(k))",
     ),
     "a condition always holds": (
-        (Scope, "truth", lambda *args: TRUE),
+        (MatchScope, "condition_formula", lambda *args: TRUE),
         "total = scratch(n=int); total(count(k)) <= stops(k); left = table(k=int);"
         "left(0) <= total(n) & (n < 2)",
     ),

@@ -12,10 +12,10 @@ from hashlib import blake2b
 from typing import Any
 
 from bloomish.analysis.cache_folder import cache_folder
-from bloomish.analysis.logic.answer_file import AnswerFile, answer_file
 from bloomish.analysis.logic.formulas import Term
 from bloomish.analysis.logic.solver import solver_version
-from bloomish.analysis.logic.watch import watched
+from bloomish.analysis.logic.solver_cache_file import AnswerFile, answer_file
+from bloomish.analysis.logic.solver_watchdog import interrupt_on_timeout
 from bloomish.ir.errors import BloomishError
 
 RESULTS = ("unsat", "sat", "unknown")
@@ -26,23 +26,25 @@ Points = Mapping[str, Mapping[tuple[str, ...], str]]
 def refute(script: str, steps: int, seed: int) -> str:
     """Return "unsat" if the formulas of a script contradict each other, or "sat" or "unknown"."""
     digest = _digest(script, steps, seed)
-    return _known().answer(digest, lambda: _check(_solver(script, seed)[0], steps))
+    return _answer_cache().get_or_compute(
+        digest, lambda: _check_sat(_make_solver(script, seed)[0], steps)
+    )
 
 
-def recall(script: str, steps: int, seed: int) -> str:
+def cached_result(script: str, steps: int, seed: int) -> str:
     """Return the result of `refute` if it is in the cache, else "unknown"."""
-    return _known().get(_digest(script, steps, seed)) or "unknown"
+    return _answer_cache().get(_digest(script, steps, seed)) or "unknown"
 
 
 def _digest(script: str, steps: int, seed: int) -> str:
     return blake2b(f"{steps} {seed}\n{script}".encode(), digest_size=16).hexdigest()
 
 
-def _known() -> AnswerFile:
+def _answer_cache() -> AnswerFile:
     return answer_file(cache_folder() / f"inductions-{solver_version()}.txt", "|".join(RESULTS))
 
 
-def _solver(script: str, seed: int) -> tuple[Any, Any]:
+def _make_solver(script: str, seed: int) -> tuple[Any, Any]:
     """Return a solver with the formulas of a script, and a parser that knows its symbols."""
     if not solver_version():
         raise BloomishError("a proof needs the solver z3", cure="install the package z3-solver")
@@ -56,9 +58,9 @@ def _solver(script: str, seed: int) -> tuple[Any, Any]:
     return solver, parser
 
 
-def _check(solver: Any, steps: int) -> str:
+def _check_sat(solver: Any, steps: int) -> str:
     solver.set(rlimit=steps)
-    with watched(solver.ctx.interrupt, steps):
+    with interrupt_on_timeout(solver.ctx.interrupt, steps):
         result = str(solver.check())
     if result == "unknown" and "keyboard" in solver.reason_unknown():
         raise KeyboardInterrupt
@@ -69,7 +71,7 @@ class ModelSearch:
     """Finds models of a script whose sorts are finite, and narrows them step by step."""
 
     def __init__(self, script: str) -> None:
-        self._solver, self._parser = _solver(script, 0)
+        self._solver, self._parser = _make_solver(script, 0)
         self._model: Any = None
 
     @contextmanager
@@ -86,14 +88,14 @@ class ModelSearch:
         """
         self._solver.push()
         self._solver.add(self._parser.from_string(script))
-        if (model := self._found(steps)) is None:
+        if (model := self._find_model(steps)) is None:
             self._solver.pop()
             return False
         self._model = model
         return True
 
-    def _found(self, steps: int) -> Any:
-        return self._solver.model() if _check(self._solver, steps) == "sat" else None
+    def _find_model(self, steps: int) -> Any:
+        return self._solver.model() if _check_sat(self._solver, steps) == "sat" else None
 
     def value(self, term: Term) -> str:
         """Return the value of a term in the last model: a numeral, or the name of a constant."""
@@ -109,10 +111,10 @@ class PartialSearch(ModelSearch):
         super().__init__(script)
         self._solver.set(mbqi=False)
 
-    def _found(self, steps: int) -> Any:
+    def _find_model(self, steps: int) -> Any:
         import z3
 
-        result = _check(self._solver, steps)
+        result = _check_sat(self._solver, steps)
         is_saturated = result == "unknown" and "incomplete" in self._solver.reason_unknown()
         if result != "sat" and not is_saturated:
             return None
@@ -126,7 +128,7 @@ class PartialSearch(ModelSearch):
         finally:
             z3.set_param("model.compact", compact)
 
-    def points(self) -> Points:
+    def last_model(self) -> Points:
         """Return the last model."""
         model = self._model
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from bloomish import ir
-from bloomish.analysis.logic.clauses import Clause, Encoder
-from bloomish.analysis.logic.expressions import Scope
+from bloomish.analysis.logic.clauses import Clause, RuleEncoder
+from bloomish.analysis.logic.expressions import MatchScope
 from bloomish.analysis.logic.formulas import (
     Sort,
     Term,
@@ -18,7 +18,7 @@ from bloomish.analysis.logic.formulas import (
     not_,
     number,
 )
-from bloomish.analysis.logic.values import Value, Values, carrier, is_ordered
+from bloomish.analysis.logic.values import SymbolicValue, ValueEncoder, carrier, is_ordered
 from bloomish.checks.type_relations import ANY, BOOL, INT, STR
 from bloomish.ir.service import after_prefix
 from bloomish.lattices.plain_methods import ENUMERATED
@@ -27,45 +27,47 @@ from bloomish.lattices.structure import is_optional
 ZERO = number(0, "Int")
 
 
-class OptionalValues(Values):
+class OptionalValues(ValueEncoder):
     """Values in which `T | None`, for an ordered T, is numbered in the same way as `Any`."""
 
     @property
     def none(self) -> Term:
         return super().constant(None, ANY).term
 
-    def constant(self, value: object, type_: ir.Type) -> Value:
+    def constant(self, value: object, type_: ir.Type) -> SymbolicValue:
         if (inner := _inside_optional(carrier(type_))) is None:
             return super().constant(value, type_)
         if value is None:
-            return Value(self.none, carrier(type_))
+            return SymbolicValue(self.none, carrier(type_))
         return self.cast(self.constant(value, inner), type_)
 
-    def cast(self, value: Value, type_: ir.Type) -> Value:
+    def cast(self, value: SymbolicValue, type_: ir.Type) -> SymbolicValue:
         plain = carrier(type_)
         if _inside_optional(value.type) and plain == ANY:
             return value._replace(type=ANY)
         if _inside_optional(value.type) == plain:
-            return Value(self._from_any(value.term, plain), plain, equal(value.term, self.none))
+            return SymbolicValue(
+                self._from_any(value.term, plain), plain, equal(value.term, self.none)
+            )
         if _inside_optional(plain) and value == super().constant(None, ANY):
-            return Value(self.none, plain)
+            return SymbolicValue(self.none, plain)
         if _inside_optional(plain) == value.type:
-            return Value(if_(value.bottom, self.none, self._as_any(value)), plain)
+            return SymbolicValue(if_(value.bottom, self.none, self._as_any(value)), plain)
         if plain == ANY and value.is_certain:
-            return Value(self._as_any(value), ANY)
+            return SymbolicValue(self._as_any(value), ANY)
         return super().cast(value, type_)
 
-    def _as_any(self, value: Value) -> Term:
+    def _as_any(self, value: SymbolicValue) -> Term:
         """Return the number that encodes `value` as an `Any`.
 
         It differs from the number of None.
         """
         key = "any", value.type
-        if self.theory.first_time((key, "is not None")):
+        if self.theory.is_first_use((key, "is not None")):
             x = self.theory.variable(value.term.sort)
-            made = self._one_to_one(key, [x])
+            made = self._apply_injection(key, [x])
             self.theory.assume(forall([x], not_(equal(made, self.none)), [made]))
-        return self._one_to_one(key, [value.term])
+        return self._apply_injection(key, [value.term])
 
     def _from_any(self, term: Term, type_: ir.Type) -> Term:
         """Return the inverse of `_as_any`."""
@@ -84,14 +86,20 @@ class ExampleValues(OptionalValues):
         super().__init__(theory, whole)
         theory.assume(equal(self.none, number(0)))
 
-    def _as_any(self, value: Value) -> Term:
+    def _as_any(self, value: SymbolicValue) -> Term:
         x = if_(value.term, number(1), number(0)) if value.type == BOOL else value.term
         x = apply("to_real", x, sort="Real") if x.sort == "Int" else x
         return if_(compare("<", x, number(0)), x, apply("+", x, number(1), sort="Real"))
 
     def _from_any(self, term: Term, type_: ir.Type) -> Term:
         x = if_(compare("<", term, number(0)), term, apply("-", term, number(1), sort="Real"))
-        return equal(x, number(1)) if type_ == BOOL else _int("to_int", x) if type_ == INT else x
+        return (
+            equal(x, number(1))
+            if type_ == BOOL
+            else _int_application("to_int", x)
+            if type_ == INT
+            else x
+        )
 
 
 def _inside_optional(type_: ir.Type) -> ir.Type | None:
@@ -100,24 +108,24 @@ def _inside_optional(type_: ir.Type) -> ir.Type | None:
     return inner if inner and is_ordered(inner) else None
 
 
-class IntegerScope(Scope):
-    def value(self, expr: ir.Expr) -> Value:
+class IntegerScope(MatchScope):
+    def value(self, expr: ir.Expr) -> SymbolicValue:
         """Return the value of an expression.
 
         `"p" + x` and `formatted("p{}", x)` give the same term.  The size of a value is never
         negative.
         """
         if isinstance(expr, ir.Size) and not isinstance(expr.of, str):
-            if getattr(self._type(expr.of), "name", "") in ("str", "bytes", "List", "MapUnion"):
+            if getattr(self._type_of(expr.of), "name", "") in ("str", "bytes", "List", "MapUnion"):
                 size = super().value(expr)
                 return size._replace(term=if_(compare("<", size.term, ZERO), ZERO, size.term))
         if isinstance(expr, ir.Method) and (split := after_prefix(expr)):
             prefix, rest = split
-            if self._type(rest) == STR:
+            if self._type_of(rest) == STR:
                 expr = ir.Binary("+", ir.Const(prefix), rest) if prefix else rest
         return super().value(expr)
 
-    def _binary(self, op: str, left: Value, right: Value) -> Value:
+    def _encode_binary(self, op: str, left: SymbolicValue, right: SymbolicValue) -> SymbolicValue:
         """Return a comparison or arithmetic.  A `T | None` equals only the same T, or None."""
         if op == "==":
             for value, other in ((left, right), (right, left)):
@@ -125,31 +133,37 @@ class IntegerScope(Scope):
                     if other.type in (inner, value.type) or other == self.values.constant(
                         None, ANY
                     ):
-                        return Value(
+                        return SymbolicValue(
                             equal(value.term, self.values.cast(other, value.type).term), BOOL
                         )
-        return super()._binary(op, left, right)
+        return super()._encode_binary(op, left, right)
 
-    def arithmetic(self, op: str, left: Value, right: Value) -> Value | None:
+    def arithmetic(
+        self, op: str, left: SymbolicValue, right: SymbolicValue
+    ) -> SymbolicValue | None:
         """Return arithmetic on ints as Python computes it, or None if it is unknown."""
         if {left.type, right.type} != {INT} or op == "/":
             return None
         a, b = left.term, right.term
         if op in ("+", "-", "*"):
-            return Value(_int(op, a, b), INT)
-        top, low = (if_(compare("<", b, ZERO), _int("-", term), term) for term in (a, b))
-        down = _int("div", top, low)
+            return SymbolicValue(_int_application(op, a, b), INT)
+        top, low = (
+            if_(compare("<", b, ZERO), _int_application("-", term), term) for term in (a, b)
+        )
+        down = _int_application("div", top, low)
         if op == "div":
-            up = _int("-", _int("div", _int("-", top), low))
-            return Value(if_(compare("<", top, ZERO), up, down), INT)
-        return Value(down if op == "//" else _int("-", a, _int("*", b, down)), INT)
+            up = _int_application("-", _int_application("div", _int_application("-", top), low))
+            return SymbolicValue(if_(compare("<", top, ZERO), up, down), INT)
+        return SymbolicValue(
+            down if op == "//" else _int_application("-", a, _int_application("*", b, down)), INT
+        )
 
 
-def _int(symbol: str, *args: Term) -> Term:
+def _int_application(symbol: str, *args: Term) -> Term:
     return apply(symbol, *args, sort="Int")
 
 
-class IntegerEncoder(Encoder):
+class IntegerEncoder(RuleEncoder):
     """Translates rules with exact arithmetic on ints.
 
     It is not `lean`: other formulas could change the classes of operations.
@@ -163,7 +177,7 @@ class IntegerEncoder(Encoder):
         super().__init__()
         self.values = (ExampleValues if for_examples else OptionalValues)(self.theory, self.whole)
 
-    def each(self, scope: Scope, literal: ir.Each) -> Clause:
+    def each(self, scope: MatchScope, literal: ir.Each) -> Clause:
         """Return the items of `each`.
 
         The items of a list have its item type, and each index has one item.
@@ -176,10 +190,10 @@ class IntegerEncoder(Encoder):
         type_ = getattr(whole.type, "of", None) if is_list else None
         if type_ is None or not is_ordered(type_) or (numbered and not literal.items[1:]):
             return super().each(scope, literal)
-        item = Value(self.theory.variable(values.sort(type_)), type_)
+        item = SymbolicValue(self.theory.variable(values.sort(type_)), type_)
         there = values.unknown("has item", [whole, item], BOOL).term
         if numbered:
-            place = Value(self.theory.variable("Int"), INT)
+            place = SymbolicValue(self.theory.variable("Int"), INT)
             exists = values.unknown("has place", [whole, place], BOOL).term
             is_there = equal(item.term, values.unknown("item at", [whole, place], type_).term)
             return Clause([place.term, item.term], and_(there, exists, is_there), [place, item])

@@ -6,8 +6,8 @@ A match fails if one of its expressions raises, and no other literal excludes th
 from __future__ import annotations
 
 from bloomish import ir
-from bloomish.analysis.logic.clauses import Encoder, Moment
-from bloomish.analysis.logic.expressions import OPERATORS, Scope
+from bloomish.analysis.logic.clauses import EvaluationContext, RuleEncoder
+from bloomish.analysis.logic.expressions import OPERATORS, MatchScope
 from bloomish.analysis.logic.formulas import (
     FALSE,
     Term,
@@ -32,7 +32,7 @@ _TIMES = frozenset(map(ir.Plain, ("date", "datetime", "timedelta")))
 _CENTURY = 100 * 365 * 86_400
 
 
-def fails(encoder: Encoder, rule: ir.Rule, moment: Moment) -> Term:
+def failure_formula(encoder: RuleEncoder, rule: ir.Rule, moment: EvaluationContext) -> Term:
     """Return the formula that a rule fails in a moment; raise Unsupported."""
     variables, holds, scope = encoder.match(rule, moment)
     sources: dict[str, ir.Expr] = {}
@@ -52,11 +52,11 @@ def fails(encoder: Encoder, rule: ir.Rule, moment: Moment) -> Term:
             return raises(sources[node.name], path | {node.name})
         inner = [raises(part, path) for part in parts(node)]
         if isinstance(node, ir.Binary) and node.op in ("and", "or"):
-            first = scope.truth(node.left)
+            first = scope.condition_formula(node.left)
             return or_(inner[0], and_(first if node.op == "and" else not_(first), inner[1]))
         if isinstance(node, ir.When):
-            return or_(inner[0], if_(scope.truth(node.test), inner[1], inner[2]))
-        return or_(*inner, _itself(scope, node))
+            return or_(inner[0], if_(scope.condition_formula(node.test), inner[1], inner[2]))
+        return or_(*inner, _operation_raises_formula(scope, node))
 
     raised = {place: raises(literal) for place, literal in enumerate(rule.body)}
     possible = []
@@ -64,12 +64,12 @@ def fails(encoder: Encoder, rule: ir.Rule, moment: Moment) -> Term:
         excused = raised[place]
         if isinstance(literal, ir.Atom) and not literal.negated and excused != FALSE:
             collection = moment.checker.schema.collections[literal.collection]
-            excused = and_(excused, encoder.rows(collection, moment.read(literal)).some())
+            excused = and_(excused, encoder.rows(collection, moment.read(literal)).exists_match())
         possible.append(or_(holds[place], excused))
     return exists(variables, and_(*possible, or_(*raised.values(), *map(raises, rule.args))))
 
 
-def _itself(scope: Scope, node: ir.HeadArg | ir.Literal) -> Term:
+def _operation_raises_formula(scope: MatchScope, node: ir.HeadArg | ir.Literal) -> Term:
     """Return the formula that an operation raises although its operands have values."""
     if not isinstance(node, (ir.Binary, ir.Call, ir.Method, ir.Field)):
         return FALSE
@@ -78,7 +78,9 @@ def _itself(scope: Scope, node: ir.HeadArg | ir.Literal) -> Term:
     name: object
     match node:
         case ir.Binary(op):
-            if op in (*COMPARISONS, "|") or (op == "+" and FLOAT not in types and _ordered(types)):
+            if op in (*COMPARISONS, "|") or (
+                op == "+" and FLOAT not in types and _are_ordered_types(types)
+            ):
                 return FALSE
             if types == {INT}:
                 divisor = operands[1].term
@@ -105,7 +107,7 @@ def _itself(scope: Scope, node: ir.HeadArg | ir.Literal) -> Term:
                 return FALSE
             name = (".", method)
         case ir.Field(_, place, type_):
-            if _ordered(types):
+            if _are_ordered_types(types):
                 return FALSE
             name = (place, type_)
         case ir.Call(function):
@@ -113,7 +115,7 @@ def _itself(scope: Scope, node: ir.HeadArg | ir.Literal) -> Term:
     return scope.values.unknown(("raises", name), operands, BOOL).term
 
 
-def _ordered(types: set[ir.Type]) -> bool:
+def _are_ordered_types(types: set[ir.Type]) -> bool:
     return all(map(is_ordered, types))
 
 

@@ -34,7 +34,7 @@ class AnswerFile:
                 self._known |= self._line.findall(lines.decode("ascii", "replace"))
         return self._known.get(digest)
 
-    def answer(self, digest: str, find_out: Callable[[], str]) -> str:
+    def get_or_compute(self, digest: str, find_out: Callable[[], str]) -> str:
         """Return an answer.  If there is none, find it out and add it to the file."""
         if (found := self.get(digest)) is None:
             found = self._known[digest] = find_out()

@@ -14,13 +14,13 @@ LOOK = 0.25
 """Seconds between two checks of the clock."""
 
 
-def seconds_for(steps: int) -> float:
+def time_limit_for(steps: int) -> float:
     """Return about 50 times the processor time that `steps` steps usually take."""
     return 5 + steps / 30_000
 
 
 @contextmanager
-def watched(interrupt: Callable[[], object], steps: int) -> Iterator[Event]:
+def interrupt_on_timeout(interrupt: Callable[[], object], steps: int) -> Iterator[Event]:
     """Interrupt a block that takes too much processor time, and then set the yielded event.
 
     Time in which the process waits does not count, so a busy machine changes no answer.
@@ -31,7 +31,7 @@ def watched(interrupt: Callable[[], object], steps: int) -> Iterator[Event]:
 
     def watch() -> None:
         while not done.wait(LOOK):
-            if process_time() - start > seconds_for(steps):
+            if process_time() - start > time_limit_for(steps):
                 stuck.set()
                 interrupt()
 
