@@ -25,7 +25,7 @@ from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
 from bloomish.analysis.coordination.same_tick_joins import messages_separated_by_log
 from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.modes import NONDET, PART, SEQ
-from bloomish.analysis.proofs.promises import covers
+from bloomish.analysis.proofs.protocol_promises import covers_rule
 from bloomish.analysis.properties.contracts import within
 from bloomish.analysis.result import Point
 
@@ -220,7 +220,7 @@ def is_protocol_owned(system: AnalysisGraph, role: str, node: str) -> bool:
     return any(
         any(within(name, guard.scope) for name in names)
         if guard.scope
-        else any(covers(guard, unit.rule) for unit in units)
+        else any(covers_rule(guard, unit.rule) for unit in units)
         for guard in program.guards
         if guard.scope not in packers
     )

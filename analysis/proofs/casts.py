@@ -13,7 +13,7 @@ from bloomish.checks.type_relations import ANY, DECIMAL, FLOAT, INT, plain
 from bloomish.lattices.structure import item_of
 
 
-def is_unchanged(value: ir.Type, column: ir.Type) -> bool:
+def is_identity_cast(value: ir.Type, column: ir.Type) -> bool:
     """Return whether a column holds each value of a type as it is."""
     value = plain(value)
     column = plain(column)
@@ -21,26 +21,28 @@ def is_unchanged(value: ir.Type, column: ir.Type) -> bool:
         return True
     if (item := item_of(column)) is not None:
         items = value.items if isinstance(value, ir.TupleOf) else [item_of(value)]
-        return all(item_type is not None and is_unchanged(item_type, item) for item_type in items)
+        return all(
+            item_type is not None and is_identity_cast(item_type, item) for item_type in items
+        )
     return _is_itemwise(value, column, exact=True)
 
 
-def keeps_apart(value: ir.Type, column: ir.Type) -> bool:
+def is_injective_cast(value: ir.Type, column: ir.Type) -> bool:
     """Return whether different values stay different in a column, and keep their order."""
     value = plain(value)
     column = plain(column)
-    if is_unchanged(value, column) or (value, column) == (INT, DECIMAL):
+    if is_identity_cast(value, column) or (value, column) == (INT, DECIMAL):
         return True
     return _is_itemwise(value, column, exact=False)
 
 
-def keeps_order(value: ir.Type, column: ir.Type) -> bool:
+def is_order_preserving_cast(value: ir.Type, column: ir.Type) -> bool:
     """Return whether the conversion to a column's type never reverses the order of two values.
 
     Rounding keeps the order of numbers.  It can reverse the order of two tuples: if rounding makes
     their first items equal, their later items decide the order.
     """
-    return keeps_apart(value, column) or (plain(value), plain(column)) == (INT, FLOAT)
+    return is_injective_cast(value, column) or (plain(value), plain(column)) == (INT, FLOAT)
 
 
 def _is_itemwise(value: ir.Type, column: ir.Type, exact: bool) -> bool:
@@ -50,5 +52,5 @@ def _is_itemwise(value: ir.Type, column: ir.Type, exact: bool) -> bool:
     """
     if not isinstance(value, ir.TupleOf) or not isinstance(column, ir.TupleOf):
         return False
-    test = is_unchanged if exact else keeps_apart
+    test = is_identity_cast if exact else is_injective_cast
     return len(value.items) == len(column.items) and all(map(test, value.items, column.items))

@@ -14,8 +14,8 @@ from typing import NamedTuple, TypeVar
 from bloomish.analysis.logic.formulas import Term, Theory
 from bloomish.analysis.logic.solver import Search, SolverAnswer, solve
 from bloomish.analysis.logic.values import UnsupportedRule
-from bloomish.analysis.proofs.normal import Place
-from bloomish.analysis.proofs.promises import Promise
+from bloomish.analysis.proofs.normal_form import Place
+from bloomish.analysis.proofs.protocol_promises import Promise
 
 
 class Fact(StrEnum):
@@ -48,7 +48,7 @@ class Claim(NamedTuple):
     about: tuple[Hashable, ...]
 
 
-class Goal(NamedTuple):
+class SolverGoal(NamedTuple):
     """A goal for the solver: to show that the formula `failure` is impossible under `theory`.
 
     The axioms of `theory` rely on `promises`.
@@ -62,7 +62,7 @@ class Goal(NamedTuple):
 class Theorem(NamedTuple):
     """A claim or goal that holds if the `promises` do.  `methods` names the steps, for reports."""
 
-    claim: Claim | Goal
+    claim: Claim | SolverGoal
     methods: frozenset[str]
     promises: frozenset[Promise]
     step: Callable[..., Premises] | None = None
@@ -70,12 +70,12 @@ class Theorem(NamedTuple):
     premises: tuple[Theorem, ...] = ()
 
 
-Premises = Iterator[Claim | Goal | Promise | None]
-Step = TypeVar("Step", bound=Callable[..., Premises])
+Premises = Iterator[Claim | SolverGoal | Promise | None]
+ProofRule = TypeVar("ProofRule", bound=Callable[..., Premises])
 STEPS: dict[Callable[..., Premises], tuple[tuple[Fact, ...], str]] = {}
 
 
-def proves(*facts: Fact, method: str = "core") -> Callable[[Step], Step]:
+def proves(*facts: Fact, method: str = "core") -> Callable[[ProofRule], ProofRule]:
     """Declare a step that may conclude these `facts`.
 
     Reports name the step by `method`, or by its own name if it asks the solver.
@@ -84,7 +84,7 @@ def proves(*facts: Fact, method: str = "core") -> Callable[[Step], Step]:
     sound.  `check --explain` prints the statement.
     """
 
-    def declare(step: Step) -> Step:
+    def declare(step: ProofRule) -> ProofRule:
         """Note the facts that a step may conclude."""
         STEPS[step] = facts, method
         return step
@@ -102,7 +102,7 @@ def derive(
     claim: Claim,
     step: Callable[..., Premises],
     hints: Sequence[object],
-    find: Callable[[Claim | Goal], Theorem],
+    find: Callable[[Claim | SolverGoal], Theorem],
 ) -> Theorem:
     """Return the theorem that a step concludes; raise Unsupported, or whatever `find` raises."""
     facts, method = STEPS[step]
@@ -114,19 +114,19 @@ def derive(
     promises: set[Promise] = set()
     premises: list[Theorem] = []
     for premise in step(place, *claim.about, *hints):
-        if isinstance(premise, (Claim, Goal)):
+        if isinstance(premise, (Claim, SolverGoal)):
             theorem = find(premise)
             require(theorem.claim == premise)
             premises.append(theorem)
             methods |= theorem.methods
             promises |= theorem.promises
-            method = step.__name__.replace("_", " ") if isinstance(premise, Goal) else method
+            method = step.__name__.replace("_", " ") if isinstance(premise, SolverGoal) else method
         elif premise is not None:
             promises.add(premise)
     return Theorem(claim, frozenset({*methods, method}), frozenset(promises), step, tuple(premises))
 
 
-def refute(goal: Goal, steps: int, search: Search) -> tuple[Theorem | None, SolverAnswer]:
+def refute(goal: SolverGoal, steps: int, search: Search) -> tuple[Theorem | None, SolverAnswer]:
     """Ask the solver about a goal.  Only "unsat" is a proof."""
     answer = solve(goal.theory, goal.failure, steps, search)
     return Theorem(goal, frozenset(), goal.promises) if answer.result == "unsat" else None, answer

@@ -7,13 +7,13 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from bloomish.analysis.proofs.kernel import Theorem
-from bloomish.analysis.proofs.normal import Place
-from bloomish.analysis.proofs.promises import Promise
+from bloomish.analysis.proofs.normal_form import Place
+from bloomish.analysis.proofs.protocol_promises import Promise
 
 NO_PROOF = "no proof"
 
 
-class Gap(NamedTuple):
+class ProofGap(NamedTuple):
     """A fact that could not be proved, the collection that it is about, and the reason."""
 
     fact: str
@@ -40,7 +40,7 @@ class Proof:
 
     methods: frozenset[str] = frozenset()
     promises: frozenset[Promise] = frozenset()
-    gap: Gap | None = None
+    gap: ProofGap | None = None
     theorems: tuple[Theorem, ...] = ()
     """The theorems that the kernel has checked for this proof."""
 
@@ -53,15 +53,15 @@ class Proof:
         return self.gap is None
 
 
-def by(method: str, *promises: Promise | None) -> Proof:
+def proof_by(method: str, *promises: Promise | None) -> Proof:
     return Proof(frozenset([method]), frozenset(filter(None, promises)))
 
 
-def missing(fact: str, place: Place, why: str = NO_PROOF) -> Proof:
-    return Proof(gap=Gap(fact, place, why))
+def missing_proof(fact: str, place: Place, why: str = NO_PROOF) -> Proof:
+    return Proof(gap=ProofGap(fact, place, why))
 
 
-def every(proofs: Iterable[Proof]) -> Proof:
+def combine_proofs(proofs: Iterable[Proof]) -> Proof:
     """Combine `proofs` into one proof.
 
     If one of them has failed, return the first such failure.
@@ -78,13 +78,13 @@ def every(proofs: Iterable[Proof]) -> Proof:
     return Proof(frozenset(methods), frozenset(promises), None, tuple(theorems))
 
 
-def first(attempts: Iterable[Proof], fact: str, place: Place) -> Proof:
+def first_proof(attempts: Iterable[Proof], fact: str, place: Place) -> Proof:
     """Return the first attempt that is a proof.
 
     If all fail, return the most informative gap.  A gap in another place is preferred, and then a
     gap with a specific reason.
     """
-    gaps = [Gap(fact, place)]
+    gaps = [ProofGap(fact, place)]
     for proof in attempts:
         if proof.gap is None:
             return proof

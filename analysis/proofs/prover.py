@@ -11,25 +11,43 @@ from functools import cache
 from bloomish.analysis.analysis_graph import AnalysisGraph, reachable_from
 from bloomish.analysis.logic.values import UnsupportedRule
 from bloomish.analysis.proofs import (
-    closing,
-    facts,
-    keys,
-    logs,
-    obligations,
-    replicas,
-    rest,
-    seals,
-    search,
+    closed_groups,
+    key_conflict_steps,
+    log_steps,
+    quiescence_steps,
+    replica_agreement_steps,
+    seal_steps,
+    search_heuristics,
+    single_node_steps,
+    verdict_steps,
 )
-from bloomish.analysis.proofs.core import shape, shapes, to_all
-from bloomish.analysis.proofs.facts import Sources
-from bloomish.analysis.proofs.forms import WithForms
-from bloomish.analysis.proofs.kernel import Claim, Fact, Goal, Premises, Theorem, derive, refute
-from bloomish.analysis.proofs.normal import Place, Role, slice_of
-from bloomish.analysis.proofs.proof import NO_PROOF, Proof, every, first, missing
-from bloomish.analysis.proofs.refutations import LATE_CONFLICT, is_refuted, stops_a_log
-from bloomish.analysis.proofs.sequences import follows_a_log, is_ordered
-from bloomish.analysis.proofs.ticks import bases
+from bloomish.analysis.proofs.command_sequences import follows_a_log, is_ordered
+from bloomish.analysis.proofs.kernel import (
+    Claim,
+    Fact,
+    Premises,
+    SolverGoal,
+    Theorem,
+    derive,
+    refute,
+)
+from bloomish.analysis.proofs.normal_form import NormalRole, Place, slice_of
+from bloomish.analysis.proofs.pattern_rewrites import RewrittenNormalForm
+from bloomish.analysis.proofs.proof import (
+    NO_PROOF,
+    Proof,
+    combine_proofs,
+    first_proof,
+    missing_proof,
+)
+from bloomish.analysis.proofs.refutations import LATE_CONFLICT, can_stall_log, is_refuted
+from bloomish.analysis.proofs.syntactic_monotonicity import (
+    as_monotone_rule,
+    broadcast_target_role,
+    monotone_rules_of,
+)
+from bloomish.analysis.proofs.tick_encoding import base_places
+from bloomish.analysis.proofs.verdict_steps import Sources
 
 NESTING = 50
 """The maximum depth to which the proofs of premises may be nested."""
@@ -52,10 +70,10 @@ REPORTED = {
 }
 """The name under which reports show each unproved fact.  A fact that is not listed is shown as
 ENDS."""
-Step = Callable[..., Premises]
+ProofRule = Callable[..., Premises]
 
 
-class _Unproved(Exception):
+class _UnprovedPremise(Exception):
     """A premise has no proof.  The argument says why."""
 
 
@@ -69,12 +87,12 @@ class Prover:
         given: Mapping[str, Collection[str]] = {},
         fifo_logs: bool = False,
     ) -> None:
-        self.normal = WithForms(system, sizes, given, fifo_logs)
-        self.effort = search.Effort()
+        self.normal = RewrittenNormalForm(system, sizes, given, fifo_logs)
+        self.effort = search_heuristics.ProofBudget()
         self._known: dict[Claim, Proof] = {}
         self._is_refuted = cache(is_refuted)
         self._nesting = 0
-        self._too_long: set[tuple[Step, Place]] = set()
+        self._too_long: set[tuple[ProofRule, Place]] = set()
         """The obligations that were too long for the solver.  Each is a step and a place.  That
         step is not tried for any place downstream, because the obligation there would be even
         longer."""
@@ -82,49 +100,53 @@ class Prover:
     def place(self, role: str, collection: str) -> Place:
         return self.normal.roles[role].places[collection]
 
-    def is_replicated(self, role: Role) -> bool:
+    def is_replicated(self, role: NormalRole) -> bool:
         return role.is_replicated
 
-    def ends(self, place: Place) -> Proof:
+    def prove_unique_end(self, place: Place) -> Proof:
         return self.prove(Fact.ENDS(place))
 
-    def function(self, place: Place) -> Proof:
+    def prove_function(self, place: Place) -> Proof:
         return self.prove(Fact.FUNCTION(place))
 
-    def keeps(self, place: Place) -> Proof:
+    def prove_no_retraction(self, place: Place) -> Proof:
         return self.prove(Fact.KEEPS(place))
 
-    def shared(self, place: Place) -> Proof:
+    def prove_shared(self, place: Place) -> Proof:
         return self.prove(Fact.SHARED(place))
 
-    def same(self, place: Place, shared: Sources) -> Proof:
+    def prove_replicas_agree(self, place: Place, shared: Sources) -> Proof:
         return self.prove(Fact.SAME(place, shared))
 
-    def accepts(self, places: Iterable[Place]) -> Proof:
-        return every(map(self.prove, keys.accepts(places)))
+    def prove_no_rejection(self, places: Iterable[Place]) -> Proof:
+        return combine_proofs(map(self.prove, key_conflict_steps.no_conflict_claims(places)))
 
-    def has_no_conflict(self, place: Place) -> Proof:
-        keyed = place in keys.conflicts(place.role)[0]
+    def prove_no_conflict(self, place: Place) -> Proof:
+        keyed = place in key_conflict_steps.possible_key_conflicts(place.role)[0]
         return self.prove(Fact.REJECTS(place)) if keyed else Proof(frozenset(["core"]))
 
-    def stands(self, place: Place, number: int) -> bool:
+    def never_retracts(self, place: Place, number: int) -> bool:
         """Return whether rule `number` of a place is proved never to take back a row.
 
         The rule must not read one-tick rows.
         """
-        reads = self._reads(place, number)
-        if place.opaque or any(read.passing for read in reads) or not all(map(self.keeps, reads)):
+        reads = self._places_read(place, number)
+        if (
+            place.opaque
+            or any(read.passing for read in reads)
+            or not all(map(self.prove_no_retraction, reads))
+        ):
             return False
         return bool(self.prove(Fact.RISES(place, number, reads, False)))
 
-    def unless_vacuous(self, proof: Proof) -> Proof:
+    def reject_if_vacuous(self, proof: Proof) -> Proof:
         """Return `proof`, unless the solver refutes one of its assumptions: then return a gap."""
         for role in self.normal.roles.values():
             for assumption in role.written.assumptions:
                 if assumption not in proof.promises:
                     continue
                 if self._is_refuted(place := role.places[assumption.collection], assumption):
-                    return missing("ASSUMED", place, "the solver refutes it")
+                    return missing_proof("ASSUMED", place, "the solver refutes it")
         return proof
 
     def prove(self, claim: Claim) -> Proof:
@@ -132,57 +154,64 @@ class Prover:
         if (known := self._known.get(claim)) is not None:
             return known
         if self._nesting >= NESTING:
-            return _missing(claim, "limit reached")
-        self._known[claim] = _missing(claim)
+            return _gap_for_claim(claim, "limit reached")
+        self._known[claim] = _gap_for_claim(claim)
         self._nesting += 1
-        self._known[claim] = self._searched(claim)
+        self._known[claim] = self._search_proof(claim)
         self._nesting -= 1
         return self._known[claim]
 
-    def _searched(self, claim: Claim) -> Proof:
+    def _search_proof(self, claim: Claim) -> Proof:
         fact, place, _ = claim
         attempts = {
-            Fact.FUNCTION: self._function,
-            Fact.PACED: self._paced,
-            Fact.KEEPS: self._keeps,
-            Fact.KEY: self._key,
-            Fact.REJECTS: self._rejects,
+            Fact.FUNCTION: self._function_attempts,
+            Fact.PACED: self._paced_attempts,
+            Fact.KEEPS: self._no_retraction_attempts,
+            Fact.KEY: self._key_attempts,
+            Fact.REJECTS: self._rejection_attempts,
         }
         if fact in attempts:
-            return first(attempts[fact](claim), REPORTED.get(fact, "ENDS"), place)
+            return first_proof(attempts[fact](claim), REPORTED.get(fact, "ENDS"), place)
         match fact:
             case Fact.ENDS:
-                return self._by(claim, facts.empty if facts.ends_empty(place) else facts.composed)
+                return self._try_step(
+                    claim,
+                    verdict_steps.empty
+                    if verdict_steps.ends_empty(place)
+                    else verdict_steps.composed,
+                )
             case Fact.RISES:
-                found = self._by(claim, facts.positive)
-                return found or self._by(claim, obligations.rises, steps=search.steps_to_rise)
+                found = self._try_step(claim, verdict_steps.positive)
+                return found or self._try_step(
+                    claim, single_node_steps.rises, steps=search_heuristics.monotonicity_step_limit
+                )
             case Fact.GOES_ON:
-                return self._goes_on(claim)
+                return self._try_progress(claim)
             case Fact.IN_TIME:
-                return self._by(claim, seals.handed)
+                return self._try_step(claim, seal_steps.handed)
             case Fact.SHARED:
-                return self._shared(claim)
+                return self._try_shared(claim)
             case Fact.BELOW:
-                return self._below(claim)
+                return self._try_below(claim)
             case Fact.FOLLOWS:
-                return self._by(claim, facts.composed)
+                return self._try_step(claim, verdict_steps.composed)
             case Fact.SAME:
-                return self._by(claim, replicas.same)
-        return self._by(claim, facts.worded)
+                return self._try_step(claim, replica_agreement_steps.same)
+        return self._try_step(claim, verdict_steps.worded)
 
-    def _by(
+    def _try_step(
         self,
         claim: Claim,
-        step: Step,
+        step: ProofRule,
         *hints: object,
-        steps: Callable[[Place], int] = lambda place: search.SOME,
+        steps: Callable[[Place], int] = lambda place: search_heuristics.SOME,
     ) -> Proof:
         """Try to prove a claim by one step, which the kernel checks.  `steps` limits the solver."""
 
-        def find(premise: Claim | Goal) -> Theorem:
+        def find(premise: Claim | SolverGoal) -> Theorem:
             if isinstance(premise, Claim):
                 if (proof := self.prove(premise)).theorem is None:
-                    raise _Unproved(proof)
+                    raise _UnprovedPremise(proof)
                 return proof.theorem
             why = "limit reached"
             searches = self.effort.searches(premise, steps(claim.place))
@@ -196,51 +225,53 @@ class Prover:
                 if answer.result != "unknown":
                     why = REASONS[answer.result]
                     break
-            raise _Unproved(_missing(claim, why))
+            raise _UnprovedPremise(_gap_for_claim(claim, why))
 
         try:
             theorem = derive(claim, step, hints, find)
-        except _Unproved as unproved:
+        except _UnprovedPremise as unproved:
             return Proof(gap=unproved.args[0].gap)
         except UnsupportedRule as reason:
             opaque = "" if claim.fact is Fact.IN_TIME else "opaque: "
-            return _missing(claim, f"{opaque}{reason}" if str(reason) else NO_PROOF)
+            return _gap_for_claim(claim, f"{opaque}{reason}" if str(reason) else NO_PROOF)
         except RecursionError:
-            return _missing(claim, "limit reached")
+            return _gap_for_claim(claim, "limit reached")
         return Proof(theorem.methods, theorem.promises, None, (theorem,))
 
-    def _by_ticks(
-        self, claim: Claim, step: Step, *hints: object, steps: int = search.USUAL
+    def _try_tick_step(
+        self, claim: Claim, step: ProofRule, *hints: object, steps: int = search_heuristics.USUAL
     ) -> Proof:
         """Try a proof step that models whole ticks of all the rules that feed the place."""
         too_long = any((step, place) in self._too_long for place in slice_of(claim.place))
-        if too_long or search.is_large(claim.place):
-            return _missing(claim, "limit reached")
-        return self._by(claim, step, *hints, steps=lambda place: steps)
+        if too_long or search_heuristics.is_large(claim.place):
+            return _gap_for_claim(claim, "limit reached")
+        return self._try_step(claim, step, *hints, steps=lambda place: steps)
 
-    def _reads(self, place: Place, number: int) -> tuple[Place, ...]:
+    def _places_read(self, place: Place, number: int) -> tuple[Place, ...]:
         """Return the places that a rule reads.
 
         If one of them may lose rows, replace each view by the places that it reads.
         """
-        found = shape(place.role, place.rules[number])
-        if found and all(self.keeps(read) for read in found.reads if not read.passing):
+        found = as_monotone_rule(place.role, place.rules[number])
+        if found and all(
+            self.prove_no_retraction(read) for read in found.reads if not read.passing
+        ):
             return found.reads
-        return _bases(place, number)
+        return _base_places_of_rule(place, number)
 
-    def _rising(self, place: Place, joins: bool = False) -> list[Place] | None:
+    def _monotone_inputs(self, place: Place, joins: bool = False) -> list[Place] | None:
         """Return the places in which all rules of a place are monotone, or None."""
         found: list[Place] = []
         for i in range(len(place.rules)):
-            found += (reads := self._reads(place, i))
-            formed = shape(place.role, place.rules[i])
+            found += (reads := self._places_read(place, i))
+            formed = as_monotone_rule(place.role, place.rules[i])
             if (
                 any(read.passing for read in reads)
                 and not joins
                 and not (formed and formed.reads == reads)
             ):
                 return None
-            if not all(self.keeps(read) for read in reads if not read.passing):
+            if not all(self.prove_no_retraction(read) for read in reads if not read.passing):
                 return None
             if not self.prove(Fact.RISES(place, i, reads, joins)):
                 return None
@@ -248,38 +279,52 @@ class Prover:
 
     # -------------------------------------------------------------------- ENDS
 
-    def _function(self, claim: Claim) -> Iterator[Proof]:
+    def _function_attempts(self, claim: Claim) -> Iterator[Proof]:
         place = claim.place
-        yield self._by(claim, facts.view)
+        yield self._try_step(claim, verdict_steps.view)
         if place.opaque:
             return
-        if search.has_order(place.role) and is_ordered(place):
-            yield self._by(claim, logs.logged)
-        yield self._calm(claim)
-        yield self._by(claim, facts.cursor)
-        if search.is_refreshed(place) and (found := self._by(claim, obligations.refresh)):
+        if search_heuristics.has_log_or_cursor(place.role) and is_ordered(place):
+            yield self._try_step(claim, log_steps.logged)
+        yield self._try_calm(claim)
+        yield self._try_step(claim, verdict_steps.cursor)
+        if search_heuristics.is_refreshed(place) and (
+            found := self._try_step(claim, single_node_steps.refresh)
+        ):
             yield found
         if place.guard is None or not place.guard.scope:
-            sources = self._sources(place) if search.is_unwieldy(place) else None
+            sources = (
+                self._nearest_sources(place)
+                if search_heuristics.is_recursive_or_large(place)
+                else None
+            )
             if not sources:
-                yield self._merge(claim)
-                sources = self._sources(place) if search.grows_in_steps(place) else None
+                yield self._try_merge(claim)
+                sources = (
+                    self._nearest_sources(place)
+                    if search_heuristics.grows_in_steps(place)
+                    else None
+                )
             if sources:
-                found = self._by(claim, facts.above, sources)
-                yield found if found.gap is None else _missing(claim, found.gap.why)
-            yield self._by(claim, rest.drains, steps=lambda place: search.USUAL)
-            if tables := frozenset(filter(self.function, search.stored_tests(place))):
-                yield from filter(None, [self._by(claim, facts.recomputed, tables)])
+                found = self._try_step(claim, verdict_steps.above, sources)
+                yield found if found.gap is None else _gap_for_claim(claim, found.gap.why)
+            yield self._try_step(
+                claim, quiescence_steps.drains, steps=lambda place: search_heuristics.USUAL
+            )
+            if tables := frozenset(
+                filter(self.prove_function, search_heuristics.threshold_tables(place))
+            ):
+                yield from filter(None, [self._try_step(claim, verdict_steps.recomputed, tables)])
 
-    def _paced(self, claim: Claim) -> Iterator[Proof]:
-        yield self._by(claim, logs.waiting)
-        yield (idle := self._by(claim, logs.idle))
+    def _paced_attempts(self, claim: Claim) -> Iterator[Proof]:
+        yield self._try_step(claim, log_steps.waiting)
+        yield (idle := self._try_step(claim, log_steps.idle))
         if idle.gap and not idle.gap.has_reason:
-            yield self._by_ticks(claim, obligations.pace, False)
-            if any(map(logs.busy_of, slice_of(claim.place))):
-                yield self._by_ticks(claim, obligations.pace, True)
+            yield self._try_tick_step(claim, single_node_steps.pace, False)
+            if any(map(log_steps.busy_place, slice_of(claim.place))):
+                yield self._try_tick_step(claim, single_node_steps.pace, True)
 
-    def _calm(self, claim: Claim) -> Proof:
+    def _try_calm(self, claim: Claim) -> Proof:
         """Try the step `calm`: follow monotone rules backwards from the claim's place.
 
         Each place at which these rules end needs a proof of its own.
@@ -290,15 +335,15 @@ class Prover:
         for place in places:
             if place.constant or self._known.get(Fact.FUNCTION(place)):
                 continue
-            if (reads := self._rising(place)) is not None:
+            if (reads := self._monotone_inputs(place)) is not None:
                 inner[place] = None
                 places += (read for read in dict.fromkeys(reads) if read not in seen)
                 seen.update(reads)
-            elif not (found := self.function(place)):
+            elif not (found := self.prove_function(place)):
                 return found
-        return self._by(claim, facts.calm, inner, self._reads)
+        return self._try_step(claim, verdict_steps.calm, inner, self._places_read)
 
-    def _sources(self, place: Place) -> Sources:
+    def _nearest_sources(self, place: Place) -> Sources:
         """Return the nearest places that feed `place` and that a proof can treat as sources.
 
         Such a place is proved to be a FUNCTION, and the form of its rules shows that it only grows.
@@ -307,128 +352,152 @@ class Prover:
         def is_source(source: Place) -> bool:
             if source is place or source.constant or source.arrives or source.passing:
                 return False
-            inner, outer = _views(source)
-            promised = any(found.promises for view in inner for found in shapes(view) or ())
+            inner, outer = _split_feeding_places(source)
+            promised = any(
+                found.promises for view in inner for found in monotone_rules_of(view) or ()
+            )
             kept = not promised and all(
                 outer_place.table and not outer_place.loses_rows for outer_place in outer
             )
-            return kept and bool(self.function(source))
+            return kept and bool(self.prove_function(source))
 
         near = reachable_from([place], lambda source: () if is_source(source) else source.reads())
         return frozenset(filter(is_source, near))
 
-    def _merge(self, claim: Claim) -> Proof:
+    def _try_merge(self, claim: Claim) -> Proof:
         place = claim.place
-        totals = search.adds_up(place)
-        if totals or search.keeps_the_best(place):
-            if found := self._by_ticks(claim, obligations.merge_states, totals, steps=search.MOST):
+        totals = search_heuristics.has_running_total(place)
+        if totals or search_heuristics.has_running_extremum(place):
+            if found := self._try_tick_step(
+                claim, single_node_steps.merge_states, totals, steps=search_heuristics.MOST
+            ):
                 return found
-        pause = search.delay(place)
-        longer = min(pause + search.stages(place) - 1, search.SETTLING)
-        found = self._by_ticks(claim, obligations.merge, pause)
+        pause = search_heuristics.longest_staged_chain(place)
+        longer = min(
+            pause + search_heuristics.count_staged_rules(place) - 1, search_heuristics.SETTLING
+        )
+        found = self._try_tick_step(claim, single_node_steps.merge, pause)
         if longer > pause and found.gap and found.gap.why == REASONS["sat"]:
-            return self._by_ticks(claim, obligations.merge, longer)
+            return self._try_tick_step(claim, single_node_steps.merge, longer)
         return found
 
     # ---------------------------------------------------------- KEEPS, ACCEPTS
 
-    def _keeps(self, claim: Claim) -> Iterator[Proof]:
+    def _no_retraction_attempts(self, claim: Claim) -> Iterator[Proof]:
         place = claim.place
-        yield self._by(claim, facts.stays)
+        yield self._try_step(claim, verdict_steps.stays)
         if place.passing:
-            yield self._by(claim, facts.grows, [place], self._reads)
+            yield self._try_step(claim, verdict_steps.grows, [place], self._places_read)
             return
-        inner, outer = _views(place)
+        inner, outer = _split_feeding_places(place)
         if place in inner and not any(source.passing for source in (*inner, *outer)):
-            yield self._by(claim, facts.grows, inner, _formed)
-        if found := self._by(claim, closing.closed):
+            yield self._try_step(claim, verdict_steps.grows, inner, _syntactically_monotone_reads)
+        if found := self._try_step(claim, closed_groups.closed):
             yield found
-        if search.shows_a_total(place):
+        if search_heuristics.shows_a_total(place):
             return
-        early = bool(place.role.seals) or search.is_unwieldy(place)
+        early = bool(place.role.seals) or search_heuristics.is_recursive_or_large(place)
         if early:
-            yield from self._view_grows(claim)
-        yield (found := self._by_ticks(claim, obligations.keeps, steps=search.SOME))
+            yield from self._view_growth_attempts(claim)
+        yield (
+            found := self._try_tick_step(
+                claim, single_node_steps.keeps, steps=search_heuristics.SOME
+            )
+        )
         if not early and found.gap and found.gap.why == REASONS["unknown"]:
-            yield from filter(None, self._view_grows(claim))
+            yield from filter(None, self._view_growth_attempts(claim))
 
-    def _view_grows(self, claim: Claim) -> Iterator[Proof]:
+    def _view_growth_attempts(self, claim: Claim) -> Iterator[Proof]:
         """Try to prove that a view keeps its rows, rule by rule.
 
         That gives the solver smaller questions than a comparison of two whole ticks.
         """
         place = claim.place
-        below = [base for i in range(len(place.rules)) for base in _bases(place, i)]
+        below = [base for i in range(len(place.rules)) for base in _base_places_of_rule(place, i)]
         if place.is_view and not any(base.passing or base is place for base in below):
-            yield every(map(self.keeps, below)) and self._by(claim, facts.grows, [place], _bases)
+            yield combine_proofs(map(self.prove_no_retraction, below)) and self._try_step(
+                claim, verdict_steps.grows, [place], _base_places_of_rule
+            )
 
-    def _key(self, claim: Claim) -> Iterator[Proof]:
+    def _key_attempts(self, claim: Claim) -> Iterator[Proof]:
         place = claim.place
         if place.is_copy:
-            yield self._by(claim, obligations.key_by_origin)
+            yield self._try_step(claim, single_node_steps.key_by_origin)
             return
         if not place.table or place.loses_rows:
-            yield self._by(claim, keys.grouped, self._reads)
-            yield self._by(claim, keys.ranked)
-        yield self._by(claim, keys.guarded)
-        prompted = any(map(place.role.is_prompted, place.rules))
+            yield self._try_step(claim, key_conflict_steps.grouped, self._places_read)
+            yield self._try_step(claim, key_conflict_steps.ranked)
+        yield self._try_step(claim, key_conflict_steps.guarded)
+        prompted = any(map(place.role.is_arrival_triggered, place.rules))
         if place.table and not (place.arrives or place.loses_rows or prompted):
-            reads = self._rising(place)
+            reads = self._monotone_inputs(place)
             if reads is not None and not any(read.passing for read in reads):
-                yield self._by(claim, keys.grouped, self._reads)
-                yield self._by(claim, obligations.key_by_rules, self._reads)
-        if not search.is_overwritten(place):
-            yield self._by(claim, obligations.key_by_origin)
-        yield self._by_ticks(claim, obligations.key_by_tick, steps=search.SOME)
+                yield self._try_step(claim, key_conflict_steps.grouped, self._places_read)
+                yield self._try_step(claim, single_node_steps.key_by_rules, self._places_read)
+        if not search_heuristics.is_overwritten(place):
+            yield self._try_step(claim, single_node_steps.key_by_origin)
+        yield self._try_tick_step(
+            claim, single_node_steps.key_by_tick, steps=search_heuristics.SOME
+        )
         if self.normal.fifo_logs:
-            yield self._by_ticks(claim, obligations.key_by_sender)
+            yield self._try_tick_step(claim, single_node_steps.key_by_sender)
         if not place.table or all(rule.op in ("<-", "<+-") for rule in place.rules):
-            if search.is_unwieldy(place) or place.is_view:
-                yield self._by(claim, obligations.key_by_rules, self._reads)
+            if search_heuristics.is_recursive_or_large(place) or place.is_view:
+                yield self._try_step(claim, single_node_steps.key_by_rules, self._places_read)
 
-    def _goes_on(self, claim: Claim) -> Proof:
+    def _try_progress(self, claim: Claim) -> Proof:
         place = claim.place
-        if found := self._by(claim, keys.prompted) or self._by(claim, keys.unique):
+        if found := self._try_step(claim, key_conflict_steps.prompted) or self._try_step(
+            claim, key_conflict_steps.unique
+        ):
             return found
-        if search.has_steps(place):
-            return _missing(claim)
-        found = self._by_ticks(claim, obligations.goes_on, 1)
-        if proof := found or self._by(claim, keys.unchanged):
+        if search_heuristics.is_fed_by_cursor_or_queue(place):
+            return _gap_for_claim(claim)
+        found = self._try_tick_step(claim, single_node_steps.goes_on, 1)
+        if proof := found or self._try_step(claim, key_conflict_steps.unchanged):
             return proof
         if not follows_a_log(place):
             return found
-        if stops_a_log(place):
-            return _missing(claim, LATE_CONFLICT)
+        if can_stall_log(place):
+            return _gap_for_claim(claim, LATE_CONFLICT)
         deeper = (
-            self._by_ticks(claim, obligations.goes_on, ticks)
-            for ticks in range(2, search.SETTLING + 1)
+            self._try_tick_step(claim, single_node_steps.goes_on, ticks)
+            for ticks in range(2, search_heuristics.SETTLING + 1)
         )
         return next(filter(None, deeper), found)
 
-    def _rejects(self, claim: Claim) -> Iterator[Proof]:
+    def _rejection_attempts(self, claim: Claim) -> Iterator[Proof]:
         place = claim.place
-        if not place.guard and search.has_order(place.role) and follows_a_log(place):
-            yield self._by(claim, logs.skipped)
+        if (
+            not place.guard
+            and search_heuristics.has_log_or_cursor(place.role)
+            and follows_a_log(place)
+        ):
+            yield self._try_step(claim, log_steps.skipped)
         if place.facts:
-            yield self._by(claim, obligations.key_without_facts)
-        yield self._by(claim, keys.unique)
+            yield self._try_step(claim, single_node_steps.key_without_facts)
+        yield self._try_step(claim, key_conflict_steps.unique)
 
     # ------------------------------------------------------------- SAME, BELOW
 
-    def _shared(self, claim: Claim) -> Proof:
+    def _try_shared(self, claim: Claim) -> Proof:
         place = claim.place
         if not place.senders:
-            worth = self.is_replicated(place.role) and search.is_passed_on(place)
-            return self._by(claim, rest.spreads) if worth else _missing(claim)
+            worth = self.is_replicated(place.role) and search_heuristics.is_gossiped(place)
+            return (
+                self._try_step(claim, quiescence_steps.spreads) if worth else _gap_for_claim(claim)
+            )
         for sent in place.senders:
-            if not all(to_all(sent.role, rule) == place.role.name for rule in sent.rules):
+            if not all(
+                broadcast_target_role(sent.role, rule) == place.role.name for rule in sent.rules
+            ):
                 near = reachable_from([sent], lambda source: () if source.table else source.reads())
                 listed = any(source.collection.role == place.role.name for source in near)
-                if not listed or sent.guard or search.is_large(sent):
-                    return _missing(claim)
-        return self._by(claim, rest.reaches_all)
+                if not listed or sent.guard or search_heuristics.is_large(sent):
+                    return _gap_for_claim(claim)
+        return self._try_step(claim, quiescence_steps.reaches_all)
 
-    def _below(self, claim: Claim) -> Proof:
+    def _try_below(self, claim: Claim) -> Proof:
         """Try to prove the fact BELOW for a collection whose rows may last only one tick.
 
         Walk backwards from that collection through monotone rules, also to the senders of a
@@ -439,7 +508,11 @@ class Prover:
         inner: dict[Place, None] = {}
         following = set()
         for place in places:
-            reads = self._rising(place, joins=True) if place.passing and not place.given else None
+            reads = (
+                self._monotone_inputs(place, joins=True)
+                if place.passing and not place.given
+                else None
+            )
             if reads is not None:
                 inner[place] = None
                 places += (
@@ -448,27 +521,29 @@ class Prover:
                     if source not in places
                 )
             elif place is claim.place:
-                return _missing(claim)
+                return _gap_for_claim(claim)
             elif not place.passing and self.prove(Fact.FOLLOWS(place, shared)):
                 following.add(place)
-            elif not (ends := self.ends(place)):
+            elif not (ends := self.prove_unique_end(place)):
                 return ends
-        return self._by(claim, replicas.below, inner, self._reads, following)
+        return self._try_step(
+            claim, replica_agreement_steps.below, inner, self._places_read, following
+        )
 
 
-def _missing(claim: Claim, why: str = NO_PROOF) -> Proof:
-    return missing(REPORTED.get(claim.fact, "ENDS"), claim.place, why)
+def _gap_for_claim(claim: Claim, why: str = NO_PROOF) -> Proof:
+    return missing_proof(REPORTED.get(claim.fact, "ENDS"), claim.place, why)
 
 
-def _bases(place: Place, number: int) -> tuple[Place, ...]:
-    return bases(place.role, place.rules[number])
+def _base_places_of_rule(place: Place, number: int) -> tuple[Place, ...]:
+    return base_places(place.role, place.rules[number])
 
 
-def _formed(place: Place, number: int) -> tuple[Place, ...]:
-    return found.reads if (found := shape(place.role, place.rules[number])) else ()
+def _syntactically_monotone_reads(place: Place, number: int) -> tuple[Place, ...]:
+    return found.reads if (found := as_monotone_rule(place.role, place.rules[number])) else ()
 
 
-def _views(place: Place) -> tuple[dict[Place, None], list[Place]]:
+def _split_feeding_places(place: Place) -> tuple[dict[Place, None], list[Place]]:
     """Return `(inner, outer)` for the places that feed `place`.
 
     `inner` has the views whose rules are monotone by their form.  `outer` has the other places that
@@ -476,7 +551,7 @@ def _views(place: Place) -> tuple[dict[Place, None], list[Place]]:
     """
 
     def formed(source: Place) -> list[Place] | None:
-        found = None if source.table else shapes(source)
+        found = None if source.table else monotone_rules_of(source)
         return (
             None if found is None else [read for rule_shape in found for read in rule_shape.reads]
         )

@@ -13,7 +13,7 @@ from functools import cached_property
 from bloomish import ir
 from bloomish.analysis.analysis_graph import SOURCES, AnalysisGraph, BodyAtom, RuleNode
 from bloomish.analysis.modes import CONST, SEQ, Mode
-from bloomish.analysis.proofs.promises import ONE_SLOT
+from bloomish.analysis.proofs.protocol_promises import ONE_SLOT
 from bloomish.ir.walk import variables_of, walk
 from bloomish.lattices.structure import is_chain
 

@@ -11,7 +11,7 @@ from bloomish.analysis.convergence.local_inputs import local_input_warnings
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.log.command_submission import FOR_SOME
 from bloomish.analysis.coordination.plan import Guess, Insertion
-from bloomish.analysis.proofs.replicas import SKIPPED
+from bloomish.analysis.proofs.replica_agreement_steps import SKIPPED
 from bloomish.analysis.report.json import as_json
 from bloomish.analysis.result import Report
 from bloomish.ir.errors import counted, where

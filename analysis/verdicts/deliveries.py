@@ -24,7 +24,7 @@ from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, CollectionNode, RuleNode
 from bloomish.analysis.findings import OrderFinding, PointKind
 from bloomish.analysis.mode_inference import Inference
-from bloomish.analysis.proofs.promises import covers
+from bloomish.analysis.proofs.protocol_promises import covers_rule
 from bloomish.analysis.verdicts.outboxes import Outboxes
 from bloomish.analysis.verdicts.repetition import Repetition, is_durable
 from bloomish.checks.ephemeral import command_steps
@@ -187,7 +187,7 @@ class Deliveries:
 
     def _is_protocol(self, unit: RuleNode) -> bool:
         """Return whether a rule belongs to a protocol."""
-        return any(covers(guard, unit.rule) for guard in self.system.program(unit.role).guards)
+        return any(covers_rule(guard, unit.rule) for guard in self.system.program(unit.role).guards)
 
     # ----------------------------------------------------------- what a loss does
 

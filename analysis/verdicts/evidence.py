@@ -14,20 +14,20 @@ from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.convergence.quiescence import QuiescenceAnalysis
 from bloomish.analysis.modes import EVENT, FLUX, GROW, NONDET
-from bloomish.analysis.proofs import core, seals, words
-from bloomish.analysis.proofs.normal import Place, only_fifo_sender, slice_of, upstream
-from bloomish.analysis.proofs.promises import Promise, is_within
-from bloomish.analysis.proofs.proof import Gap, Proof, every, missing
+from bloomish.analysis.proofs import seal_steps, syntactic_monotonicity, verdict_search
+from bloomish.analysis.proofs.command_sequences import is_ordered
+from bloomish.analysis.proofs.normal_form import Place, only_fifo_sender, slice_of, upstream
+from bloomish.analysis.proofs.proof import Proof, ProofGap, combine_proofs, missing_proof
+from bloomish.analysis.proofs.protocol_promises import Promise, is_within
 from bloomish.analysis.proofs.prover import Prover
 from bloomish.analysis.proofs.refutations import LATE_CONFLICT
-from bloomish.analysis.proofs.sequences import is_ordered
-from bloomish.analysis.proofs.words import Judgement
+from bloomish.analysis.proofs.verdict_search import Judgement
 from bloomish.analysis.result import Assumption, Word, assumption_text
 from bloomish.analysis.rules.case import Proved
 from bloomish.ir.walk import atoms_of, mentions
 
 FLAGGED: Word = "needs coordination"
-KNOWN_RACES = (LATE_CONFLICT, *seals.RACES)
+KNOWN_RACES = (LATE_CONFLICT, *seal_steps.RACES)
 """The reasons for a failed proof that describe a known race, not just a missing proof."""
 
 
@@ -93,7 +93,8 @@ class Evidence:
             return False
         ordered = self._with_fifo_logs
         return all(
-            is_ordered(place) and ordered.prover.function(place) for place in ordered.places(id)
+            is_ordered(place) and ordered.prover.prove_function(place)
+            for place in ordered.places(id)
         )
 
     def judge(self, id: str, proposed: Word) -> Judgement:
@@ -107,7 +108,7 @@ class Evidence:
         found = self._with_fifo_logs.judge(id, proposed)
         if (gap := found.proof.gap) is None:
             return found
-        return Judgement(FLAGGED, (), missing(gap.fact, self.own(gap.place), gap.why))
+        return Judgement(FLAGGED, (), missing_proof(gap.fact, self.own(gap.place), gap.why))
 
     def _judge(self, id: str, proposed: Word) -> Judgement:
         places = self.places(id)
@@ -116,20 +117,22 @@ class Evidence:
             for place in places:
                 if any(source.guard and not source.given for source in upstream(place)):
                     # A protocol decides the order of its rows.
-                    return Judgement(FLAGGED, (), missing("ENDS", place))
+                    return Judgement(FLAGGED, (), missing_proof("ENDS", place))
         for found in self._attempts(places, proposed):
             if found.proof.gap is None:
                 return found
             gaps.append(found.proof.gap)
-        return Judgement(FLAGGED, (), missing(gaps[0].fact, self.own(gaps[0].place), gaps[0].why))
+        return Judgement(
+            FLAGGED, (), missing_proof(gaps[0].fact, self.own(gaps[0].place), gaps[0].why)
+        )
 
     def _attempts(self, places: list[Place], proposed: Word) -> Iterator[Judgement]:
         prover = self.prover
         attempts: dict[Word, Callable[[], Judgement]] = {
-            "monotone": lambda: words.one_outcome(prover, places),
-            "snapshot": lambda: words.snapshot(prover, places, self.shared),
-            "convergent": lambda: words.convergent(prover, places, self.shared),
-            "local": lambda: words.local(prover, places),
+            "monotone": lambda: verdict_search.prove_one_outcome(prover, places),
+            "snapshot": lambda: verdict_search.prove_snapshot(prover, places, self.shared),
+            "convergent": lambda: verdict_search.prove_convergent(prover, places, self.shared),
+            "local": lambda: verdict_search.prove_local(prover, places),
         }
         if proposed in ("convergent", "local"):
             yield attempts.pop(proposed)()
@@ -144,13 +147,13 @@ class Evidence:
         found = self.mode(id) or Proved()
         places = self._own_rules(id)
         if places and self.system.nodes[id].plain_values:
-            has_its_key = all(map(self.prover.has_no_conflict, self.places(id)))
+            has_its_key = all(map(self.prover.prove_no_conflict, self.places(id)))
             found = replace(found, has_its_key=has_its_key)
         rules = [(place, i, rule.name) for place in places for i, rule in enumerate(place.rules)]
         names = frozenset(name for *_, name in rules)
         # Some of the rules may be monotone, even though the collection is not.
         if found.mode is None and len(names) > 1:
-            falling = {name for place, i, name in rules if not self.prover.stands(place, i)}
+            falling = {name for place, i, name in rules if not self.prover.never_retracts(place, i)}
             found = replace(found, rising=names - falling)
         return None if found == Proved() else found
 
@@ -177,13 +180,15 @@ class Evidence:
         if not places:
             return None
         sources = [source for place in places for source in slice_of(place) if source.arrives]
-        proof = every(map(prover.has_no_conflict, places)) and every(map(prover.function, places))
+        proof = combine_proofs(map(prover.prove_no_conflict, places)) and combine_proofs(
+            map(prover.prove_function, places)
+        )
         if proof and not all(
-            prover.has_no_conflict(rows) for source in sources for rows in source.needs
+            prover.prove_no_conflict(rows) for source in sources for rows in source.needs
         ):
             # The rows that the cursor passes may conflict.
             return Proved(NONDET, frozenset(), "cursor")
-        kept = proof and every(map(prover.keeps, places))
+        kept = proof and combine_proofs(map(prover.prove_no_retraction, places))
         passing = any(place.passing for place in places)
         if not (kept if passing or places[0].collection.final else proof):
             return None
@@ -210,20 +215,25 @@ class Evidence:
         """
         places = [source for place in self.places(id) for source in slice_of(place)]
         sends = [(to, sent, rule) for to in places for sent in to.senders for rule in sent.rules]
-        to_all = (core.to_all(sent.role, rule) == to.role.name for to, sent, rule in sends)
+        to_all = (
+            syntactic_monotonicity.broadcast_target_role(sent.role, rule) == to.role.name
+            for to, sent, rule in sends
+        )
         return self.is_replicated(id) and (not sends or any(to_all))
 
     def is_fed_alike(self, id: str) -> bool:
         """Return whether all nodes of a role get the same messages for a collection."""
         places = [source for place in self.places(id) for source in slice_of(place)]
         arriving = (place for place in places if place.collection.kind in ("channel", "input"))
-        return all(self.prover.shared(place) for place in arriving if place.arrives) and not any(
-            mentions(rule, ir.Here) for place in places for rule in place.rules
-        )
+        return all(
+            self.prover.prove_shared(place) for place in arriving if place.arrives
+        ) and not any(mentions(rule, ir.Here) for place in places for rule in place.rules)
 
     def same(self, id: str) -> Proof:
         """Prove that all nodes of a role end with the same rows in a collection."""
-        proof = every(self.prover.same(place, self.shared) for place in self.places(id))
+        proof = combine_proofs(
+            self.prover.prove_replicas_agree(place, self.shared) for place in self.places(id)
+        )
         return self._with_fifo_logs.same(id) if not proof and self.fifo_senders(id) else proof
 
     @cached_property
@@ -238,7 +248,7 @@ class Evidence:
             if not (place.guard and place.guard.scope)
             and not place.is_fifo_log
             and self._arrives(place)
-            and prover.shared(place)
+            and prover.prove_shared(place)
         )
 
     def _arrives(self, place: Place) -> bool:
@@ -257,7 +267,7 @@ class Evidence:
             return all(map(self._repeats, place.senders)) and not any(
                 map(self._is_forgotten, stores)
             )
-        spreads = place.table and self.prover.shared(place)
+        spreads = place.table and self.prover.prove_shared(place)
         return (
             bool(spreads)
             and place.id not in self._rest.endless_collections
@@ -298,7 +308,7 @@ class Evidence:
                     if atom.negated and sent in upstream(role.places[atom.collection])
                 ]
                 rest = tuple(literal for literal in rule.body if literal not in answers)
-                shape = core.shape(role, replace(rule, body=rest))
+                shape = syntactic_monotonicity.as_monotone_rule(role, replace(rule, body=rest))
                 if shape is None or shape.joins:
                     return False
                 places += (read for read in shape.reads if read not in places)
@@ -345,7 +355,7 @@ MEANING = {
 }
 
 
-def gap_text(gap: Gap) -> str:
+def gap_text(gap: ProofGap) -> str:
     """Return what is not proved, and why."""
     name = gap.place.name.rstrip("~").partition("@")[0]
     what = f"what is sent on {name}" if gap.place.name.endswith("~") else name

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
 from bloomish.analysis.findings import OrderFinding, PointKind
-from bloomish.analysis.proofs import core
-from bloomish.analysis.proofs.normal import REMOVING, Place, slice_of
-from bloomish.analysis.proofs.proof import Gap
-from bloomish.analysis.proofs.sequences import follows_a_log
+from bloomish.analysis.proofs import syntactic_monotonicity
+from bloomish.analysis.proofs.command_sequences import follows_a_log
+from bloomish.analysis.proofs.normal_form import REMOVING, Place, slice_of
+from bloomish.analysis.proofs.proof import ProofGap
 from bloomish.analysis.verdicts.blame import Blame
 from bloomish.analysis.verdicts.evidence import Evidence, gap_text
 from bloomish.analysis.verdicts.rejections import RACES
@@ -51,7 +51,7 @@ def missing_fact(system: AnalysisGraph, finding: OrderFinding) -> str:
     return MISSING[kind].format(head=head, through=through)
 
 
-def findings_of(gap: Gap, blame: Blame, evidence: Evidence) -> tuple[OrderFinding, ...]:
+def findings_of(gap: ProofGap, blame: Blame, evidence: Evidence) -> tuple[OrderFinding, ...]:
     """Return the findings that may explain a gap; there is at least one.
 
     `blame` has all findings of the inference, including the findings that proofs later withdrew.
@@ -65,7 +65,7 @@ def findings_of(gap: Gap, blame: Blame, evidence: Evidence) -> tuple[OrderFindin
         if _fills(conclusion.unit, place)
         for finding in conclusion.findings
         if (finding.kind in RACES if is_key else finding.kind is not PointKind.KEY_RACE)
-        if place is gap.place or not evidence.prover.function(place)
+        if place is gap.place or not evidence.prover.prove_function(place)
     ]
     return tuple(dict.fromkeys(found)) or (_nearest(gap, blame.system, evidence),)
 
@@ -76,7 +76,7 @@ def _fills(unit: RuleNode, place: Place) -> bool:
     return unit.role == place.role.name and (unit.op == "<~") == place.name.endswith("~")
 
 
-def _nearest(gap: Gap, system: AnalysisGraph, evidence: Evidence) -> OrderFinding:
+def _nearest(gap: ProofGap, system: AnalysisGraph, evidence: Evidence) -> OrderFinding:
     """Return a finding for the nearest rule that is not monotone, or else the nearest rule."""
     places = slice_of(gap.place)
     units = [(place, unit) for place in places for unit in system.producers[place.id]]
@@ -92,7 +92,8 @@ def _nearest(gap: Gap, system: AnalysisGraph, evidence: Evidence) -> OrderFindin
         for place, unit in units
         for rule in place.rules
         if rule.name == unit.rule.name and not place.constant
-        if (shape := core.shape(place.role, rule)) is None or shape.joins
+        if (shape := syntactic_monotonicity.as_monotone_rule(place.role, rule)) is None
+        or shape.joins
     )
     readers = system.readers[gap.place.id]
     unit = next(doubtful, None) or next(

@@ -15,10 +15,10 @@ from bloomish.analysis.analysis_graph import SOURCES, CollectionNode, RuleNode
 from bloomish.analysis.findings import OrderFinding
 from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.modes import NONDET, PART
-from bloomish.analysis.proofs.promises import covers
-from bloomish.analysis.proofs.proof import Gap, Proof, by, every
-from bloomish.analysis.proofs.sequences import is_ordered
-from bloomish.analysis.proofs.words import Judgement
+from bloomish.analysis.proofs.command_sequences import is_ordered
+from bloomish.analysis.proofs.proof import Proof, ProofGap, combine_proofs, proof_by
+from bloomish.analysis.proofs.protocol_promises import covers_rule
+from bloomish.analysis.proofs.verdict_search import Judgement
 from bloomish.analysis.properties.contracts import within
 from bloomish.analysis.result import Word
 from bloomish.analysis.verdicts.evidence import FLAGGED, Evidence
@@ -30,7 +30,7 @@ def declaring(inference: Inference, unit: RuleNode) -> list[ir.Guard]:
     if inference.known.contracts.gives(unit):
         return []  # a module does not answer for the rows that its user hands to it
     declared = inference.system.program(unit.role).guards
-    return [guard for guard in declared if covers(guard, unit.rule)]
+    return [guard for guard in declared if covers_rule(guard, unit.rule)]
 
 
 def guards(inference: Inference, unit: RuleNode) -> tuple[str, ...]:
@@ -82,7 +82,7 @@ class Protocols:
             guard.ordered
             and guard.scope
             and within(node.collection.name, guard.scope)
-            and all(covers(guard, rule) for rule in rules)
+            and all(covers_rule(guard, rule) for rule in rules)
             for guard in self.system.program(node.role).guards
         )
 
@@ -123,13 +123,13 @@ class Protocols:
         while True:
             used, others = self._parts(id, sources)
             if used:
-                proof = every(
+                proof = combine_proofs(
                     self._rest(sources).judge(other, expected if other == id else "protocol").proof
                     for other in others
                 )
                 promises = chain.from_iterable(self.promises.get(used_id, ()) for used_id in used)
                 found = Judgement(
-                    "protocol", (), proof and by("promise", *promises, *proof.promises)
+                    "protocol", (), proof and proof_by("promise", *promises, *proof.promises)
                 )
             found = found or self.evidence.judge(id, expected)
             if found.proof.gap is None:
@@ -165,7 +165,7 @@ class Protocols:
             self._cuts[sources] = Evidence(self.system, self.evidence.replicas, sources)
         return self._cuts[sources]
 
-    def _answers_for(self, id: str, gap: Gap) -> bool:
+    def _answers_for(self, id: str, gap: ProofGap) -> bool:
         """Return whether a protocol's promise covers a gap.
 
         Rules behind a declared log must still be proved to ignore empty ticks.

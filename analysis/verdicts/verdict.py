@@ -16,9 +16,9 @@ from bloomish.analysis.findings import OrderFinding, PointKind
 from bloomish.analysis.mode_inference import Inference, infer_modes
 from bloomish.analysis.modes import CONST, DET, EVENT, FLUX, GROW, NONDET, PART, SEQ, Mode
 from bloomish.analysis.progress import iterate_with_progress
-from bloomish.analysis.proofs.proof import Gap, every
-from bloomish.analysis.proofs.replicas import SKIPPED
-from bloomish.analysis.proofs.words import Judgement
+from bloomish.analysis.proofs.proof import ProofGap, combine_proofs
+from bloomish.analysis.proofs.replica_agreement_steps import SKIPPED
+from bloomish.analysis.proofs.verdict_search import Judgement
 from bloomish.analysis.result import Derivation, Flag, Invariance, Point, Report, Verdict, Word
 from bloomish.analysis.verdicts.blame import Blame, shipped_protocol
 from bloomish.analysis.verdicts.deliveries import Deliveries
@@ -282,7 +282,7 @@ class Judge:
     def _judged(self, id: str, guess: Guess) -> Judgement:
         """Return the best word that is proved for a collection."""
         if any(finding.kind is PointKind.FORGOTTEN for finding in guess.findings):
-            return Judgement(FLAGGED, (), every([]))  # The proofs do not model crashes.
+            return Judgement(FLAGGED, (), combine_proofs([]))  # The proofs do not model crashes.
         if guess.word == "protocol":
             return self.protocols.judge(id, guess.word)
         found = self.evidence.judge(id, guess.word)
@@ -295,13 +295,13 @@ class Judge:
         gap = declared.proof.gap
         return found if gap and gap.why != "no solver" and guess.word == FLAGGED else declared
 
-    def _explains(self, guess: Guess, gap: Gap) -> bool:
+    def _explains(self, guess: Guess, gap: ProofGap) -> bool:
         """Return whether the points of order say why a proof is missing.
 
         They do not if only a key lacks a proof, and none of the points is about a key.
         """
         is_key = gap.is_about_a_key and not any(finding.kind in RACES for finding in guess.findings)
-        only_key = is_key and self.evidence.prover.function(gap.place)
+        only_key = is_key and self.evidence.prover.prove_function(gap.place)
         return guess.word == FLAGGED and bool(guess.findings) and not only_key
 
     def _with_evidence(self, verdict: Verdict, found: Judgement) -> Verdict:
@@ -317,7 +317,7 @@ class Judge:
             is_skipped = same is not None and same.gap is not None and SKIPPED in same.gap.why
             if same:
                 facts = (*facts, "SAME")
-                proof = every([proof, same])
+                proof = combine_proofs([proof, same])
         if is_own and verdict.word == "ordered":
             label = "Diverge" if verdict.label and id in self.after_logs else verdict.label
             advice = SPLIT if id in self.split else OWN

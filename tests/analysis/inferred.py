@@ -5,8 +5,8 @@ It explains verdicts and decides none, so its tests need no proofs, and no solve
 
 from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.mode_inference import infer_modes
-from bloomish.analysis.proofs.proof import by
-from bloomish.analysis.proofs.words import Judgement
+from bloomish.analysis.proofs.proof import proof_by
+from bloomish.analysis.proofs.verdict_search import Judgement
 from bloomish.analysis.result import Report
 from bloomish.analysis.verdicts.evidence import Evidence
 from bloomish.analysis.verdicts.verdict import Judge
@@ -26,7 +26,7 @@ class Credulous(Judge):
     """Takes each word that the inference expects."""
 
     def _judged(self, id, guess):
-        return Judgement(guess.word, (), by("inference"))
+        return Judgement(guess.word, (), proof_by("inference"))
 
 
 def inferred(target) -> Report:

@@ -15,7 +15,7 @@ from bloomish.analysis.analysis_graph import MONITORS, BodyAtom, RuleNode
 from bloomish.analysis.coordination.log.row_keys import RowKey, key_in_atom_terms
 from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.modes import CONST, SEQ
-from bloomish.analysis.proofs.casts import is_unchanged
+from bloomish.analysis.proofs.casts import is_identity_cast
 from bloomish.analysis.properties.contracts import within
 from bloomish.checks.types import RuleChecker
 
@@ -246,7 +246,7 @@ class CommandEffects:
         if isinstance(arg := args[place], (ir.Aggregate, ir.Wild)):
             return False
         type_ = self._checker.expr(arg, self._checker.rule(unit.rule))
-        return is_unchanged(type_, self.system.nodes[node].columns[place].type)
+        return is_identity_cast(type_, self.system.nodes[node].columns[place].type)
 
     @cached_property
     def _checker(self) -> RuleChecker:

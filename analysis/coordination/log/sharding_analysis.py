@@ -13,7 +13,7 @@ from itertools import permutations
 from operator import itemgetter
 
 from bloomish import ir
-from bloomish.analysis.proofs.casts import is_unchanged
+from bloomish.analysis.proofs.casts import is_identity_cast
 from bloomish.checks.type_relations import ANY, plain
 from bloomish.ir.walk import atoms_of
 
@@ -130,7 +130,7 @@ class _ShardKeySearch:
         }
         types.pop(ANY, None)
         for (type_, name), (other, _) in permutations(types.items(), 2):
-            if not is_unchanged(other, type_):
+            if not is_identity_cast(other, type_):
                 return f"{name} has the key with another type, which may make two keys one"
         return ""
 

@@ -37,7 +37,7 @@ from bloomish.analysis.coordination.message_paths.symbolic_terms import (
     are_mutually_exclusive,
     single_node_address,
 )
-from bloomish.analysis.proofs.promises import covers
+from bloomish.analysis.proofs.protocol_promises import covers_rule
 from bloomish.analysis.properties.dependencies import Level
 from bloomish.analysis.verdicts.repetition import Repetition
 from bloomish.ir.walk import mentions
@@ -170,7 +170,7 @@ class MessagePaths:
         return [*dict.fromkeys(unit.role for unit in units if not self._is_protocol(unit))]
 
     def _is_protocol(self, unit: RuleNode) -> bool:
-        return any(covers(guard, unit.rule) for guard in self.system.program(unit.role).guards)
+        return any(covers_rule(guard, unit.rule) for guard in self.system.program(unit.role).guards)
 
     def _address(self, role: str, arrival: str, at: RowTerm) -> RowTerm:
         is_one = self.system.sizes[role] == 1 or arrival in self._logs.get(role, ())

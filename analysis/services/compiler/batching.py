@@ -2,7 +2,8 @@
 
 For each table that operations write, one key column is chosen.  A call's values in that column
 stand for all rows that it reads or writes in the table.  The leader must compute them from the call
-alone: see `origins.py`.  A call that may touch any other row has no keys, and a turn of its own.
+alone: see `row_origins.py`.  A call that may touch any other row has no keys, and a turn of its
+own.
 """
 
 from __future__ import annotations

@@ -16,11 +16,11 @@ from bloomish.analysis.logic.expressions import MatchScope
 from bloomish.analysis.logic.formulas import FALSE, and_, equal, forall
 from bloomish.analysis.logic.solver import solve
 from bloomish.analysis.logic.values import UnsupportedRule, ValueEncoder
-from bloomish.analysis.proofs import origins, search, ticks
-from bloomish.analysis.proofs.forms import WithForms
-from bloomish.analysis.proofs.normal import slice_of
-from bloomish.analysis.proofs.origins import ObligationEncoder
-from bloomish.analysis.proofs.ticks import Node, Tick
+from bloomish.analysis.proofs import row_origins, search_heuristics, tick_encoding
+from bloomish.analysis.proofs.normal_form import slice_of
+from bloomish.analysis.proofs.pattern_rewrites import RewrittenNormalForm
+from bloomish.analysis.proofs.row_origins import ObligationEncoder
+from bloomish.analysis.proofs.tick_encoding import SymbolicNode, SymbolicTick
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from tests.analysis.nearmiss.shape import compiled
 from tests.analysis.proofs import generator
@@ -64,17 +64,17 @@ def exactly(question, place, relation, rows):
 def answers(program, externals, seed):
     """Yield what the solver says to real ticks, and to a real state as one that origins allow."""
     real = real_ticks(program, externals, random.Random(seed))
-    normal = WithForms(AnalysisGraph(program), {program.name: 2})
+    normal = RewrittenNormalForm(AnalysisGraph(program), {program.name: 2})
     role = normal.roles[program.name]
     places = [
         place
         for place in (role.places[c.name] for c in program.collections)
         if not any(one.given or one.opaque for one in slice_of(place))
-        if not search.is_unwieldy(place)
+        if not search_heuristics.is_recursive_or_large(place)
     ]
     for claim in (_ticks, _state) if real and not program.assumptions else ():
         question = ObligationEncoder(normal)
-        node = Node(role, question, question.theory.text(HERE))
+        node = SymbolicNode(role, question, question.theory.text(HERE))
         question.theory.assume(question.is_node(role.name, node.here))
         with suppress(UnsupportedRule):
             yield solve(question.theory, and_(*claim(node, places, real)), STEPS, "narrow").result
@@ -89,7 +89,7 @@ def _ticks(node, places, real):
             rows = facts if place.cells else [facts]  # rows that arrive are not merged
             return [question.union(place.collection, [x] if place.cells else x) for x in rows]
 
-        tick = Tick(node, state, arrivals)
+        tick = SymbolicTick(node, state, arrivals)
         state = tick.after
         for place in (one for one in places if not (one.arrives and one.cells)):
             yield exactly(question, place, tick.content(place), contents[place.name])
@@ -124,7 +124,7 @@ ROWS, CELLS = "scratch(k=int, v=int)", "table(k=Key(int), v={})"
 FEATURES = {
     "deletion": (
         "table(k=int, v=int); left(k, v) <= put(k, v); left(k, v) <- left(k, v)",
-        (ticks.Tick, "_after", lambda self, place: self.content(place)),
+        (tick_encoding.SymbolicTick, "_next_state_rows", lambda self, place: self.content(place)),
     ),
     "negation": (
         f"{ROWS}; left(k, v) <= puts(k, v) & notin(stops(k))",
@@ -144,7 +144,7 @@ FEATURES = {
     ),
     "origin": (
         f"{CELLS.format('Max(int)')}; left(k, v) <= put(k, v)",
-        (origins.ObligationEncoder, "_origin", lambda *args, **named: FALSE),
+        (row_origins.ObligationEncoder, "_origin", lambda *args, **named: FALSE),
     ),
     "count": (f"{ROWS}; left(k, count(v)) <= puts(k, v)", None),
     "rank": (f"{ROWS}; left(index(v), v) <= puts(_, v)", None),

@@ -4,7 +4,15 @@ from itertools import islice
 
 import pytest
 
-from bloomish.analysis.proofs import core, keys, logs, normal, replicas, seals, sequences
+from bloomish.analysis.proofs import (
+    command_sequences,
+    key_conflict_steps,
+    log_steps,
+    normal_form,
+    replica_agreement_steps,
+    seal_steps,
+    syntactic_monotonicity,
+)
 from bloomish.analysis.verdicts import protocols
 from tests.analysis.promises.campaign import outcome
 from tests.analysis.promises.families import FAMILIES, trial
@@ -24,21 +32,27 @@ def always(*args, **named):
 
 
 FAULTS = {
-    "any two logs are shards": ("logs", [(sequences, "_are_shards", always)]),
-    "no rule reads its address": ("logs", [(replicas, "_address_columns", lambda places: set())]),
-    "no replica waits for good": ("logs", [(replicas, "keeps_awake", always)]),
-    "no rule interferes": ("logs", [(normal, "interference", lambda *args: "")]),
+    "any two logs are shards": ("logs", [(command_sequences, "_are_shards", always)]),
+    "no rule reads its address": (
+        "logs",
+        [(replica_agreement_steps, "_address_columns", lambda places: set())],
+    ),
+    "no replica waits for good": ("logs", [(replica_agreement_steps, "keeps_awake", always)]),
+    "no rule interferes": ("logs", [(normal_form, "protocol_interference", lambda *args: "")]),
     "a protocol covers all": (
         "protocols",
-        [(normal, "covers", always), (protocols, "covers", always)],
+        [(normal_form, "covers_rule", always), (protocols, "covers_rule", always)],
     ),
-    "no end is early": ("seals", [(seals._End, "_is_done", always)]),
-    "no column merges keys": ("conversions", [(keys, "keeps_apart", always)]),
-    "no column changes an order": ("conversions", [(core, "keeps_order", always)]),
-    "each sender is awaited": ("seals", [(seals, "_lists", always)]),
+    "no end is early": ("seals", [(seal_steps._PartitionEnd, "_derives_no_later_rows", always)]),
+    "no column merges keys": ("conversions", [(key_conflict_steps, "is_injective_cast", always)]),
+    "no column changes an order": (
+        "conversions",
+        [(syntactic_monotonicity, "is_order_preserving_cast", always)],
+    ),
+    "each sender is awaited": ("seals", [(seal_steps, "_lists_all_nodes", always)]),
     "no log needs to wait": (
         "coordinated",
-        [(logs, "ordered_rules", lambda place: [])],
+        [(log_steps, "ordered_rules", lambda place: [])],
     ),
 }
 

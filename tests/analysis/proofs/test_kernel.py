@@ -9,10 +9,10 @@ import pytest
 from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.logic import solver_watchdog
 from bloomish.analysis.logic.values import UnsupportedRule
-from bloomish.analysis.proofs import facts
-from bloomish.analysis.proofs.core import shape
+from bloomish.analysis.proofs import verdict_steps
 from bloomish.analysis.proofs.kernel import Fact, derive
 from bloomish.analysis.proofs.prover import Prover
+from bloomish.analysis.proofs.syntactic_monotonicity import as_monotone_rule
 from tests.analysis.proofs.test_evidence import near
 
 RACY = "left = table(k=int); left(k) <= puts(k, _) & notin(stops(k))"
@@ -37,7 +37,7 @@ def prover_of(rules):
 
 @pytest.mark.parametrize(
     ("rules", "fact", "step"),
-    [(RACY, Fact.FUNCTION, facts.calm), (FALLING, Fact.KEEPS, facts.grows)],
+    [(RACY, Fact.FUNCTION, verdict_steps.calm), (FALLING, Fact.KEEPS, verdict_steps.grows)],
 )
 def test_no_hint_makes_a_negation_positive(rules, fact, step):
     def hints(left):
@@ -45,7 +45,10 @@ def test_no_hint_makes_a_negation_positive(rules, fact, step):
         for inner in (one for n in range(4) for one in combinations([left, *tables], n)):
             yield inner, lambda place, i: ()
             yield inner, lambda place, i: tuple(place.role.read(place.rules[i]))
-            yield inner, lambda place, i: getattr(shape(place.role, place.rules[i]), "reads", ())
+            yield (
+                inner,
+                lambda place, i: getattr(as_monotone_rule(place.role, place.rules[i]), "reads", ()),
+            )
 
     for text, holds in ((rules, False), (rules.replace("notin", ""), True)):
         prover, left = prover_of(text)
@@ -54,20 +57,22 @@ def test_no_hint_makes_a_negation_positive(rules, fact, step):
 
 def test_a_theorem_about_something_else_is_no_premise():
     prover, left = prover_of(RACY)
-    other = prover.ends(prover.place("Near", "puts")).theorem
+    other = prover.prove_unique_end(prover.place("Near", "puts")).theorem
     assert other is not None
-    assert not concludes(prover, Fact.ENDS(left), facts.composed, find=lambda premise: other)
+    assert not concludes(
+        prover, Fact.ENDS(left), verdict_steps.composed, find=lambda premise: other
+    )
 
 
 def test_a_step_concludes_only_its_own_fact():
     prover, left = prover_of(RACY)
-    assert concludes(prover, Fact.KEEPS(left), facts.stays)
-    assert not concludes(prover, Fact.ENDS(left), facts.stays)
+    assert concludes(prover, Fact.KEEPS(left), verdict_steps.stays)
+    assert not concludes(prover, Fact.ENDS(left), verdict_steps.stays)
 
 
 def test_a_table_is_no_source_for_its_own_proof():
     prover, left = prover_of(RACY)
-    assert not concludes(prover, Fact.FUNCTION(left), facts.above, frozenset([left]))
+    assert not concludes(prover, Fact.FUNCTION(left), verdict_steps.above, frozenset([left]))
 
 
 def test_the_solver_is_stopped_by_processor_time_alone(monkeypatch):

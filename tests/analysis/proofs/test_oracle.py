@@ -10,7 +10,13 @@ from bloomish.analysis import check
 from bloomish.analysis.logic.clauses import RuleEncoder
 from bloomish.analysis.logic.expressions import MatchScope
 from bloomish.analysis.logic.formulas import FALSE, TRUE
-from bloomish.analysis.proofs import core, obligations, origins, rest, ticks
+from bloomish.analysis.proofs import (
+    quiescence_steps,
+    row_origins,
+    single_node_steps,
+    syntactic_monotonicity,
+    tick_encoding,
+)
 from tests.analysis.mutants import mutated
 from tests.analysis.nearmiss.shape import compiled
 from tests.analysis.proofs import generator, safe
@@ -76,11 +82,15 @@ class Near(Program):
 BEST = RuleEncoder._group_extremum
 FAULTS = {
     "a batch is empty": (
-        (ticks.Node, "batch", lambda *args, **named: ticks.nothing),
+        (
+            tick_encoding.SymbolicNode,
+            "arbitrary_batch",
+            lambda *args, **named: tick_encoding.no_arrivals,
+        ),
         "left = table(k=int); left(k) <= put(k, _) & notin(stops(k))",
     ),
     "a deletion does nothing": (
-        (ticks.Tick, "_after", ticks.Tick._content),
+        (tick_encoding.SymbolicTick, "_next_state_rows", tick_encoding.SymbolicTick._current_rows),
         "left = table(k=int); left(k) <= put(k, _); left(k) <- stop(k)",
     ),
     "the least is taken for the greatest": (
@@ -98,20 +108,20 @@ FAULTS = {
         "left(0) <= total(n) & (n < 2)",
     ),
     "a row has no origin": (
-        (origins.ObligationEncoder, "_origin", lambda *args, **named: FALSE),
+        (row_origins.ObligationEncoder, "_origin", lambda *args, **named: FALSE),
         "left = table(k=Key(int), v=int); left(k, v) <+- put(k, v)",
     ),
     "no key has a conflict": (
-        (obligations, "_conflict", lambda *args: FALSE),
+        (single_node_steps, "_key_conflict_formula", lambda *args: FALSE),
         "left = table(k=Key(int), v=int); left(k, v) <= put(k, v)",
     ),
     "each use of a cell rises": (
-        (core, "_rises", lambda *args: True),
+        (syntactic_monotonicity, "_check_monotone_in", lambda *args: True),
         "most = table(k=Key(int), v=Max(int)); most(k, v) <= put(k, v);"
         "left = table(k=int, v=int); left(k, v) <= most(k, v)",
     ),
     "each table spreads": (
-        (rest, "not_", lambda *args: FALSE),
+        (quiescence_steps, "not_", lambda *args: FALSE),
         "tell = channel(to=Address, k=int, v=int); puts(k, v) <= tell(_, k, v);"
         "tell(to, k, v) <~ puts(k, v) & peers(to) & (v > 0);"
         "left = output(v=int); left(v) <= puts(_, v)",

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Generator, Iterable
 
 from bloomish.analysis.proofs.kernel import Claim, Fact, Premises, require
-from bloomish.analysis.proofs.normal import Place
+from bloomish.analysis.proofs.normal_form import Place
 
 Reads = Callable[[Place, int], tuple[Place, ...]]
 """A hint from the search.  Given a place and the index of one of its rules, it returns the places
 in which that rule is monotone."""
 
 
-def rising(
+def monotonicity_claims(
     inner: Collection[Place], reads: Reads, joins: bool = False
 ) -> Generator[Claim, None, list[Place]]:
     """Yield the claims that the rules of the `inner` places are monotone.
@@ -30,7 +30,7 @@ def rising(
     return [*outer]
 
 
-def standing(
+def no_retraction_claims(
     place: Place, numbers: Iterable[int], reads: Reads, inner: Collection[Place] = ()
 ) -> Premises:
     """Yield the claims which show that some rules of a place never take back a row.

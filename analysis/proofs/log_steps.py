@@ -10,19 +10,19 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from bloomish import ir
-from bloomish.analysis.proofs.forms import are_names, head_of
+from bloomish.analysis.proofs.command_sequences import follows_a_log, is_ordered
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
-from bloomish.analysis.proofs.normal import (
+from bloomish.analysis.proofs.normal_form import (
     REMOVING,
+    NormalRole,
     Place,
-    Role,
-    entry_of,
     head_name,
-    in_one_tick,
+    log_input_place,
+    same_tick_dependencies,
     slice_of,
 )
-from bloomish.analysis.proofs.promises import BUSY
-from bloomish.analysis.proofs.sequences import follows_a_log, is_ordered
+from bloomish.analysis.proofs.pattern_rewrites import are_distinct_variables, head_as_atom
+from bloomish.analysis.proofs.protocol_promises import BUSY
 from bloomish.checks.type_relations import INT
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import atoms_of
@@ -63,8 +63,14 @@ def ordered_rules(place: Place) -> list[tuple[Place, ir.Rule]]:
     role = place.role
     require(is_ordered(place))
     pairs = [(source, rule) for source in slice_of(place) for rule in source.rules]
-    pairs = [pair for pair in pairs if not any(read.restores for read in role.positives(pair[1]))]
-    idle = (atom for _, rule in pairs if not role.is_prompted(rule) for atom in atoms_of(rule))
+    pairs = [
+        pair
+        for pair in pairs
+        if not any(read.restores for read in role.places_read_positively(pair[1]))
+    ]
+    idle = (
+        atom for _, rule in pairs if not role.is_arrival_triggered(rule) for atom in atoms_of(rule)
+    )
     waits = any(atom.negated and role.places[atom.collection].passing for atom in idle)
     require(not waits, "a rule waits for a tick without a command")
     return pairs
@@ -82,20 +88,22 @@ def idle(place: Place, within: bool) -> Premises:
     pairs = ordered_rules(place)
     for head, rule in pairs:
         kept = head.table or (head is place and place.passing)
-        if role.is_prompted(rule):
+        if role.is_arrival_triggered(rule):
             require(head.table or rule.op == "<=")
-        elif not kept or not any(source.arrives for source in in_one_tick(role.read(rule))):
+        elif not kept or not any(
+            source.arrives for source in same_tick_dependencies(role.read(rule))
+        ):
             require(rule.op == "<=")
         else:
             # An empty tick repeats the tick before it if no rule stages a row.  The first tick has
             # no predecessor, so the rule must have no match there.
             below = {*slice_of(head)}
-            require(any(map(_starts_empty, role.positives(rule))))
+            require(any(map(_starts_empty, role.places_read_positively(rule))))
             for reader, other in pairs:
                 if reader not in below:
                     continue
                 passes = any(read.passing for read in role.read(other))
-                require(other.op == "<=" and (role.is_prompted(other) or not passes))
+                require(other.op == "<=" and (role.is_arrival_triggered(other) or not passes))
     yield None
 
 
@@ -105,30 +113,33 @@ def _starts_empty(place: Place, depth: int = 6) -> bool:
         return False
     early = (rule for rule in place.rules if rule.op == "<=")
     return all(
-        any(_starts_empty(read, depth - 1) for read in place.role.positives(rule)) for rule in early
+        any(_starts_empty(read, depth - 1) for read in place.role.places_read_positively(rule))
+        for rule in early
     )
 
 
-def busy_of(log: Place) -> Place | None:
+def busy_place(log: Place) -> Place | None:
     """Return the place `busy` of a shipped log, or None if no rule fills it.
 
     The log waits while `busy` has a row.
     """
-    return entry_of(log, BUSY)
+    return log_input_place(log, BUSY)
 
 
 def keeps_awake(busy: Place) -> bool:
     """Return whether some table changes whenever `busy` has a row, which keeps the node ticking."""
-    return any(_alternates(table, busy) for table in busy.role.places.values() if table.table)
+    return any(
+        _toggles_while_busy(table, busy) for table in busy.role.places.values() if table.table
+    )
 
 
-def _alternates(table: Place, busy: Place) -> bool:
+def _toggles_while_busy(table: Place, busy: Place) -> bool:
     """Return whether a table has a fact, and only `t(0, (n + 1) % 2) <+- t(0, n) & busy(_)`."""
     match table.rules:
         case [ir.Rule(op="<+-", args=(ir.Const(0) as key, new), body=(ir.Atom(args=(_, n)), _))]:
             turned = ir.Binary("%", ir.Binary("+", n, ir.Const(1)), ir.Const(2))
             body = (ir.Atom(table.name, (key, n)), ir.Atom(busy.name, (ir.Wild(),)))
-            is_exact = are_names([n]) and (new, table.rules[0].body) == (turned, body)
+            is_exact = are_distinct_variables([n]) and (new, table.rules[0].body) == (turned, body)
             return (
                 is_exact
                 and table.types == [INT, INT]
@@ -148,45 +159,45 @@ def waiting(place: Place, within: bool) -> Premises:
     """
     require(is_ordered(place))
     logs = [source for source in slice_of(place) if source.arrives]
-    for busy in dict.fromkeys(map(busy_of, logs)):
+    for busy in dict.fromkeys(map(busy_place, logs)):
         require(busy)
         assert busy is not None
-        calm = _Calm(busy, logs)
-        require(calm.follows_the_start() and calm.has_no_command())
+        calm = _IdleTickFacts(busy, logs)
+        require(calm.waits_in_first_tick() and calm.has_no_command())
         require(all(map(calm.changes_nothing, calm.staged_rules(place))))
     yield from (log.promise for log in logs)
 
 
-class _Calm:
+class _IdleTickFacts:
     """Deduces what must be true of a tick after which `busy` is empty.
 
     It reads the rules as they are written, and not their normal form.
     """
 
     def __init__(self, busy: Place, logs: Sequence[Place]) -> None:
-        self.role: Role = busy.role
+        self.role: NormalRole = busy.role
         self.busy = busy
         self.logs = logs
         self.makers: dict[str, list[ir.Rule]] = defaultdict(list)
         for rule in self.role.written.rules:
             self.makers[head_name(rule)].append(rule)
-        self.unmatched = [*self._bodies(busy.name, "<+")]
+        self.unmatched = [*self._rule_bodies(busy.name, "<+")]
         """The rule bodies that cannot have a match in this tick, because a match would fill
         `busy`."""
         for body in [*self.unmatched]:
-            if name := _any_row(body):
-                self.unmatched += self._bodies(name, "<=")
-        self.empty = {name for body in self.unmatched if (name := _any_row(body))}
+            if name := _wildcard_atom_collection(body):
+                self.unmatched += self._rule_bodies(name, "<=")
+        self.empty = {name for body in self.unmatched if (name := _wildcard_atom_collection(body))}
         """The collections that have no row in this tick."""
 
-    def _bodies(self, head: str, op: str) -> Iterator[Body]:
+    def _rule_bodies(self, head: str, op: str) -> Iterator[Body]:
         """Yield the bodies of the rules `head(True) op body`."""
         rules = (rule for rule in self.makers[head] if rule.op == op)
         return (rule.body for rule in rules if rule.args == (ir.Const(True),))
 
-    def follows_the_start(self) -> bool:
+    def waits_in_first_tick(self) -> bool:
         """Return whether a fact makes the log wait in the first tick."""
-        for body in self._bodies(self.busy.name, "<="):
+        for body in self._rule_bodies(self.busy.name, "<="):
             if len(body) == 1 and is_positive(atom := body[0]) and atom.at is None:
                 table = self.role.places[atom.collection]
                 if not table.cells:
@@ -198,7 +209,7 @@ class _Calm:
 
     def has_no_command(self) -> bool:
         """Return whether the log of `busy` has delivered nothing in this tick."""
-        return all(log.name in self.empty for log in self.logs if busy_of(log) is self.busy)
+        return all(log.name in self.empty for log in self.logs if busy_place(log) is self.busy)
 
     def staged_rules(self, place: Place) -> Iterator[ir.Rule]:
         """Yield the rules that feed a place and take effect in the next tick."""
@@ -218,13 +229,15 @@ class _Calm:
         """Return whether a staged rule makes no difference between this tick and the next."""
         head = self.role.places[rule.head]
         if head.kind != "table":
-            is_gone = self._is_silent(rule) and rule.head in self.empty
-            return rule.op == "<+" and (is_gone or any(map(self._repeats, self._previews(rule))))
-        if self._is_silent(rule) or self._is_done(rule):
+            is_gone = self._cannot_fire(rule) and rule.head in self.empty
+            return rule.op == "<+" and (
+                is_gone or any(map(self._is_unchanged_since_last_tick, self._preview_views(rule)))
+            )
+        if self._cannot_fire(rule) or self._adds_nothing_new(rule):
             return True
-        return any(self._is_compared(rule, name) for name in self._previews(rule))
+        return any(self._is_compared(rule, name) for name in self._preview_views(rule))
 
-    def _is_silent(self, rule: ir.Rule, above: tuple[str, ...] = ()) -> bool:
+    def _cannot_fire(self, rule: ir.Rule, above: tuple[str, ...] = ()) -> bool:
         """Return whether a rule cannot fire, because it needs a row that this tick lacks."""
 
         def is_empty(name: str) -> bool:
@@ -235,12 +248,12 @@ class _Calm:
             derived = place.kind in ("scratch", "output") and not (place.facts or place.arrives)
             rules = self.makers[name]
             return derived and all(
-                other.op == "<=" and self._is_silent(other, (*above, name)) for other in rules
+                other.op == "<=" and self._cannot_fire(other, (*above, name)) for other in rules
             )
 
         return any(is_empty(atom.collection) for atom in rule.body if is_positive(atom))
 
-    def _is_done(self, rule: ir.Rule) -> bool:
+    def _adds_nothing_new(self, rule: ir.Rule) -> bool:
         """Return whether a rule adds nothing new, because it only repeats constant rows.
 
         The rule has then added the same rows in the tick before.
@@ -250,16 +263,17 @@ class _Calm:
             """Return whether only a snapshot takes rows from a table."""
             removing = (maker for maker in self.makers[place.name] if maker.op in REMOVING)
             restored = all(
-                any(read.restores for read in self.role.positives(removal)) for removal in removing
+                any(read.restores for read in self.role.places_read_positively(removal))
+                for removal in removing
             )
             return place.kind == "table" and not place.cells and restored
 
         negated = (self.role.places[atom.collection] for atom in atoms_of(rule) if atom.negated)
         adds = rule.op == "<+" or (rule.op == "<+-" and not self.role.places[rule.head].cells)
-        constants = all(place.constant for place in self.role.positives(rule))
+        constants = all(place.constant for place in self.role.places_read_positively(rule))
         return adds and constants and all(place.constant or only_grows(place) for place in negated)
 
-    def _previews(self, rule: ir.Rule) -> Iterator[str]:
+    def _preview_views(self, rule: ir.Rule) -> Iterator[str]:
         """Yield the *previews* of a rule: views with the rows that it will write in the next tick.
 
         If the rule uses `<+`, a preview may also have the present rows of the rule's head, merged
@@ -282,45 +296,54 @@ class _Calm:
         deletes.
         """
         if rule.op != "<-":
-            return self._is_within(preview, rule.head)
-        if self.role.places[rule.head].cells and head_of(rule) not in rule.body:
+            return self._is_subset(preview, rule.head)
+        if self.role.places[rule.head].cells and head_as_atom(rule) not in rule.body:
             return False  # the preview may merge two rows into one that the table lacks
         adding = (maker for maker in self.makers[rule.head] if maker.op in ("<+", "<+-"))
-        again = {(name, True) for addition in adding for name in self._previews(addition)}
+        again = {(name, True) for addition in adding for name in self._preview_views(addition)}
         if self.role.places[rule.head].cells:
             again = set()
         wanted = {(preview, False), (rule.head, False)}
-        return any(wanted <= _compared(body) <= wanted | again for body in self.unmatched)
+        return any(
+            wanted <= _whole_row_comparisons(body) <= wanted | again for body in self.unmatched
+        )
 
-    def _repeats(self, preview: str) -> bool:
+    def _is_unchanged_since_last_tick(self, preview: str) -> bool:
         """Return whether a view has the same rows as in the tick before."""
         for name, rules in [*self.makers.items()]:
             if len(rules) == 1 and rules[0].op == "<+" and _is_copy(rules[0], preview):
                 last = self.role.places[name]
                 plain = last.kind == "scratch" and not last.facts
-                if plain and self._is_within(preview, name) and self._is_within(name, preview):
+                if plain and self._is_subset(preview, name) and self._is_subset(name, preview):
                     return True
         return False
 
-    def _is_within(self, name: str, other: str) -> bool:
+    def _is_subset(self, name: str, other: str) -> bool:
         """Return whether all rows of the collection `name` are also in `other`."""
-        return any(_compared(body) == {(name, False), (other, True)} for body in self.unmatched)
+        return any(
+            _whole_row_comparisons(body) == {(name, False), (other, True)}
+            for body in self.unmatched
+        )
 
 
-def _any_row(body: Body) -> str:
+def _wildcard_atom_collection(body: Body) -> str:
     """Return `name` if a body is only an atom that matches every row of `name`; otherwise ""."""
     if len(body) != 1 or not is_positive(atom := body[0]) or atom.at is not None:
         return ""
-    return atom.collection if are_names([arg for arg in atom.args if arg != ir.Wild()]) else ""
+    return (
+        atom.collection
+        if are_distinct_variables([arg for arg in atom.args if arg != ir.Wild()])
+        else ""
+    )
 
 
-def _compared(body: Body) -> set[tuple[str, bool]]:
+def _whole_row_comparisons(body: Body) -> set[tuple[str, bool]]:
     """Return `(collection, negated)` for each atom of a body that only compares whole rows.
 
     For any other body, return the empty set.
     """
     atoms = [literal for literal in body if isinstance(literal, ir.Atom) and literal.at is None]
-    whole = all(atom.args == atoms[0].args and are_names(atom.args) for atom in atoms)
+    whole = all(atom.args == atoms[0].args and are_distinct_variables(atom.args) for atom in atoms)
     return (
         {(atom.collection, atom.negated) for atom in atoms} if whole and atoms == [*body] else set()
     )
@@ -328,4 +351,6 @@ def _compared(body: Body) -> set[tuple[str, bool]]:
 
 def _is_copy(rule: ir.Rule, source: str) -> bool:
     """Return whether a rule copies all rows of a collection."""
-    return are_names(rule.args) and rule.body == (ir.Atom(source, head_of(rule).args),)
+    return are_distinct_variables(rule.args) and rule.body == (
+        ir.Atom(source, head_as_atom(rule).args),
+    )

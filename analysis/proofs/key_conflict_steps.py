@@ -10,28 +10,30 @@ from typing import cast
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import reachable_from
-from bloomish.analysis.proofs.casts import is_unchanged, keeps_apart
-from bloomish.analysis.proofs.growth import Reads, standing
+from bloomish.analysis.proofs.casts import is_identity_cast, is_injective_cast
 from bloomish.analysis.proofs.kernel import Claim, Fact, Premises, proves, require
-from bloomish.analysis.proofs.normal import Place, Role, in_one_tick
-from bloomish.analysis.proofs.promises import is_shipped
+from bloomish.analysis.proofs.monotonicity_premises import Reads, no_retraction_claims
+from bloomish.analysis.proofs.normal_form import NormalRole, Place, same_tick_dependencies
+from bloomish.analysis.proofs.protocol_promises import is_shipped
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.checks.type_relations import INT
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions, walk
 
 
-def accepts(places: Iterable[Place]) -> Iterator[Claim]:
+def no_conflict_claims(places: Iterable[Place]) -> Iterator[Claim]:
     """Yield the claims that no key conflict rejects a row for `places`, or stops their nodes."""
     places = [*places]
-    rejecting = {role: conflicts(role) for role in dict.fromkeys(place.role for place in places)}
+    rejecting = {
+        role: possible_key_conflicts(role) for role in dict.fromkeys(place.role for place in places)
+    }
     keyed = (keyed for place in places for keyed in rejecting[place.role][1].get(place, ()))
     yield from map(Fact.REJECTS, dict.fromkeys(keyed))
     yield from (Fact.KEY(place) for place in places if place.is_copy)
     yield from (Fact.GOES_ON(place) for keyed, _ in rejecting.values() for place in keyed)
 
 
-def conflicts(role: Role) -> tuple[list[Place], dict[Place, list[Place]]]:
+def possible_key_conflicts(role: NormalRole) -> tuple[list[Place], dict[Place, list[Place]]]:
     """Return `(keyed, rejecting)`, which describe the possible key conflicts of a role.
 
     `keyed` lists the places in which two different rows could have the same key.  `rejecting` maps
@@ -40,7 +42,7 @@ def conflicts(role: Role) -> tuple[list[Place], dict[Place, list[Place]]]:
 
     A conflict among constants is ignored, because it stops the first tick of every run.
     """
-    if conflicts not in role.known:
+    if possible_key_conflicts not in role.known:
         keyed = [
             place
             for place in role.places.values()
@@ -56,14 +58,14 @@ def conflicts(role: Role) -> tuple[list[Place], dict[Place, list[Place]]]:
                 for rule, atom in atoms
                 if not _only_deletes(role, rule, atom)
             )
-            for cause in in_one_tick([place, *read]):
+            for cause in same_tick_dependencies([place, *read]):
                 if cause.arrives or cause is place:
                     rejecting.setdefault(cause, []).append(place)
-        role.known[conflicts] = keyed, rejecting
-    return cast("tuple[list[Place], dict[Place, list[Place]]]", role.known[conflicts])
+        role.known[possible_key_conflicts] = keyed, rejecting
+    return cast("tuple[list[Place], dict[Place, list[Place]]]", role.known[possible_key_conflicts])
 
 
-def _only_deletes(role: Role, rule: ir.Rule, atom: ir.Atom) -> bool:
+def _only_deletes(role: NormalRole, rule: ir.Rule, atom: ir.Atom) -> bool:
     """Return whether a further row for `atom` can only make `rule` delete more rows.
 
     A deletion never causes a key conflict.
@@ -84,7 +86,7 @@ def grouped(place: Place, reads: Reads) -> Premises:
     Reason: an aggregate gives one row for each group.
     """
     adding = [rule for rule in place.rules if rule.op != "<-"]
-    if len(adding) == 2 and _fills_the_gaps(place, *adding):
+    if len(adding) == 2 and _supplies_missing_keys(place, *adding):
         adding.pop()
     require(len(adding) == 1 and not place.arrives and not place.cells)
     (rule,) = adding
@@ -96,12 +98,12 @@ def grouped(place: Place, reads: Reads) -> Premises:
             values = {arg.value, arg.by or arg.value} if arg.name == "index" else set()
             require(values <= {rule.args[position] for position in place.key})
         elif not isinstance(arg, ir.Const):
-            require(keeps_apart(checker.expr(arg, checker.rule(rule)), type_))
+            require(is_injective_cast(checker.expr(arg, checker.rule(rule)), type_))
     if place.table and rule.op != "<+-":
-        yield from standing(place, range(len(place.rules)), reads)
+        yield from no_retraction_claims(place, range(len(place.rules)), reads)
 
 
-def _fills_the_gaps(place: Place, total: ir.Rule, zero: ir.Rule) -> bool:
+def _supplies_missing_keys(place: Place, total: ir.Rule, zero: ir.Rule) -> bool:
     """Return whether the rule `zero` derives one row for each key that `total` has no row for."""
     role = place.role
     checker = place.role.checker
@@ -115,7 +117,7 @@ def _fills_the_gaps(place: Place, total: ir.Rule, zero: ir.Rule) -> bool:
     for arg, type_ in zip(key, types, strict=True):
         if isinstance(arg, ir.Aggregate):
             return False
-        if not is_unchanged(checker.expr(arg, checker.rule(zero)), type_):
+        if not is_identity_cast(checker.expr(arg, checker.rule(zero)), type_):
             return False
     wanted = ("<=", tuple(total.args[i] for i in place.key), total.body)
     absent = (
@@ -147,32 +149,36 @@ def ranked(place: Place) -> Premises:
     ranks = [(i, arg) for i, arg in enumerate(rule.args) if isinstance(arg, ir.Aggregate)]
     require(len(ranks) == 1)
     ((column, rank),) = ranks
-    require(rank.name == "index" and column in place.key and keeps_apart(INT, place.types[column]))
+    require(
+        rank.name == "index" and column in place.key and is_injective_cast(INT, place.types[column])
+    )
     known = {
         part
         for i in place.key
         if not isinstance(arg := rule.args[i], ir.Aggregate)
-        if keeps_apart(checker.expr(arg, checker.rule(rule)), place.types[i])
-        for part in _items(arg)
+        if is_injective_cast(checker.expr(arg, checker.rule(rule)), place.types[i])
+        for part in _nested_items(arg)
     }
-    require(_follows(rank.by, known))
-    known.update(_items(rank.value))
+    require(_is_determined_by(rank.by, known))
+    known.update(_nested_items(rank.value))
     for atom in [*filter(is_positive, rule.body)] * len(rule.body):
         read = place.role.places[atom.collection]
         is_kept = (read.table or read.is_view) and not read.arrives and atom.at is None
-        if is_kept and all(_follows(atom.args[i], known) for i in read.key):
+        if is_kept and all(_is_determined_by(atom.args[i], known) for i in read.key):
             known.update(arg for arg in atom.args if isinstance(arg, ir.Var))
-    require(all(_follows(arg, known) for arg in rule.args if not isinstance(arg, ir.Aggregate)))
+    require(
+        all(_is_determined_by(arg, known) for arg in rule.args if not isinstance(arg, ir.Aggregate))
+    )
     yield None
 
 
-def _items(value: ir.Expr | None) -> list[ir.Expr]:
+def _nested_items(value: ir.Expr | None) -> list[ir.Expr]:
     """Return an expression and, if it is a tuple, all its items at any depth."""
     inner = value.items if isinstance(value, ir.TupleExpr) else ()
-    return [value, *(part for item in inner for part in _items(item))] if value else []
+    return [value, *(part for item in inner for part in _nested_items(item))] if value else []
 
 
-def _follows(value: ir.Expr | None, known: Set[ir.Expr]) -> bool:
+def _is_determined_by(value: ir.Expr | None, known: Set[ir.Expr]) -> bool:
     """Return whether the values of the expressions `known` determine `value`."""
     parts = walk(value) if value and value not in known else ()
     return all(part in known for part in parts if isinstance(part, (ir.Var, ir.Wild)))
@@ -213,10 +219,10 @@ def prompted(place: Place) -> Premises:
     Reason: the tick without arrivals adds no row, so it has no conflict.
     """
     adding = [rule for rule in place.rules if rule.op != "<-"]
-    require(all(map(place.role.is_prompted, adding)))
+    require(all(map(place.role.is_arrival_triggered, adding)))
     require(place.table or (not place.facts and all(rule.op == "<=" for rule in place.rules)))
-    yield from can_reject(
-        source for source in in_one_tick([place, *place.reads()]) if source.sudden
+    yield from rejectability_premises(
+        source for source in same_tick_dependencies([place, *place.reads()]) if source.sudden
     )
 
 
@@ -237,26 +243,30 @@ def unchanged(place: Place) -> Premises:
         if source in tables:
             require(
                 not source.facts
-                and all(rule.op == "<=" and role.is_prompted(rule) for rule in source.rules)
+                and all(
+                    rule.op == "<=" and role.is_arrival_triggered(rule) for rule in source.rules
+                )
             )
         else:
             require(source.constant or source.is_view)
     empty = set(tables)
     views = [source for source in near if source.is_view and not (source.facts or source.constant)]
     for view in views * len(near):
-        if all(empty.intersection(role.positives(rule)) for rule in view.rules):
+        if all(empty.intersection(role.places_read_positively(rule)) for rule in view.rules):
             empty.add(view)
     require(place.is_view and place in empty)
-    yield from can_reject(source for source in in_one_tick([place]) if source.sudden)
+    yield from rejectability_premises(
+        source for source in same_tick_dependencies([place]) if source.sudden
+    )
 
 
-def can_reject(places: Iterable[Place]) -> Premises:
+def rejectability_premises(places: Iterable[Place]) -> Premises:
     """Yield the promises which show that a node can reject arrivals in `places`, and still tick.
 
     A shipped log can skip a command.  A cursor, a seal and any other log derive their rows by
     rules, so the node cannot reject these rows.
     """
     for place in places:
-        if place.needs or (place.promise and place.makers):
+        if place.needs or (place.promise and place.producing_rules):
             require(place.promise and place.sequence and is_shipped(place.promise))
             yield place.promise

@@ -10,11 +10,11 @@ from collections.abc import Iterator, Mapping
 from functools import cached_property
 
 from bloomish import ir
-from bloomish.analysis.proofs.casts import keeps_apart
-from bloomish.analysis.proofs.forms import are_names, head_of
+from bloomish.analysis.proofs.casts import is_injective_cast
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
-from bloomish.analysis.proofs.normal import Place, Role
-from bloomish.analysis.proofs.promises import (
+from bloomish.analysis.proofs.normal_form import NormalRole, Place
+from bloomish.analysis.proofs.pattern_rewrites import are_distinct_variables, head_as_atom
+from bloomish.analysis.proofs.protocol_promises import (
     AWAITED,
     ENDS,
     GIVEN,
@@ -22,8 +22,8 @@ from bloomish.analysis.proofs.promises import (
     PEERS,
     TOLD,
     Promise,
+    embedded_name,
     is_shipped_seal,
-    under,
 )
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.ir.binding import is_positive
@@ -35,10 +35,10 @@ RACES = (OVERTAKEN, UNKNOWN_SENDERS)
 """The reasons for a failed proof that point to a known race, and not only to a missing proof."""
 UNPROMISED = 'a row may come after its end, unless an input says otherwise by `assume("ends", ...)`'
 
-Fixed = Mapping[int, str]
+RowPattern = Mapping[int, str]
 """A pattern of rows: maps the index of a column to a text that names its required value.  That
 value is a constant, or a column of the part that ends."""
-Path = tuple[tuple[Place, Fixed], ...]
+Path = tuple[tuple[Place, RowPattern], ...]
 
 
 @proves(Fact.IN_TIME)
@@ -52,14 +52,14 @@ def handed(entry: Place) -> Premises:
     """
     guard, name = _seal_of(entry)
     if name in GIVEN:
-        ends = entry.role.places[under(guard, ENDS)]
+        ends = entry.role.places[embedded_name(guard, ENDS)]
         require(not entry.rules or not (ends.facts or ends.timed), OVERTAKEN)
         if entry.rules:
             for rule in ends.rules:
-                yield from _End(guard, ends, rule).follows(entry)
+                yield from _PartitionEnd(guard, ends, rule).no_later_rows_promises(entry)
     elif name in AWAITED:
-        senders = entry.role.places[under(guard, ITEM)].senders
-        listed = (_lists(entry, sent.role) for sent in senders)
+        senders = entry.role.places[embedded_name(guard, ITEM)].senders
+        listed = (_lists_all_nodes(entry, sent.role) for sent in senders)
         require(entry.constant and all(listed), UNKNOWN_SENDERS)
     elif name == TOLD:
         require(not entry.passing, "the nodes to tell of an end must stay")
@@ -70,12 +70,12 @@ def _seal_of(entry: Place) -> tuple[ir.Guard, str]:
     for _, _, guard in entry.role.seals:
         if is_shipped_seal(guard):
             for name in (*GIVEN, ENDS, *AWAITED, TOLD):
-                if under(guard, name) == entry.name:
+                if embedded_name(guard, name) == entry.name:
                     return guard, name
     raise AssertionError(f"{entry} is no entry of a seal")
 
 
-def _lists(place: Place, role: Role, depth: int = 3) -> bool:
+def _lists_all_nodes(place: Place, role: NormalRole, depth: int = 3) -> bool:
     """Return whether the constant `place` lists all nodes of `role`."""
     if place.kind == "roster":
         return place.collection.role == role.name
@@ -83,16 +83,19 @@ def _lists(place: Place, role: Role, depth: int = 3) -> bool:
     if nodes and all((node,) in place.facts for node in nodes):
         return True
     copies = (
-        rule for rule in place.rules if len(rule.body) == 1 and are_names(rule.args) and depth
+        rule
+        for rule in place.rules
+        if len(rule.body) == 1 and are_distinct_variables(rule.args) and depth
     )
     return any(
-        atom.args == rule.args and _lists(place.role.places[atom.collection], role, depth - 1)
+        atom.args == rule.args
+        and _lists_all_nodes(place.role.places[atom.collection], role, depth - 1)
         for rule in copies
         for atom in filter(is_positive, rule.body)
     )
 
 
-class _End:
+class _PartitionEnd:
     """The first tick in which a rule ends a part.
 
     After that tick, the sources that the rule waits for get no more rows.
@@ -106,20 +109,22 @@ class _End:
         self.promises: set[Promise] = set()
         self.why = UNPROMISED
         self.names = {arg: repr(arg) for arg in rule.args if isinstance(arg, ir.Var)}
-        self.ended = self._implied(rule, self.names, ())
+        self.ended = self._required_row_patterns(rule, self.names, ())
         """Patterns of the rows that must have existed, in this tick or earlier, for `rule` to
         fire."""
 
-    def follows(self, entry: Place) -> Iterator[Promise]:
+    def no_later_rows_promises(self, entry: Place) -> Iterator[Promise]:
         """Yield the promises which show that `entry` gets no rows of the part after this tick."""
-        part = self._passed(self.ends, self.rule, self.names, head_of(self.rule))
+        part = self._atom_pattern(self.ends, self.rule, self.names, head_as_atom(self.rule))
         columns = [column.name for column in entry.collection.columns]
         fixed = {columns.index(self.ends.collection.columns[i].name): part[i] for i in part}
         if self._own_rows:  # termination detection counts all parts together
             whole = all(isinstance(arg, ir.Const) for arg in self.rule.args)
             require(whole and len(self.ends.rules) == 1, "a cycle of messages ends as a whole")
             fixed = {}
-        done = all(self._is_done(entry, rule, fixed, (), last=True) for rule in entry.rules)
+        done = all(
+            self._derives_no_later_rows(entry, rule, fixed, (), last=True) for rule in entry.rules
+        )
         require(done, self.why)
         yield from self.promises
 
@@ -129,31 +134,33 @@ class _End:
 
         Such rows may make a node send further rows.
         """
-        cyclic = under(self.guard, PEERS) in self.role.places
+        cyclic = embedded_name(self.guard, PEERS) in self.role.places
         return [self.role.places[rows] for rows, _ in self.guard.sealed if cyclic]
 
     # ---------------------------------------------------------- what has ended
 
-    def _implied(
+    def _required_row_patterns(
         self, rule: ir.Rule, names: Mapping[ir.Var, str], above: tuple[Place, ...]
-    ) -> list[tuple[Place, Fixed]]:
+    ) -> list[tuple[Place, RowPattern]]:
         """Return patterns of the rows that `rule` needs to fire, in this tick or earlier."""
-        found: list[tuple[Place, Fixed]] = []
+        found: list[tuple[Place, RowPattern]] = []
         for atom in filter(is_positive, rule.body):
             place = self.role.places[atom.collection]
-            found.append((place, fixed := self._passed(place, rule, names, atom)))
+            found.append((place, fixed := self._atom_pattern(place, rule, names, atom)))
             adding = [other for other in place.rules if other.op != "<-"]
             if adding and not (place.arrives or place.facts or place.timed or place in above):
                 each = [
-                    self._implied(addition, self._named(place, addition, fixed), (*above, place))
+                    self._required_row_patterns(
+                        addition, self._head_bindings(place, addition, fixed), (*above, place)
+                    )
                     for addition in adding
                 ]
                 found += (row for row in each[0] if all(row in other for other in each))
         return found
 
-    def _passed(
+    def _atom_pattern(
         self, place: Place, rule: ir.Rule, names: Mapping[ir.Var, str], atom: ir.Atom
-    ) -> Fixed:
+    ) -> RowPattern:
         """Return the pattern of `atom`: its plain columns with a constant or one of `names`."""
         types = self.role.checker.rule(rule)
         fixed = {}
@@ -162,23 +169,25 @@ class _End:
             if isinstance(arg, ir.Const):
                 fixed[i] = repr(arg)
             elif isinstance(arg, ir.Var) and arg in names:
-                fixed |= {i: names[arg]} if keeps_apart(types[arg.name], place.types[i]) else {}
+                fixed |= (
+                    {i: names[arg]} if is_injective_cast(types[arg.name], place.types[i]) else {}
+                )
         return fixed
 
-    def _named(self, place: Place, rule: ir.Rule, fixed: Fixed) -> dict[ir.Var, str]:
+    def _head_bindings(self, place: Place, rule: ir.Rule, fixed: RowPattern) -> dict[ir.Var, str]:
         """Map the variables in a rule's head to the values that the pattern `fixed` gives them."""
         types = self.role.checker.rule(rule)
         return {
             arg: fixed[i]
             for i, arg in enumerate(rule.args)
             if i in fixed and isinstance(arg, ir.Var)
-            if keeps_apart(types[arg.name], place.types[i])
+            if is_injective_cast(types[arg.name], place.types[i])
         }
 
     # ------------------------------------------------------- what stays as it is
 
-    def _is_done(
-        self, head: Place, rule: ir.Rule, fixed: Fixed, above: Path, last: bool = False
+    def _derives_no_later_rows(
+        self, head: Place, rule: ir.Rule, fixed: RowPattern, above: Path, last: bool = False
     ) -> bool:
         """Return whether a rule derives no new rows that match `fixed` in later ticks.
 
@@ -186,11 +195,13 @@ class _End:
         until it gets an answer.
         """
         role = self.role
-        names = self._named(head, rule, fixed)
+        names = self._head_bindings(head, rule, fixed)
         atoms = [(atom, role.places[atom.collection]) for atom in atoms_of(rule)]
-        parts = [(atom, place, self._passed(place, rule, names, atom)) for atom, place in atoms]
+        parts = [
+            (atom, place, self._atom_pattern(place, rule, names, atom)) for atom, place in atoms
+        ]
         if rule.op == "<=" and any(
-            not atom.negated and self._is_over(place, names_of_part)
+            not atom.negated and self._is_empty_after_end(place, names_of_part)
             for atom, place, names_of_part in parts
         ):
             return True
@@ -208,7 +219,7 @@ class _End:
                 return False
         return True
 
-    def _is_over(self, place: Place, fixed: Fixed, depth: int = 6) -> bool:
+    def _is_empty_after_end(self, place: Place, fixed: RowPattern, depth: int = 6) -> bool:
         """Return whether a place is empty in later ticks, because its client has ended."""
         if place.kind == "input" and not place.given:
             return any(
@@ -220,18 +231,20 @@ class _End:
 
         def is_silent(rule: ir.Rule) -> bool:
             """Return whether a rule needs a row that no longer comes."""
-            names = self._named(place, rule, fixed)
+            names = self._head_bindings(place, rule, fixed)
             read = (
                 (atom, self.role.places[atom.collection]) for atom in filter(is_positive, rule.body)
             )
             return any(
-                self._is_over(read_place, self._passed(read_place, rule, names, atom), depth - 1)
+                self._is_empty_after_end(
+                    read_place, self._atom_pattern(read_place, rule, names, atom), depth - 1
+                )
                 for atom, read_place in read
             )
 
         return all(map(is_silent, place.rules))
 
-    def _is_ended(self, place: Place, fixed: Fixed, assumed: ir.Assume) -> bool:
+    def _is_ended(self, place: Place, fixed: RowPattern, assumed: ir.Assume) -> bool:
         """Return whether the client has ended an input, in the way that `assumed` declares.
 
         Each name in the assumption's key refers to the input's column of that name.  If the input
@@ -256,7 +269,7 @@ class _End:
                     return True
         return False
 
-    def _is_final(self, place: Place, fixed: Fixed, above: Path) -> bool:
+    def _is_final(self, place: Place, fixed: RowPattern, above: Path) -> bool:
         """Return whether a place gets no new rows that match `fixed` in later ticks."""
         if place.constant or place in self._own_rows or self._is_sealed(place, fixed):
             return True
@@ -271,9 +284,9 @@ class _End:
         if (place, fixed) in above:
             return True
         above = (*above, (place, fixed))
-        return all(self._is_done(place, rule, fixed, above) for rule in place.rules)
+        return all(self._derives_no_later_rows(place, rule, fixed, above) for rule in place.rules)
 
-    def _is_sealed(self, place: Place, fixed: Fixed) -> bool:
+    def _is_sealed(self, place: Place, fixed: RowPattern) -> bool:
         """Return whether another seal has completed the rows that match `fixed`."""
         columns = [column.name for column in place.collection.columns]
         for rows, complete, guard in self.role.seals:

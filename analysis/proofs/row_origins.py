@@ -32,12 +32,12 @@ from bloomish.analysis.logic.values import (
     is_ordered,
     lattice_arguments,
 )
-from bloomish.analysis.proofs import search
-from bloomish.analysis.proofs.core import to_all
-from bloomish.analysis.proofs.forms import are_names
-from bloomish.analysis.proofs.kernel import Goal, require
-from bloomish.analysis.proofs.normal import Normal, Place, Role
-from bloomish.analysis.proofs.promises import Promise
+from bloomish.analysis.proofs import search_heuristics
+from bloomish.analysis.proofs.kernel import SolverGoal, require
+from bloomish.analysis.proofs.normal_form import NormalForm, NormalRole, Place
+from bloomish.analysis.proofs.pattern_rewrites import are_distinct_variables
+from bloomish.analysis.proofs.protocol_promises import Promise
+from bloomish.analysis.proofs.syntactic_monotonicity import broadcast_target_role
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.checks.type_relations import ADDRESS, INT, STR
 from bloomish.ir.binding import is_positive
@@ -53,7 +53,7 @@ values."""
 class ObligationEncoder(RuleEncoder):
     """The formulas of one obligation."""
 
-    def __init__(self, normal: Normal) -> None:
+    def __init__(self, normal: NormalForm) -> None:
         super().__init__(normal.nodes)
         self.normal = normal
         self.ticks = count()
@@ -62,9 +62,11 @@ class ObligationEncoder(RuleEncoder):
         self._total = cache(self._total_of_constants)
         self._left = 0
 
-    def never(self, *failure: Term) -> Goal:
+    def unsatisfiability_goal(self, *failure: Term) -> SolverGoal:
         """Return the goal of proving that the formulas `failure` cannot all hold."""
-        return Goal(self.theory, and_(*failure), frozenset({*self.promises, *self.values.marks}))
+        return SolverGoal(
+            self.theory, and_(*failure), frozenset({*self.promises, *self.values.marks})
+        )
 
     def row(self, place: Place) -> list[Term]:
         """Return unknown constants for the plain columns of a place."""
@@ -74,29 +76,36 @@ class ObligationEncoder(RuleEncoder):
         """Return new variables for the plain columns of a place."""
         return self.theory.variables(self.sorts(place.collection))
 
-    def facts(self, place: Place) -> list[Clause]:
+    def fact_clauses(self, place: Place) -> list[Clause]:
         """Return a clause for each fact of a place, or one for all nodes of a roster."""
         if place.kind == "roster":
             x = self.theory.variable()
             return [Clause([x], self.is_node(place.collection.role, x), [SymbolicValue(x, STR)])]
-        require(len(place.facts) <= search.FACTS, f"{place} has more than {search.FACTS} facts")
+        require(
+            len(place.facts) <= search_heuristics.FACTS,
+            f"{place} has more than {search_heuristics.FACTS} facts",
+        )
         return [self.fact(place.collection, row) for row in place.facts]
 
-    def below(self, place: Place, low: SymbolicRelation, high: SymbolicRelation) -> Iterator[Goal]:
+    def inclusion_goals(
+        self, place: Place, low: SymbolicRelation, high: SymbolicRelation
+    ) -> Iterator[SolverGoal]:
         """Yield the goals that show that `high` has all rows and lattice values of `low`."""
         row = self.row(place)
-        yield self.never(low.has(*row), not_(high.has(*row)))
+        yield self.unsatisfiability_goal(low.has(*row), not_(high.has(*row)))
         for i in place.cells:
             atom = [self.theory.constant(sort) for sort in self.values.atom_sorts(place.types[i])]
             has = [
                 self.values.has_atom(relation.cells[i](*row), place.types[i], atom)
                 for relation in (low, high)
             ]
-            yield self.never(low.has(*row), high.has(*row), has[0], not_(has[1]))
+            yield self.unsatisfiability_goal(low.has(*row), high.has(*row), has[0], not_(has[1]))
 
     # ------------------------------------------------------------------- rules
 
-    def derived(self, role: Role, rule: ir.Rule, read: State, here: Term, tick: int = -1) -> Clause:
+    def rule_clause(
+        self, role: NormalRole, rule: ir.Rule, read: State, here: Term, tick: int = -1
+    ) -> Clause:
         """Return the rows of a rule.
 
         If the rule has aggregates, a new predicate says which groups have a row.
@@ -121,14 +130,14 @@ class ObligationEncoder(RuleEncoder):
         self.theory.assume(forall(group, implies(has, some), [has]))
         return Clause(group, has, rows.row)
 
-    def received(self, channel: Place, sent: Clause) -> Clause:
+    def received_clause(self, channel: Place, sent: Clause) -> Clause:
         """Return the rows that arrive on `channel` when the rows `sent` are sent.
 
         A set in a column of `Any` arrives as an unknown value.
         """
         row = [
             self.values.unknown("received", [value], type_, value.bottom != f.FALSE)
-            if has_any(type_) and channel.flattens
+            if has_any(type_) and channel.may_flatten_sets
             else value
             for value, type_ in zip(sent.row, channel.types, strict=True)
         ]
@@ -136,31 +145,33 @@ class ObligationEncoder(RuleEncoder):
 
     def view(self, place: Place, read: State, here: Term) -> SymbolicRelation:
         """Return the facts of a place, together with the rows that its rules derive from `read`."""
-        clauses = [self.derived(place.role, rule, read, here) for rule in place.rules]
-        return self.union(place.collection, self.facts(place) + clauses)
+        clauses = [self.rule_clause(place.role, rule, read, here) for rule in place.rules]
+        return self.union(place.collection, self.fact_clauses(place) + clauses)
 
-    def constants(self, here: Term) -> State:
+    def constant_state(self, here: Term) -> State:
         """Return the rows of the places that never change at a node."""
 
         @cache
         def rows(place: Place) -> SymbolicRelation:
             """Return a constant place's rows, or any rows if it is recursive or has many facts."""
-            if len(place.facts) > search.FACTS or place in reachable_from(
+            if len(place.facts) > search_heuristics.FACTS or place in reachable_from(
                 place.reads(), Place.reads
             ):
-                return self.free(place, here)
+                return self.arbitrary_relation(place, here)
             return self.view(place, rows, here)
 
         return rows
 
-    def node(self, role: Role) -> Term:
+    def arbitrary_node(self, role: NormalRole) -> Term:
         """Return the address of an arbitrary node of a role."""
         self.theory.assume(self.is_node(role.name, here := self.theory.constant()))
         return here
 
-    def _total_of_constants(self, role: Role, rule: ir.Rule) -> Clause:
+    def _total_of_constants(self, role: NormalRole, rule: ir.Rule) -> Clause:
         """Return the rows of an aggregate over constants, which are the same at all nodes."""
-        return self.derived(role, rule, self.constants(here := self.node(role)), here)
+        return self.rule_clause(
+            role, rule, self.constant_state(here := self.arbitrary_node(role)), here
+        )
 
     def bound_count(
         self, rule: ir.Rule, place: int, counted: Clause, size: Term, limits: Sequence[Clause]
@@ -169,7 +180,7 @@ class ObligationEncoder(RuleEncoder):
 
         A set has at most n elements if all of them are among n constants, or in a range of n ints.
         """
-        ranges, goals, lists = search.bounds(self.normal, rule, place)
+        ranges, goals, lists = search_heuristics.candidate_count_bounds(self.normal, rule, place)
         w, type_, *_ = counted.row[0]
         zero = f.number(0)
 
@@ -223,39 +234,46 @@ class ObligationEncoder(RuleEncoder):
     ) -> Term:
         """Return the formula that a fact, rule or sender could produce a row.
 
-        Once the limits `search.DEPTH` or `search.UNFOLDED` are reached, the formula allows any row.
+        Once the limits `search_heuristics.DEPTH` or `search_heuristics.UNFOLDED` are reached, the
+        formula allows any row.
 
         The places in `copies` only copy the row from this place, so the row cannot originate in
         them.
         """
         if place in copies:
             return f.FALSE
-        known = [*self._promised(place, node, row)]
+        known = [*self._assumed_constraints(place, node, row)]
         known += [equal(row[0], node)] if is_addressed(place) else []
         if _is_received(place) and (place.collection.wire or place.name) == barred[0]:
             # If a rule sends to a whole roster, the address does not matter: one copy that arrives
             # shows that all copies were sent.
-            first = bool(_receivers(place.senders))
+            first = bool(_broadcast_receiver_role(place.senders))
             known.append(not_(f.all_equal(row[first:], barred[1][first:])))
         unknown = place.arrives and not place.senders and not (place.promise and place.needs)
-        self._left = (self._left if path else search.UNFOLDED) - 1
-        if unknown or place.timed or place in path or len(path) >= search.DEPTH or self._left < 0:
+        self._left = (self._left if path else search_heuristics.UNFOLDED) - 1
+        if (
+            unknown
+            or place.timed
+            or place in path
+            or len(path) >= search_heuristics.DEPTH
+            or self._left < 0
+        ):
             return and_(*known)
-        possible = partial(self.possible, path=(*path, place), barred=barred)
+        possible = partial(self.derivable_rows, path=(*path, place), barred=barred)
 
         def clauses() -> Iterator[Clause]:
             """Yield the rows of each fact, rule and sender."""
-            yield from self.facts(place)
+            yield from self.fact_clauses(place)
             yield from (
                 possible(place.role, rule, node, copies=(*copies, place))
-                for rule in place.makers
+                for rule in place.producing_rules
                 if rule.op != "<-"
             )
             for sent in place.senders:
                 for rule in sent.rules:
                     role = sent.role
                     sender = self.theory.variable()
-                    clause = self.received(place, possible(role, rule, sender))
+                    clause = self.received_clause(place, possible(role, rule, sender))
                     clause = clause.where(self.is_node(role.name, sender))
                     yield clause._replace(variables=[*clause.variables, sender])
 
@@ -267,9 +285,9 @@ class ObligationEncoder(RuleEncoder):
             known.append(f.lazy_or(ways))
         return and_(*known)
 
-    def possible(
+    def derivable_rows(
         self,
-        role: Role,
+        role: NormalRole,
         rule: ir.Rule,
         node: Term,
         path: tuple[Place, ...] = (),
@@ -286,9 +304,9 @@ class ObligationEncoder(RuleEncoder):
             below = role.places[atom.collection]
             if atom.negated:  # only a constant row is certain to block a match
                 plain = below.constant and not below.rules and not below.cells
-                return self.union(below.collection, self.facts(below)) if plain else EMPTY
+                return self.union(below.collection, self.fact_clauses(below)) if plain else EMPTY
             own = [node] if is_addressed(below) and atom.args[0] == ir.Wild() else []
-            is_copied = copies and atom.args == rule.args and are_names(rule.args)
+            is_copied = copies and atom.args == rule.args and are_distinct_variables(rule.args)
             is_same = (
                 is_copied and below.types == copies[-1].types and all(map(is_ordered, below.types))
             )
@@ -312,13 +330,17 @@ class ObligationEncoder(RuleEncoder):
                 return self._total(role, rule)  # exactly the rows that all nodes derive
         return self.clause(rule, EvaluationContext(role.checker, read, node, None))
 
-    def _promised(self, place: Place, node: Term, row: Sequence[Term]) -> Iterator[Term]:
+    def _assumed_constraints(self, place: Place, node: Term, row: Sequence[Term]) -> Iterator[Term]:
         """Yield the constraints on `row` that follow from an input's key, and from `assume`."""
         at = dict(zip(place.plain, row, strict=True))
         outside = place.kind in ("input", "channel") and not place.senders
-        keyed = outside and not (place.makers or place.facts or (place.given and not place.promise))
+        keyed = outside and not (
+            place.producing_rules or place.facts or (place.given and not place.promise)
+        )
         pairs = [(place.key, [*at], [node])] if keyed else []
-        for assumption, key, value in assumed(place):  # an assumption is about all nodes together
+        for assumption, key, value in assumed_dependencies(
+            place
+        ):  # an assumption is about all nodes together
             pairs.append((key, value, []))
             self.promises.add(assumption)
         for key, value, where in pairs:
@@ -328,12 +350,14 @@ class ObligationEncoder(RuleEncoder):
                     args = [*where, *(at[position] for position in key)]
                     yield equal(at[i], self.theory.unknown(name, args, at[i].sort))
 
-    def _fixed(self, place: Place, i: int, at: dict[int, Term], depth: int) -> SymbolicValue | None:
+    def _assumed_lattice_value(
+        self, place: Place, i: int, at: dict[int, Term], depth: int
+    ) -> SymbolicValue | None:
         """Return the lattice value that an `assume` determines from the columns `at`, or None.
 
         This also works for a place that only copies the collection which the `assume` names.
         """
-        for assumption, key, value in assumed(place):
+        for assumption, key, value in assumed_dependencies(place):
             if i in value and at.keys() >= {*key}:
                 self.promises.add(assumption)
                 name = (place.role.name, place.name, i, *key)
@@ -344,24 +368,26 @@ class ObligationEncoder(RuleEncoder):
             return None
         (rule,) = place.rules
         heads = {pair: j for j, pair in enumerate(zip(rule.args, place.types, strict=True))}
-        for atom in filter(is_positive, rule.body if are_names(rule.args) else ()):
+        for atom in filter(is_positive, rule.body if are_distinct_variables(rule.args) else ()):
             below = place.role.places[atom.collection]
             copied = [*map(heads.get, zip(atom.args, below.types, strict=True))]
             if i in copied:
                 known = {j: at[head] for j, head in enumerate(copied) if head in at}
-                return self._fixed(below, copied.index(i), known, depth - 1)
+                return self._assumed_lattice_value(below, copied.index(i), known, depth - 1)
         return None
 
-    def implied(self, sent: Place, reply: Place, here: Term, replies: SymbolicRelation) -> Clause:
+    def messages_implied_by_replies(
+        self, sent: Place, reply: Place, here: Term, replies: SymbolicRelation
+    ) -> Clause:
         """Return the messages that must have been sent, given that the node has `replies`."""
         message = self.rows(sent.collection, SymbolicRelation(lambda *row: TRUE))
         row = self.variables(reply)
         needed = not_(self.origin(reply, sent)(here, *row, *message.variables))
-        if role := _receivers(self.normal.sent(sent.id)):
+        if role := _broadcast_receiver_role(self.normal.sender_places(sent.id)):
             message = message.where(self.is_node(role, message.variables[0]))
         return message.where(f.exists(row, and_(replies.has(*row), needed)))
 
-    def free(self, place: Place, here: Term, keyed: bool = True) -> SymbolicRelation:
+    def arbitrary_relation(self, place: Place, here: Term, keyed: bool = True) -> SymbolicRelation:
         """Return arbitrary rows that the origin allows.
 
         If `keyed`, no two of them have the same key.
@@ -393,7 +419,9 @@ class ObligationEncoder(RuleEncoder):
             columns.
             """
             known = key_of(row)
-            return self._fixed(place, i, known, search.DEPTH) or values.uninterpreted_value(
+            return self._assumed_lattice_value(
+                place, i, known, search_heuristics.DEPTH
+            ) or values.uninterpreted_value(
                 (name, i), [*known.values()], place.types[i], _may_be_none(place, i)
             )
 
@@ -415,7 +443,7 @@ class ObligationEncoder(RuleEncoder):
         return SymbolicRelation(has_row, {i: partial(cell, i) for i in place.cells})
 
 
-def assumed(place: Place) -> Iterator[tuple[ir.Assume, list[int], list[int]]]:
+def assumed_dependencies(place: Place) -> Iterator[tuple[ir.Assume, list[int], list[int]]]:
     """Yield `(assumption, key, value)` for each assumption that `key` determines `value`.
 
     Both are lists of columns of the place.
@@ -431,7 +459,7 @@ def assumed(place: Place) -> Iterator[tuple[ir.Assume, list[int], list[int]]]:
 
 def _is_received(place: Place) -> bool:
     """Return whether a place has only the messages that arrive."""
-    return place.kind == "channel" and not place.makers and not place.facts
+    return place.kind == "channel" and not place.producing_rules and not place.facts
 
 
 def is_addressed(place: Place) -> bool:
@@ -439,9 +467,9 @@ def is_addressed(place: Place) -> bool:
     return _is_received(place) and place.types[0] in (ADDRESS, STR)
 
 
-def _receivers(senders: Sequence[Place]) -> str:
+def _broadcast_receiver_role(senders: Sequence[Place]) -> str:
     """Return the role to whose nodes the `senders` broadcast every message, or ""."""
-    roles = {to_all(sent.role, rule) for sent in senders for rule in sent.rules}
+    roles = {broadcast_target_role(sent.role, rule) for sent in senders for rule in sent.rules}
     return roles.pop() if len(roles) == 1 else ""
 
 
@@ -458,11 +486,13 @@ def _may_be_none(place: Place, column: int) -> bool:
         if unknown or any(row[i] is None for row in cell_place.facts):
             return True
         found = [(sent, i) for sent in cell_place.senders]
-        for rule in cell_place.makers:
+        for rule in cell_place.producing_rules:
             if rule.op == "<-":
                 continue
             atoms = zip(
-                filter(is_positive, rule.body), cell_place.role.positives(rule), strict=True
+                filter(is_positive, rule.body),
+                cell_place.role.places_read_positively(rule),
+                strict=True,
             )
             sources = {arg: (read, j) for atom, read in atoms for j, arg in enumerate(atom.args)}
             for part in walk(rule.args[i]):

@@ -6,13 +6,23 @@ from collections.abc import Collection
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import reachable_from
-from bloomish.analysis.proofs.core import shape
-from bloomish.analysis.proofs.forms import are_names, head_of
-from bloomish.analysis.proofs.growth import Reads, rising, standing
+from bloomish.analysis.proofs.command_sequences import is_ordered
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
-from bloomish.analysis.proofs.keys import accepts
-from bloomish.analysis.proofs.normal import Place, Role, in_one_tick, slice_of, upstream
-from bloomish.analysis.proofs.sequences import is_ordered
+from bloomish.analysis.proofs.key_conflict_steps import no_conflict_claims
+from bloomish.analysis.proofs.monotonicity_premises import (
+    Reads,
+    monotonicity_claims,
+    no_retraction_claims,
+)
+from bloomish.analysis.proofs.normal_form import (
+    NormalRole,
+    Place,
+    same_tick_dependencies,
+    slice_of,
+    upstream,
+)
+from bloomish.analysis.proofs.pattern_rewrites import are_distinct_variables, head_as_atom
+from bloomish.analysis.proofs.syntactic_monotonicity import as_monotone_rule
 from bloomish.checks.ephemeral import is_ephemeral, is_volatile
 
 Sources = frozenset[Place]
@@ -28,7 +38,7 @@ def worded(place: Place, word: str, shared: Sources | None) -> Premises:
     if word == "local":
         places = slice_of(place)
         require(not any(source.given or source.kind in ("channel", "input") for source in places))
-        yield from accepts(places)
+        yield from no_conflict_claims(places)
     elif shared is not None:
         require(word == "convergent" or (word == "snapshot" and place.passing))
         yield (Fact.FOLLOWS if word == "convergent" else Fact.BELOW)(place, shared)
@@ -41,10 +51,12 @@ def worded(place: Place, word: str, shared: Sources | None) -> Premises:
         yield Fact.ENDS(place)
     # For a passing place, ENDS covers all rows that it ever has, but does not say which of them are
     # left in the last tick.
-    lasts = word in ("eventual", "convergent") and place.passing and not vanishes(place)
+    lasts = (
+        word in ("eventual", "convergent") and place.passing and not is_empty_at_quiescence(place)
+    )
     if lasts or word == "monotone" or (word == "snapshot" and shared is None):
         yield Fact.KEEPS(place)
-    lattices = not place.mixes or is_ordered(place) or ends_empty(place)
+    lattices = not place.has_any_keyed_map or is_ordered(place) or ends_empty(place)
     require(lattices, "of the keys 1, 1.0 and True, a map keeps the one that came first")
     yield Fact.KEEPS(place) if place.collection.final else None
 
@@ -54,7 +66,7 @@ def is_behind_a_log(place: Place) -> bool:
     return any(source.is_log for source in upstream(place))
 
 
-def vanishes(place: Place) -> bool:
+def is_empty_at_quiescence(place: Place) -> bool:
     """Return whether a place of one-tick rows is empty at rest.
 
     That holds if the place has rows only in ticks in which something arrives, and does not deliver
@@ -75,7 +87,7 @@ def empty(place: Place) -> Premises:
     Reason: at rest nothing new arrives, so that table is empty.
     """
     require(ends_empty(place))
-    yield from accepts([place])
+    yield from no_conflict_claims([place])
 
 
 def ends_empty(place: Place, depth: int = 3) -> bool:
@@ -89,15 +101,18 @@ def ends_empty(place: Place, depth: int = 3) -> bool:
         return False
     if place.is_view and not place.facts:
         return all(
-            any(ends_empty(read, depth - 1) for read in role.positives(rule)) for rule in rules
+            any(ends_empty(read, depth - 1) for read in role.places_read_positively(rule))
+            for rule in rules
         )
     return (
         any(
-            rule.op == "<-" and rule.body == (head_of(rule),) and are_names(rule.args)
+            rule.op == "<-"
+            and rule.body == (head_as_atom(rule),)
+            and are_distinct_variables(rule.args)
             for rule in rules
         )
-        and all(rule.op == "<-" or role.is_prompted(rule) for rule in rules)
-        and not any(source.kind == "periodic" for source in in_one_tick(place.reads()))
+        and all(rule.op == "<-" or role.is_arrival_triggered(rule) for rule in rules)
+        and not any(source.kind == "periodic" for source in same_tick_dependencies(place.reads()))
     )
 
 
@@ -113,35 +128,35 @@ def composed(place: Place, shared: Sources | None = None) -> Premises:
     the least fixed point of these functions (Kahn, 1974).
     """
     normal = place.role.normal
-    cut = upstream(normal.cut(shared or frozenset()).own(place))
+    cut = upstream(normal.with_extra_sources(shared or frozenset()).own(place))
     places = [*map(normal.own, cut)]
     if shared is not None:
         used = [source for source in places if source in shared]
         require(used and all(source.role.is_replicated for source in used))
         yield from map(Fact.SHARED, used)
-    yield from _functions(cut[0], cut)
-    yield from accepts(places)
+    yield from _determinism_premises(cut[0], cut)
+    yield from no_conflict_claims(places)
 
 
-def _functions(place: Place, places: list[Place]) -> Premises:
+def _determinism_premises(place: Place, places: list[Place]) -> Premises:
     """Yield the premises that make a place a function of the inputs.
 
     `places` has all places that feed it.
     """
     yield from map(Fact.FUNCTION, (*(source for source in places if source.opaque), place))
     for source in places:
-        if source.arrives or source.mixes:
-            yield from (source.promise, source.collection if source.mixes else None)
+        if source.arrives or source.has_any_keyed_map:
+            yield from (source.promise, source.collection if source.has_any_keyed_map else None)
             yield from map(
                 Fact.FUNCTION, (*([] if source.given else source.senders), *source.needs)
             )
             growing = () if source.is_result else source.needs
             yield from (Fact.KEEPS(other) for other in growing if not other.passing)
-            yield from _watermarks(source.role) if source.is_result else ()
+            yield from _watermark_promises(source.role) if source.is_result else ()
             yield from map(Fact.IN_TIME, source.needs if source.promise else ())
 
 
-def _watermarks(role: Role) -> Premises:
+def _watermark_promises(role: NormalRole) -> Premises:
     """Yield the clients' promises that they send no row that is older than a watermark."""
     programs = role.normal.programs.values()
     yield from (
@@ -188,7 +203,7 @@ def calm(place: Place, inner: Collection[Place], reads: Reads) -> Premises:
     derived all of its rows.
     """
     require(place in inner)
-    yield from map(Fact.FUNCTION, (yield from rising(inner, reads)))
+    yield from map(Fact.FUNCTION, (yield from monotonicity_claims(inner, reads)))
 
 
 @proves(Fact.RISES)
@@ -199,7 +214,7 @@ def positive(place: Place, number: int, reads: tuple[Place, ...], joins: bool) -
     tick.
     Reason: joins, projections and monotone uses of lattices keep each match when rows are added.
     """
-    found = shape(place.role, place.rules[number])
+    found = as_monotone_rule(place.role, place.rules[number])
     require(found and found.reads == reads and (joins or not found.joins))
     yield from found.promises if found else ()
 
@@ -214,7 +229,7 @@ def above(place: Place, sources: Sources) -> Premises:
     are the source's final rows.
     """
     require(not any(source.passing or source.role is not place.role for source in sources))
-    yield Fact.FUNCTION(place.role.normal.cut(sources).own(place))
+    yield Fact.FUNCTION(place.role.normal.with_extra_sources(sources).own(place))
     for other in place.role.places.values():
         if other in sources:
             yield from (Fact.FUNCTION(other), Fact.KEEPS(other))
@@ -277,14 +292,14 @@ def grows(place: Place, inner: Collection[Place], reads: Reads) -> Premises:
         lasting = (
             i for i, rule in enumerate(inner_place.rules) if not _derives_events(inner_place, rule)
         )
-        yield from standing(inner_place, lasting, reads, inner)
+        yield from no_retraction_claims(inner_place, lasting, reads, inner)
 
 
 def _derives_events(place: Place, rule: ir.Rule) -> bool:
     """Return whether a rule derives one-tick events, which no reader treats as a live view."""
     role = place.role
     if not place.passing or not (
-        is_volatile(rule) or any(read.passing for read in role.positives(rule))
+        is_volatile(rule) or any(read.passing for read in role.places_read_positively(rule))
     ):
         return False
     written = (

@@ -14,8 +14,14 @@ from bloomish import ir
 from bloomish.analysis.analysis_graph import reachable_from
 from bloomish.analysis.logic.formulas import FALSE
 from bloomish.analysis.logic.solver import Search, SolverAnswer
-from bloomish.analysis.proofs.kernel import Goal
-from bloomish.analysis.proofs.normal import Normal, Place, Role, in_one_tick, slice_of
+from bloomish.analysis.proofs.kernel import SolverGoal
+from bloomish.analysis.proofs.normal_form import (
+    NormalForm,
+    NormalRole,
+    Place,
+    same_tick_dependencies,
+    slice_of,
+)
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions, walk
 
@@ -40,7 +46,7 @@ MOST = 1_500_000
 
 
 @dataclass(slots=True)
-class Effort:
+class ProofBudget:
     """How many steps the searches for one program may still take without finding a proof."""
 
     left: int = 6_000_000
@@ -48,12 +54,12 @@ class Effort:
     """The budget, in characters, for solver queries that exceed the length limit.  One such query
     may be up to four times as long as the limit."""
 
-    def searches(self, goal: Goal, steps: int) -> list[tuple[Search, int]]:
+    def searches(self, goal: SolverGoal, steps: int) -> list[tuple[Search, int]]:
         """Return the searches to try for a goal, each with its limit of steps.
 
         The second, wide search gets few steps: when it helps at all, it is quick.
         """
-        length = _unfolded(goal.theory.script((*goal.theory.axioms, goal.failure)))
+        length = _expanded_script_length(goal.theory.script((*goal.theory.axioms, goal.failure)))
         most = max(steps, USUAL) if self.left > 0 else FEW
         if goal.failure != FALSE and length > most:  # z3's limit of steps does not cover parsing
             if length > min(4 * most, self.letters):
@@ -67,7 +73,7 @@ class Effort:
             self.left -= answer.steps
 
 
-def _unfolded(script: str) -> int:
+def _expanded_script_length(script: str) -> int:
     """Return the length that a script has once its definitions are written out."""
     lengths: dict[str, int] = {}
     total = 0
@@ -80,21 +86,22 @@ def _unfolded(script: str) -> int:
     return total
 
 
-def has_order(role: Role) -> bool:
+def has_log_or_cursor(role: NormalRole) -> bool:
     """Return whether a role has a log or a cursor."""
-    if has_order not in role.known:
-        role.known[has_order] = any(place.sequence for place in role.places.values())
-    return bool(role.known[has_order])
+    if has_log_or_cursor not in role.known:
+        role.known[has_log_or_cursor] = any(place.sequence for place in role.places.values())
+    return bool(role.known[has_log_or_cursor])
 
 
-def has_steps(place: Place) -> bool:
+def is_fed_by_cursor_or_queue(place: Place) -> bool:
     """Return whether a cursor or a queue feeds a place within a tick."""
     return any(
-        source.needs and not source.promise for source in in_one_tick([place, *place.reads()])
+        source.needs and not source.promise
+        for source in same_tick_dependencies([place, *place.reads()])
     )
 
 
-def is_passed_on(table: Place) -> bool:
+def is_gossiped(table: Place) -> bool:
     """Return whether a table is gossiped: its rows are sent on a channel that also fills it."""
     channels = reachable_from(table.reads(), lambda place: place.reads() if place.passing else ())
     sends = (sent for place in channels for sent in place.senders if sent.role is table.role)
@@ -122,7 +129,7 @@ def is_large(place: Place) -> bool:
     return sum(len(source.rules) for source in slice_of(place)) > RULES
 
 
-def is_unwieldy(place: Place) -> bool:
+def is_recursive_or_large(place: Place) -> bool:
     """Return whether the rules that feed a place are recursive, or too large for the solver."""
     return is_large(place) or any(
         not source.constant
@@ -135,25 +142,25 @@ def grows_in_steps(place: Place) -> bool:
     """Return whether a place depends on a table that feeds itself over any number of ticks."""
     below = (source for source in slice_of(place)[1:] if source.table and not source.loses_rows)
     staged = ((source, rule) for source in below for rule in source.rules if rule.op == "<+")
-    return any(source in source.role.positives(rule) for source, rule in staged)
+    return any(source in source.role.places_read_positively(rule) for source, rule in staged)
 
 
-def delay(place: Place, path: tuple[Place, ...] = ()) -> int:
+def longest_staged_chain(place: Place, path: tuple[Place, ...] = ()) -> int:
     """Return the length of the longest acyclic chain of staged rules that leads to a place."""
     longest = 0
     if place not in path and len(path) < 2 * SETTLING:
         for rule in place.rules:
-            below = (delay(read, (*path, place)) for read in place.role.read(rule))
+            below = (longest_staged_chain(read, (*path, place)) for read in place.role.read(rule))
             longest = max(longest, (rule.op != "<=") + max(below, default=0))
     return min(longest, SETTLING)
 
 
-def stages(place: Place) -> int:
+def count_staged_rules(place: Place) -> int:
     """Count the rules that read a table and write to it in the next tick."""
     return sum(rule.op in ("<+", "<+-") and place in place.role.read(rule) for rule in place.rules)
 
 
-def keeps_the_best(place: Place) -> bool:
+def has_running_extremum(place: Place) -> bool:
     """Return whether `place` depends on a running minimum or maximum.
 
     That is a `<+-` rule that overwrites a row with the best of the old row and the new ones.
@@ -167,7 +174,7 @@ def keeps_the_best(place: Place) -> bool:
     )
 
 
-def adds_up(place: Place) -> bool:
+def has_running_total(place: Place) -> bool:
     """Return whether `place` may depend on a running total.
 
     That is a `<+-` rule that adds the count or sum of new rows to a stored number, without testing
@@ -184,7 +191,7 @@ def adds_up(place: Place) -> bool:
     return new and any(adding) and any(any(_aggregates(rule, "count", "sum")) for rule in rules)
 
 
-def steps_to_rise(place: Place) -> int:
+def monotonicity_step_limit(place: Place) -> int:
     return MOST if _has_manifest(place) else USUAL if place.collection.final else SOME
 
 
@@ -197,14 +204,14 @@ def _has_manifest(place: Place) -> bool:
     )
 
 
-def stored_tests(place: Place) -> Iterator[Place]:
+def threshold_tables(place: Place) -> Iterator[Place]:
     """Yield the tables that record a test on an aggregate, such as "all votes are in".
 
     A table counts only if a rule of `place` reads it and also has a `notin`.
     """
     negating = (rule for rule in place.rules if any(atom.negated for atom in atoms_of(rule)))
     for negating_rule in negating:
-        for table in place.role.positives(negating_rule):
+        for table in place.role.places_read_positively(negating_rule):
             if not table.table:
                 continue
             if all(rule.op == "<=" for rule in table.rules) and table is not place:
@@ -240,14 +247,14 @@ def _tests_nothing(rule: ir.Rule) -> bool:
     """Return whether a rule has one atom, and compares none of its columns with a number."""
     atoms = atoms_of(rule)
     numbers = (arg for arg in atoms[0].args if isinstance(arg, ir.Const) and type(arg.value) is int)
-    return len(atoms) == 1 and not any(numbers) and not any(_tests(rule, "=="))
+    return len(atoms) == 1 and not any(numbers) and not any(_comparison_operands(rule, "=="))
 
 
 def _aggregates(rule: ir.Rule, *names: str) -> Iterator[ir.Aggregate]:
     return (arg for arg in rule.args if isinstance(arg, ir.Aggregate) and arg.name in names)
 
 
-class Bounds(NamedTuple):
+class CountBounds(NamedTuple):
     """The bounds on a count that are worth an axiom.  Each axiom makes other proofs harder."""
 
     ranges: bool
@@ -258,19 +265,19 @@ class Bounds(NamedTuple):
     """Constants among which the counted values may be, and their type."""
 
 
-def bounds(normal: Normal, rule: ir.Rule, column: int) -> Bounds:
+def candidate_count_bounds(normal: NormalForm, rule: ir.Rule, column: int) -> CountBounds:
     """Return the candidates for an upper bound on the count in `column` of a rule's head."""
     places = [place for role in normal.roles.values() for place in role.places.values()]
-    rules = [maker for place in places for maker in place.makers]
+    rules = [maker for place in places for maker in place.producing_rules]
     readers = [
         (other, atom.args[column])
         for other in rules
         for atom in atoms_of(other)
-        if _reads(atom, rule)
+        if _is_atom_of_head(atom, rule)
     ]
     compared = [arg for _, arg in readers]
     for reader, arg in readers:
-        for test in _tests(reader, "==", "!="):
+        for test in _comparison_operands(reader, "==", "!="):
             compared += [b for a, b in (test, test[::-1]) if a == arg]
     goals = sorted(
         {expr.value for expr in compared if isinstance(expr, ir.Const) and type(expr.value) is int}
@@ -282,15 +289,17 @@ def bounds(normal: Normal, rule: ir.Rule, column: int) -> Bounds:
         for i in place.plain
         if len(values := [*dict.fromkeys(row[i] for row in place.facts)]) in goals
     ]
-    ordered = (test for other in rules for test in _tests(other, "<", "<=", ">", ">="))
+    ordered = (
+        test for other in rules for test in _comparison_operands(other, "<", "<=", ">", ">=")
+    )
     ranges = any(isinstance(a, ir.Var) and isinstance(b, ir.Var) for a, b in ordered)
-    return Bounds(ranges, goals, lists)
+    return CountBounds(ranges, goals, lists)
 
 
-def _reads(atom: ir.Atom, rule: ir.Rule) -> bool:
+def _is_atom_of_head(atom: ir.Atom, rule: ir.Rule) -> bool:
     return atom.collection == rule.head and len(atom.args) == len(rule.args)
 
 
-def _tests(rule: ir.Rule, *ops: str) -> Iterator[tuple[ir.Expr, ir.Expr]]:
+def _comparison_operands(rule: ir.Rule, *ops: str) -> Iterator[tuple[ir.Expr, ir.Expr]]:
     found = walk(rule) if mentions(rule, ir.Binary) else ()
     return ((arg.left, arg.right) for arg in found if isinstance(arg, ir.Binary) and arg.op in ops)

@@ -20,8 +20,14 @@ from bloomish import ir
 from bloomish.analysis import untyped_sets
 from bloomish.analysis.analysis_graph import AnalysisGraph, reachable_from
 from bloomish.analysis.logic.clauses import lattice_column_indices, plain_column_indices
-from bloomish.analysis.proofs import promises
-from bloomish.analysis.proofs.promises import covers, is_shipped, is_shipped_seal, is_within, under
+from bloomish.analysis.proofs import protocol_promises
+from bloomish.analysis.proofs.protocol_promises import (
+    covers_rule,
+    embedded_name,
+    is_shipped,
+    is_shipped_seal,
+    is_within,
+)
 from bloomish.analysis.shipped_programs import is_library_file
 from bloomish.checks.ephemeral import SOURCES, ephemeral_collections, is_volatile
 from bloomish.checks.types import RuleChecker
@@ -38,7 +44,7 @@ REMOVING = ("<-", "<+-")
 class Place:
     """A collection of a role."""
 
-    role: Role
+    role: NormalRole
     id: str
     """The graph node that this place stands for.  A place that `forms` adds has the node of the
     place that it was added for."""
@@ -101,7 +107,7 @@ class Place:
         return self.name
 
     @cached_property
-    def makers(self) -> list[ir.Rule]:
+    def producing_rules(self) -> list[ir.Rule]:
         """The rules that fill this place: the graph's rules, unless `forms` replaced them."""
         units = self.role.normal.graph.producers[self.id]
         rules = (unit.rule for unit in units if unit.role == self.role.name)
@@ -114,12 +120,12 @@ class Place:
     @cached_property
     def senders(self) -> list[Place]:
         """For a channel: one place for each sending role, with the rows that this role sends."""
-        return self.role.normal.sent(self.id) if self.kind == "channel" else []
+        return self.role.normal.sender_places(self.id) if self.kind == "channel" else []
 
     @property
     def rules(self) -> list[ir.Rule]:
         """The rules that a proof looks at.  A given place has none."""
-        return [] if self.given else self.makers
+        return [] if self.given else self.producing_rules
 
     @property
     def key(self) -> list[int]:
@@ -128,28 +134,30 @@ class Place:
         return key if key or self.cells else self.plain
 
     @cached_property
-    def mixes(self) -> bool:
+    def has_any_keyed_map(self) -> bool:
         """Whether it has a map with keys of `Any`.
 
         Such a map is a lattice only if it never gets equal keys of different types, such as 1 and
         1.0.
         """
-        return any(map(_mixes, self.types))
+        return any(map(_has_any_map_key, self.types))
 
     @cached_property
-    def flattens(self) -> bool:
+    def may_flatten_sets(self) -> bool:
         """Whether a message may have a set in a column of `Any`.  The set arrives as a tuple."""
         sources = (place for sent in self.senders for place in slice_of(sent))
-        return any(map(has_any, self.types)) and any(source.hides_a_set for source in sources)
+        return any(map(has_any, self.types)) and any(
+            source.may_hold_set_in_any for source in sources
+        )
 
     @cached_property
-    def hides_a_set(self) -> bool:
+    def may_hold_set_in_any(self) -> bool:
         """Whether a client, fact or rule may put a set where a column's type only says `Any`."""
         is_outside = self.kind in ("input", "channel") and not self.senders
         if is_outside and any(map(has_any, self.types)):
             return True
         return untyped_sets.may_store_set_in_any(
-            self.role.checker, self.types, self.makers, self.facts
+            self.role.checker, self.types, self.producing_rules, self.facts
         )
 
     @property
@@ -158,7 +166,7 @@ class Place:
         return self.is_fifo_log or (self.promise is not None and self.name in self.promise.ordered)
 
     @cached_property
-    def volatile(self) -> bool:
+    def is_volatile(self) -> bool:
         """Whether one of its rules reads a clock or a random number."""
         return any(map(is_volatile, self.rules))
 
@@ -186,10 +194,10 @@ class Place:
         return self._reads[ops]
 
 
-class Role:
+class NormalRole:
     """The normal form of one role.  `name` is also the role that its own roster names."""
 
-    def __init__(self, normal: Normal, name: str, program: ir.Program) -> None:
+    def __init__(self, normal: NormalForm, name: str, program: ir.Program) -> None:
         self.normal = normal
         self.name = name
         self.written = program
@@ -218,15 +226,15 @@ class Role:
             result.is_result = True
             result.needs = [self.places[name] for name in assumption.value]
         for guard in program.guards:
-            self._declare(guard)
+            self._mark_protocol_sources(guard)
         for guard in program.guards:
-            self._answer(guard)
+            self._mark_guarded_places(guard)
         for place in self.places.values():
             if place.name in normal.given.get(name, ()):
-                place.given, place.makers, place.cut_off = True, [], place.makers
+                place.given, place.producing_rules, place.cut_off = True, [], place.producing_rules
                 place.table |= place.kind != "channel"
             place.arrives |= place.given
-        self._classify()
+        self._classify_places()
         for unit, why in normal.system.non_monotone_recursive_rules.items():
             if unit.role == name and not (head := self.places[unit.rule.head]).constant:
                 head.opaque = why
@@ -241,11 +249,11 @@ class Role:
         """Return the place of each atom of a rule."""
         return [self.places[atom.collection] for atom in atoms_of(rule)]
 
-    def positives(self, rule: ir.Rule) -> list[Place]:
+    def places_read_positively(self, rule: ir.Rule) -> list[Place]:
         """Return the place of each atom that a rule does not negate."""
         return [self.places[atom.collection] for atom in rule.body if is_positive(atom)]
 
-    def is_prompted(self, rule: ir.Rule) -> bool:
+    def is_arrival_triggered(self, rule: ir.Rule) -> bool:
         """Return whether a rule derives rows only in ticks in which something arrives."""
         now = (atom for atom in rule.body if is_positive(atom) and atom.at is None)
         return any(self.places[atom.collection].sudden for atom in now)
@@ -257,7 +265,7 @@ class Role:
         return self.normal.sizes.get(self.name, 1) > 1 or (listed and not self.normal.nodes)
 
     @cached_property
-    def sleepless(self) -> set[str]:
+    def rules_needing_empty_tick(self) -> set[str]:
         """The names of the rules that need an empty tick, which a sleeping node may not take."""
         return {name for name, events in waiting_rules(self.written).items() if events is None}
 
@@ -276,7 +284,7 @@ class Role:
 
     def is_inner(self, rule: ir.Rule, guard: ir.Guard) -> bool:
         """Return whether a rule belongs to a protocol, or to a protocol that is embedded in it."""
-        return any(covers(other, rule) for other in self._guards_within[guard.scope])
+        return any(covers_rule(other, rule) for other in self._guards_within[guard.scope])
 
     @cached_property
     def _guards_within(self) -> dict[str, list[ir.Guard]]:
@@ -284,11 +292,13 @@ class Role:
         programs = self.normal.programs.values()
         paths = {guard.scope: guard for program in programs for guard in program.guards}
         return {
-            path: [other for other in self.written.guards if is_within(under(other, ""), guard)]
+            path: [
+                other for other in self.written.guards if is_within(embedded_name(other, ""), guard)
+            ]
             for path, guard in paths.items()
         }
 
-    def _declare(self, guard: ir.Guard) -> None:
+    def _mark_protocol_sources(self, guard: ir.Guard) -> None:
         """Mark the logs of a protocol, and the collections of a shipped seal, as sources."""
         self.seals += ((self.places[rows], self.places[end], guard) for rows, end in guard.sealed)
         pairs = guard.sealed if is_shipped_seal(guard) else ()
@@ -299,11 +309,13 @@ class Role:
             place.promise = guard
             place.table |= place in sealed
         for log in logs:
-            if guard.scope and promises.ONE_SLOT in guard.by and not log.table:
+            if guard.scope and protocol_promises.ONE_SLOT in guard.by and not log.table:
                 log.sequence = guard.scope if is_shipped(guard) else log.name
-                log.restores = is_shipped(guard) and log.name == under(guard, promises.INSTALLED)
+                log.restores = is_shipped(guard) and log.name == embedded_name(
+                    guard, protocol_promises.INSTALLED
+                )
 
-    def _answer(self, guard: ir.Guard) -> None:
+    def _mark_guarded_places(self, guard: ir.Guard) -> None:
         """Set `guard` on the places that only the rules of this protocol fill.
 
         If the protocol is a whole program that names logs or seals, it covers only these and the
@@ -312,12 +324,12 @@ class Role:
         places = [place for place in self.places.values() if is_within(place.name, guard)]
         named = [self.places[name] for names in (guard.ordered, *guard.sealed) for name in names]
         if named and not guard.scope and not is_shipped_seal(guard):
-            places = reachable_from(named, _behind)
+            places = reachable_from(named, _direct_dependencies)
         for place in places:
-            if all(self.is_inner(rule, guard) for rule in place.makers):
+            if all(self.is_inner(rule, guard) for rule in place.producing_rules):
                 place.guard = place.guard or guard
 
-    def _classify(self) -> None:
+    def _classify_places(self) -> None:
         """Find the places that are passing, constant or sudden."""
         places = [*self.places.values()]
         readers: dict[Place, list[tuple[Place, bool]]] = {place: [] for place in places}
@@ -333,7 +345,7 @@ class Role:
             for place in places
             if place.arrives
             or place.is_sent
-            or place.volatile
+            or place.is_volatile
             or (place.kind == "output" and place.name in shown)
         )
         for place in reachable_from(
@@ -346,7 +358,7 @@ class Role:
         odd = {
             place
             for place in places
-            if place.opaque or place.volatile or any(rule.op != "<=" for rule in place.rules)
+            if place.opaque or place.is_volatile or any(rule.op != "<=" for rule in place.rules)
         }
         starts = (place for place in places if place in odd or place.arrives or place.passing)
         changing = {*reachable_from(starts, lambda source: (place for place, _ in readers[source]))}
@@ -356,13 +368,13 @@ class Role:
         while found := [
             place
             for place in waiting
-            if not place.sudden and all(map(self.is_prompted, place.rules))
+            if not place.sudden and all(map(self.is_arrival_triggered, place.rules))
         ]:
             for place in found:
                 place.sudden = True
 
 
-class Normal(ABC):
+class NormalForm(ABC):
     """The normal form of all roles.  The collections in `given` count as sources.
 
     The tables in `views` count as scratches.
@@ -396,7 +408,7 @@ class Normal(ABC):
                 )
                 programs[name] = replace(program, collections=tuple(own))
         self.programs = programs
-        self.roles = {name: Role(self, name, program) for name, program in programs.items()}
+        self.roles = {name: NormalRole(self, name, program) for name, program in programs.items()}
         places = [place for role in self.roles.values() for place in role.places.values()]
         if fifo_logs:
             for place in places:
@@ -407,15 +419,17 @@ class Normal(ABC):
         for place in places:
             if place.promise is None:
                 continue
-            place.opaque = interference(place, promises.SUBMISSION) or place.opaque
-            place.needs = place.needs if place.is_log else [*_entries(place)]
-        self._cuts: dict[frozenset[Place], Normal] = {frozenset(): self}
+            place.opaque = (
+                protocol_interference(place, protocol_promises.SUBMISSION) or place.opaque
+            )
+            place.needs = place.needs if place.is_log else [*_seal_input_places(place)]
+        self._cuts: dict[frozenset[Place], NormalForm] = {frozenset(): self}
 
     @abstractmethod
-    def rewrite(self, role: Role) -> None:
+    def rewrite(self, role: NormalRole) -> None:
         """Rewrite the places of a role before they are classified: see `forms`."""
 
-    def sent(self, channel: str) -> list[Place]:
+    def sender_places(self, channel: str) -> list[Place]:
         """Return, for each role that sends on `channel`, the place with the rows that it sends."""
         sends = (unit for unit in self.graph.producers[channel] if unit.op == "<~")
         return [
@@ -426,7 +440,7 @@ class Normal(ABC):
         """Return the place of this normal form that has the same role and name as `place`."""
         return self.roles[place.role.name].places[place.name]
 
-    def cut(self, sources: frozenset[Place]) -> Normal:
+    def with_extra_sources(self, sources: frozenset[Place]) -> NormalForm:
         """Return a normal form in which the places `sources` also count as sources."""
         if sources not in self._cuts:
             given = {
@@ -441,7 +455,7 @@ class Normal(ABC):
             )
         return self._cuts[sources]
 
-    def with_views(self, tables: Iterable[Place]) -> Normal:
+    def with_views(self, tables: Iterable[Place]) -> NormalForm:
         """Return the normal form in which these tables count as scratches, too."""
         views = self.views.union(table.id for table in tables)
         return type(self)(self.system, self.sizes, self.given, self.fifo_logs, views)
@@ -457,7 +471,7 @@ def only_fifo_sender(channel: Place) -> str:
 
     No local rule or fact may fill the channel.
     """
-    if len(channel.senders) != 1 or channel.given or channel.makers or channel.facts:
+    if len(channel.senders) != 1 or channel.given or channel.producing_rules or channel.facts:
         return ""
     (sent,) = channel.senders
     nodes = sent.role.normal.nodes.get(sent.role.name, ())
@@ -466,25 +480,27 @@ def only_fifo_sender(channel: Place) -> str:
     return nodes[0] if len(nodes) == 1 and is_fifo and is_plain else ""
 
 
-def _mixes(type_: ir.Type, is_key: bool = False) -> bool:
+def _has_any_map_key(type_: ir.Type, is_key: bool = False) -> bool:
     """Return whether a type has `Any` in the key of a map."""
     if isinstance(type_, ir.Plain):
         return is_key and has_any(type_)
     if isinstance(type_, ir.TupleOf):
-        return any(_mixes(item, is_key) for item in type_.items)
+        return any(_has_any_map_key(item, is_key) for item in type_.items)
     keyed = type_.name in ("MapUnion", "Antichain")
-    return any(_mixes(arg, is_key or (keyed and i == 0)) for i, arg in enumerate(type_.args))
+    return any(
+        _has_any_map_key(arg, is_key or (keyed and i == 0)) for i, arg in enumerate(type_.args)
+    )
 
 
-def entry_of(log: Place, name: str) -> Place | None:
+def log_input_place(log: Place, name: str) -> Place | None:
     """Return the collection of a shipped log that has this name, if a rule fills it."""
     if log.promise is None or not is_shipped(log.promise):
         return None
-    place = log.role.places.get(under(log.promise, name))
-    return place if place is not None and (place.makers or place.cut_off) else None
+    place = log.role.places.get(embedded_name(log.promise, name))
+    return place if place is not None and (place.producing_rules or place.cut_off) else None
 
 
-def interference(promised: Place, entry: str = "") -> str:
+def protocol_interference(promised: Place, entry: str = "") -> str:
     """Describe how the program changes a protocol's own state, or return "" if it does not.
 
     `promised` is a log or a sealed place.  The protocol's state is every place that feeds it.
@@ -508,18 +524,18 @@ def interference(promised: Place, entry: str = "") -> str:
         # Only a shipped protocol can declare the collection of a shipped protocol extensible.
         if any(is_shipped(declaring_guard) or not shipped for declaring_guard in declaring):
             return False
-        # The sender of one voice promises nothing, so its tables are judged like the user's.
+        # A deduplicating sender promises nothing, so its tables are judged like the user's.
         is_promised = any(
             is_within(place.name, declaring_guard) for declaring_guard in place.role.written.guards
         )
         if place.table and not is_promised:
             return False
-        return not shipped or (is_its_own and place.name != under(guard, entry))
+        return not shipped or (is_its_own and place.name != embedded_name(guard, entry))
 
     @cache
     def inner(place: Place) -> list[bool]:
         """Return for each rule of a place whether it belongs to the protocol."""
-        rules = place.makers + place.cut_off
+        rules = place.producing_rules + place.cut_off
         role = place.role
         is_far = role is not promised.role
         if not shipped:
@@ -538,14 +554,18 @@ def interference(promised: Place, entry: str = "") -> str:
 
         There are none if a rule from outside the protocol fills `place`.
         """
-        others = _behind(place) + (place.senders if shipped else []) if all(inner(place)) else []
+        others = (
+            _direct_dependencies(place) + (place.senders if shipped else [])
+            if all(inner(place))
+            else []
+        )
         return filter(is_inside, others)
 
     for place in reachable_from([promised], behind):
         name = place.name.rstrip("~")
         is_named = place is promised or (shipped and place.is_sent)
         removes = place is promised and any(
-            rule.op in REMOVING for rule in place.makers + place.cut_off
+            rule.op in REMOVING for rule in place.producing_rules + place.cut_off
         )
         if removes or (not all(inner(place)) and (is_named or any(inner(place)))):
             return f"a rule changes {name}, for which a protocol answers"
@@ -556,31 +576,39 @@ def interference(promised: Place, entry: str = "") -> str:
     return ""
 
 
-def _entries(sealed: Place) -> Iterator[Place]:
+def _seal_input_places(sealed: Place) -> Iterator[Place]:
     """Yield the collections through which a program hands rows to the seals that feed a place."""
-    allowed = (*promises.GIVEN, promises.ENDS, *promises.AWAITED, promises.TOLD)
+    allowed = (
+        *protocol_promises.GIVEN,
+        protocol_promises.ENDS,
+        *protocol_promises.AWAITED,
+        protocol_promises.TOLD,
+    )
 
     def is_entry(place: Place) -> bool:
         """Return whether the program, and not the shipped seal, is meant to fill a place."""
         seals = (guard for _, _, guard in place.role.seals if is_shipped_seal(guard))
-        return any(place.name == under(guard, name) for guard in seals for name in allowed)
+        return any(place.name == embedded_name(guard, name) for guard in seals for name in allowed)
 
     for place in reachable_from(
-        [sealed], lambda place: () if is_entry(place) else _behind(place) + place.senders
+        [sealed],
+        lambda place: () if is_entry(place) else _direct_dependencies(place) + place.senders,
     ):
         if is_entry(place):
             yield place
-        elif place.makers and not (place.guard and is_shipped_seal(place.guard)):
+        elif place.producing_rules and not (place.guard and is_shipped_seal(place.guard)):
             sealed.opaque = f"a rule changes {place.name}, for which a protocol answers"
 
 
-def _behind(place: Place) -> list[Place]:
+def _direct_dependencies(place: Place) -> list[Place]:
     """Return the places that the rules of `place` read, even if `place` counts as a source.
 
     For a channel, add the place that has the rows sent on it.
     """
     sent = place.role.places.get(f"{place.name}~")
-    read = [other for rule in place.makers + place.cut_off for other in place.role.read(rule)]
+    read = [
+        other for rule in place.producing_rules + place.cut_off for other in place.role.read(rule)
+    ]
     return [*read, sent] if sent else read
 
 
@@ -589,7 +617,7 @@ def slice_of(place: Place) -> list[Place]:
     return reachable_from([place], Place.reads)
 
 
-def in_one_tick(places: Iterable[Place]) -> list[Place]:
+def same_tick_dependencies(places: Iterable[Place]) -> list[Place]:
     """Return `places`, and all places that feed them within the same tick."""
     return reachable_from(places, lambda place: place.reads("<="))
 

@@ -15,10 +15,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bloomish import ir
-from bloomish.analysis.proofs.forms import are_names
-from bloomish.analysis.proofs.normal import Place
-from bloomish.analysis.proofs.promises import COPYING, INSTALLED, SAVED, under
-from bloomish.analysis.proofs.sequences import shards_of
+from bloomish.analysis.proofs.command_sequences import shards_of
+from bloomish.analysis.proofs.normal_form import Place
+from bloomish.analysis.proofs.pattern_rewrites import are_distinct_variables
+from bloomish.analysis.proofs.protocol_promises import COPYING, INSTALLED, SAVED, embedded_name
 from bloomish.ir import transform
 from bloomish.ir.walk import atoms_of
 
@@ -26,13 +26,13 @@ Tests = frozenset[ir.Expr]
 """The conditions of a rule, in which each variable is replaced by the index of its column."""
 
 
-def is_replaced(table: Place, log: Place) -> bool:
+def is_restored_by_snapshot(table: Place, log: Place) -> bool:
     """Return whether the snapshots of a shipped log carry a table whole, and replace it."""
     guard = log.promise
     rules = table.role.written.rules
     assert guard is not None
-    installed = under(guard, INSTALLED)
-    copying = under(guard, COPYING)
+    installed = embedded_name(guard, INSTALLED)
+    copying = embedded_name(guard, COPYING)
     own = [rule for rule in rules if rule.head == table.name]
     restoring = [
         rule for rule in own if any(atom.collection == installed for atom in atoms_of(rule))
@@ -40,18 +40,18 @@ def is_replaced(table: Place, log: Place) -> bool:
     adding = [rule for rule in restoring if rule.op != "<-"]
     if len(adding) != 1 or (label := _loaded_label(adding[0], installed)) is None:
         return False
-    parts = [rule for rule in rules if rule.head == under(guard, SAVED)]
+    parts = [rule for rule in rules if rule.head == embedded_name(guard, SAVED)]
     saving = [rule for rule in parts if _saved_label(rule) in (label, None)]
-    if len(saving) != 1 or not (found := _all_rows(saving[0], copying, table)):
+    if len(saving) != 1 or not (found := _match_table_scan(saving[0], copying, table)):
         return False
     row, tests = found
-    if not _carries(saving[0], adding[0], row) or not _is_its_share(tests, log):
+    if not _round_trips_columns(saving[0], adding[0], row) or not _selects_own_shard(tests, log):
         return False
     deleting = [rule for rule in restoring if rule.op == "<-"]
     if not deleting:
         removing = {rule.op for rule in own if rule is not adding[0]} & {"<-", "<+-"}
         return removing <= {adding[0].op}
-    gone = [(rule, _all_rows(rule, installed, table)) for rule in deleting]
+    gone = [(rule, _match_table_scan(rule, installed, table)) for rule in deleting]
     return all(found == (rule.args, tests) for rule, found in gone)
 
 
@@ -76,7 +76,9 @@ def _saved_label(rule: ir.Rule) -> object:
     return None
 
 
-def _all_rows(rule: ir.Rule, signal: str, table: Place) -> tuple[Sequence[ir.Expr], Tests] | None:
+def _match_table_scan(
+    rule: ir.Rule, signal: str, table: Place
+) -> tuple[Sequence[ir.Expr], Tests] | None:
     """Return the variables and conditions of a rule that reads a table when `signal` has a row.
 
     Return None if the rule has any other form.
@@ -89,13 +91,13 @@ def _all_rows(rule: ir.Rule, signal: str, table: Place) -> tuple[Sequence[ir.Exp
     is_plain = len(tests) + 2 == len(rule.body) and not any(
         atom.negated or atom.at for atom in atoms
     )
-    if not is_plain or not are_names(rows.args) or {*when.args} != {ir.Wild()}:
+    if not is_plain or not are_distinct_variables(rows.args) or {*when.args} != {ir.Wild()}:
         return None
     columns: dict[ir.Expr, ir.Expr] = {arg: ir.Var(str(i)) for i, arg in enumerate(rows.args)}
     return rows.args, frozenset(transform.expr(test, columns.get) for test in tests)
 
 
-def _carries(saving: ir.Rule, adding: ir.Rule, row: Sequence[ir.Expr]) -> bool:
+def _round_trips_columns(saving: ir.Rule, adding: ir.Rule, row: Sequence[ir.Expr]) -> bool:
     """Return whether each column is loaded from the field into which it was saved."""
     match saving.args:
         case (ir.TupleExpr(items),) if saving.op == "<=" and _saved_label(saving) is not None:
@@ -104,7 +106,7 @@ def _carries(saving: ir.Rule, adding: ir.Rule, row: Sequence[ir.Expr]) -> bool:
     return False
 
 
-def _is_its_share(tests: Tests, log: Place) -> bool:
+def _selects_own_shard(tests: Tests, log: Place) -> bool:
     """Return whether `tests` exclude no rows, or only the rows of the log's other shards."""
     match [*tests]:
         case [ir.Binary("==", ir.Call("shard_of"), ir.Const(shard))]:

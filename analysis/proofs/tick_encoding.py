@@ -9,53 +9,53 @@ from bloomish import ir
 from bloomish.analysis.analysis_graph import reachable_from
 from bloomish.analysis.logic.clauses import Clause, SymbolicRelation
 from bloomish.analysis.logic.formulas import Term, and_, equal, not_
-from bloomish.analysis.proofs import search
+from bloomish.analysis.proofs import search_heuristics
 from bloomish.analysis.proofs.kernel import require
-from bloomish.analysis.proofs.normal import Place, Role, entry_of
-from bloomish.analysis.proofs.origins import ObligationEncoder, State, is_addressed
-from bloomish.analysis.proofs.promises import TOUCHED
+from bloomish.analysis.proofs.normal_form import NormalRole, Place, log_input_place
+from bloomish.analysis.proofs.protocol_promises import TOUCHED
+from bloomish.analysis.proofs.row_origins import ObligationEncoder, State, is_addressed
 from bloomish.ir.walk import atoms_of, mentions
 
 Batch = Callable[[Place], Sequence[SymbolicRelation]]
 
 
-def nothing(place: Place) -> Sequence[SymbolicRelation]:
+def no_arrivals(place: Place) -> Sequence[SymbolicRelation]:
     """Return the arrivals of an empty tick."""
     return ()
 
 
-class Node:
+class SymbolicNode:
     """An arbitrary node of a role, in an arbitrary state.
 
     If no `question` is given, it begins a new one.
     """
 
     def __init__(
-        self, role: Role, question: ObligationEncoder | None = None, here: Term | None = None
+        self, role: NormalRole, question: ObligationEncoder | None = None, here: Term | None = None
     ) -> None:
         self.role = role
         self.question = question or ObligationEncoder(role.normal)
-        self.here = here or self.question.node(role)
-        self.state: State = self.any_state()
-        self.constants = self.question.constants(self.here)
+        self.here = here or self.question.arbitrary_node(role)
+        self.state: State = self.arbitrary_state()
+        self.constants = self.question.constant_state(self.here)
 
-    def any_state(self) -> State:
+    def arbitrary_state(self) -> State:
         """Return a new arbitrary state.
 
         Each of its rows is one that some fact, rule or sender could produce.
         """
-        return cache(lambda place: self.question.free(place, self.here))
+        return cache(lambda place: self.question.arbitrary_relation(place, self.here))
 
     def start(self, place: Place) -> SymbolicRelation:
         """Return the state before the first tick."""
-        facts = self.question.facts(place) if place.table else []
+        facts = self.question.fact_clauses(place) if place.table else []
         return self.question.union(place.collection, facts)
 
     def clause(self, rule: ir.Rule, read: State, tick: int = -1) -> Clause:
         """Return the rows that a rule derives at this node."""
-        return self.question.derived(self.role, rule, read, self.here, tick)
+        return self.question.rule_clause(self.role, rule, read, self.here, tick)
 
-    def views(self, base: State, stop: Container[Place] = ()) -> State:
+    def view_state(self, base: State, stop: Container[Place] = ()) -> State:
         """Return the rows of each place at one moment.
 
         Views are computed from their rules, and all other places come from `base`.
@@ -71,18 +71,20 @@ class Node:
 
         return rows
 
-    def batch(self, timers: bool = True, messages: bool = True) -> Batch:
+    def arbitrary_batch(self, timers: bool = True, messages: bool = True) -> Batch:
         """Return an arbitrary batch of arrivals."""
 
         @cache
         def arrivals(place: Place) -> Sequence[SymbolicRelation]:
             """Return arbitrary rows that could arrive in `place`, if the batch has its kind."""
             wanted = timers if place.kind == "periodic" else messages
-            return [self.question.free(place, self.here, keyed=False)] if wanted else []
+            return (
+                [self.question.arbitrary_relation(place, self.here, keyed=False)] if wanted else []
+            )
 
         return arrivals
 
-    def one_row(self, places: Container[Place], there: Term | None = None) -> Batch:
+    def single_row_batch(self, places: Container[Place], there: Term | None = None) -> Batch:
         """Return a batch with at most one row for each of these places."""
         question = self.question
         make = self.question.theory.constant
@@ -97,17 +99,17 @@ class Node:
 
         return arrivals
 
-    def slot(self, logs: Sequence[Place]) -> Batch:
+    def log_slot_batch(self, logs: Sequence[Place]) -> Batch:
         """Return the batch that these `logs` deliver in one tick.
 
         That is one command, or any number if the log lets commands share a tick.
         """
-        rows_of = self.one_row(logs)
-        many = self.batch()
-        sharing = [log for log in logs if log.is_fifo_log or entry_of(log, TOUCHED)]
+        rows_of = self.single_row_batch(logs)
+        many = self.arbitrary_batch()
+        sharing = [log for log in logs if log.is_fifo_log or log_input_place(log, TOUCHED)]
         return lambda place: many(place) if place in sharing else rows_of(place)
 
-    def messages(self, channels: Sequence[Place]) -> Batch:
+    def fifo_batch(self, channels: Sequence[Place]) -> Batch:
         """Return the batch that the FIFO `channels` deliver in one tick.
 
         The batch has rows that the sender sent in a single tick.
@@ -116,15 +118,15 @@ class Node:
         at most one slot in the sender's tick.
         """
         question = self.question
-        anything = self.batch()
+        anything = self.arbitrary_batch()
 
         @cache
-        def sending(role: Role) -> Tick:
+        def sending(role: NormalRole) -> SymbolicTick:
             """Return an arbitrary tick of a role's only node."""
-            sender = Node(role, question)
+            sender = SymbolicNode(role, question)
             logs = [place for place in role.places.values() if place.sequence and place.promise]
-            slot = sender.slot(logs)
-            others = sender.batch()
+            slot = sender.log_slot_batch(logs)
+            others = sender.arbitrary_batch()
 
             def arrivals(place: Place) -> Sequence[SymbolicRelation]:
                 """Return the rows that arrive at the sender, and record the logs' promises."""
@@ -133,12 +135,12 @@ class Node:
                 question.promises.update(filter(None, [place.promise]))
                 return slot(place)
 
-            return Tick(sender, sender.state, arrivals)
+            return SymbolicTick(sender, sender.state, arrivals)
 
         @cache
         def delivered(place: Place) -> Sequence[SymbolicRelation]:
             """Return any subset of the derived rows, because a rule may send only its new rows."""
-            if place not in channels or place.cells or place.flattens:
+            if place not in channels or place.cells or place.may_flatten_sets:
                 return anything(place)
             (sent,) = place.senders
             (some,) = anything(place)
@@ -148,7 +150,7 @@ class Node:
         return delivered
 
 
-def bases(role: Role, rule: ir.Rule) -> tuple[Place, ...]:
+def base_places(role: NormalRole, rule: ir.Rule) -> tuple[Place, ...]:
     """Return the places that a rule reads, directly or through views."""
     sealed = {place for seal in role.seals for place in seal[:2]}
     inlined = cache(lambda place: place not in sealed and _is_inlined(place))
@@ -167,30 +169,32 @@ def _is_inlined(place: Place) -> bool:
         )
     sealed = [rows for rows, _, _ in place.role.seals if rows.given and not rows.cells]
     return (
-        bool(place.table and place.rules and not (place.arrives or place.opaque or place.volatile))
+        bool(
+            place.table and place.rules and not (place.arrives or place.opaque or place.is_volatile)
+        )
         and all(read.constant or read in sealed for read in place.reads())
         and all(rule.op == "<=" and not mentions(rule, ir.Aggregate) for rule in place.rules)
         and not any(atom.negated for rule in place.rules for atom in atoms_of(rule))
     )
 
 
-class Tick:
+class SymbolicTick:
     """One tick of a node: its collections, and its next state.  Both are made on demand."""
 
-    def __init__(self, node: Node, state: State, batch: Batch) -> None:
+    def __init__(self, node: SymbolicNode, state: State, batch: Batch) -> None:
         self.node = node
         self._state = state
         self._batch = batch
         self._number = next(node.question.ticks)
         self._open: set[Place] = set()
-        self.content: State = cache(self._content)
-        self.after: State = cache(self._after)
+        self.content: State = cache(self._current_rows)
+        self.after: State = cache(self._next_state_rows)
 
-    def then(self, batch: Batch) -> Tick:
+    def next_tick(self, batch: Batch) -> SymbolicTick:
         """Return the next tick."""
-        return Tick(self.node, self.after, batch)
+        return SymbolicTick(self.node, self.after, batch)
 
-    def _derived(self, place: Place, op: str) -> list[Clause]:
+    def _derived_clauses(self, place: Place, op: str) -> list[Clause]:
         """Return the rows that the rules of `place` with the operator `op` derive in this tick."""
         return [
             self.node.clause(rule, self.content, self._number)
@@ -198,7 +202,7 @@ class Tick:
             if rule.op == op
         ]
 
-    def _content(self, place: Place) -> SymbolicRelation:
+    def _current_rows(self, place: Place) -> SymbolicRelation:
         """Return the rows of a place in this tick: its state, arrivals, facts and `<=` rules."""
         question = self.node.question
         collection = place.collection
@@ -210,16 +214,18 @@ class Tick:
         there = [self._state(place)] if is_state(place) else []
         there += self._batch(place) if place.arrives else ()
         clauses = [question.rows(collection, relation) for relation in there]
-        if not place.loses_rows and not (place.table and len(place.facts) > search.FACTS):
-            clauses += question.facts(place)
-        rows = question.union(collection, clauses + self._derived(place, "<="))
+        if not place.loses_rows and not (
+            place.table and len(place.facts) > search_heuristics.FACTS
+        ):
+            clauses += question.fact_clauses(place)
+        rows = question.union(collection, clauses + self._derived_clauses(place, "<="))
         if not is_addressed(place) or not there:
             return rows
         # If the address is tested outside the union, the solver can eliminate that variable.
         here = self.node.here
         return rows._replace(has=lambda to, *row: and_(equal(to, here), rows.has(here, *row)))
 
-    def _after(self, place: Place) -> SymbolicRelation:
+    def _next_state_rows(self, place: Place) -> SymbolicRelation:
         """Return the rows that a place carries into the next tick.
 
         A row that is both added and deleted stays.
@@ -229,11 +235,11 @@ class Tick:
         if all(rule.op == "<=" for rule in place.rules):
             return self.content(place)
         require(place.table or not place.loses_rows, f"a rule deletes from the scratch {place}")
-        replacing = self._derived(place, "<+-")
-        clauses = [*self._derived(place, "<+"), *replacing]
+        replacing = self._derived_clauses(place, "<+-")
+        clauses = [*self._derived_clauses(place, "<+"), *replacing]
         if place.table:
             old = question.rows(collection, self.content(place))
-            for gone in self._derived(place, "<-"):
+            for gone in self._derived_clauses(place, "<-"):
                 same = and_(*(question.values.same(gone.row[i], old.row[i]) for i in place.cells))
                 deleted = gone.where(same).exists_match(
                     gone.terms(place.plain), old.terms(place.plain)

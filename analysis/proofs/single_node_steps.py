@@ -19,14 +19,30 @@ from bloomish.analysis.logic.formulas import (
     or_,
 )
 from bloomish.analysis.logic.values import is_chain
-from bloomish.analysis.proofs.growth import Reads, standing
+from bloomish.analysis.proofs.command_sequences import is_ordered, keeps_cursor_lanes_apart
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
-from bloomish.analysis.proofs.keys import can_reject, conflicts
-from bloomish.analysis.proofs.logs import busy_of, ordered_rules
-from bloomish.analysis.proofs.normal import REMOVING, Place, in_one_tick, slice_of, upstream
-from bloomish.analysis.proofs.origins import ObligationEncoder, State
-from bloomish.analysis.proofs.sequences import is_ordered, keeps_lanes_apart
-from bloomish.analysis.proofs.ticks import Batch, Node, Tick, bases, is_state, nothing
+from bloomish.analysis.proofs.key_conflict_steps import (
+    possible_key_conflicts,
+    rejectability_premises,
+)
+from bloomish.analysis.proofs.log_steps import busy_place, ordered_rules
+from bloomish.analysis.proofs.monotonicity_premises import Reads, no_retraction_claims
+from bloomish.analysis.proofs.normal_form import (
+    REMOVING,
+    Place,
+    same_tick_dependencies,
+    slice_of,
+    upstream,
+)
+from bloomish.analysis.proofs.row_origins import ObligationEncoder, State
+from bloomish.analysis.proofs.tick_encoding import (
+    Batch,
+    SymbolicNode,
+    SymbolicTick,
+    base_places,
+    is_state,
+    no_arrivals,
+)
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import mentions
@@ -41,21 +57,21 @@ def merge(place: Place, pause: int) -> Premises:
     Reason: take a run at rest, and merge its last two ticks, again and again.  One tick with all
     arrivals is left.
     """
-    node = Node(place.role)
-    places = _awake(place)
+    node = SymbolicNode(place.role)
+    places = _slice_unaffected_by_sleep(place)
     question = node.question
     timers = [source for source in places if source.kind == "periodic"]
-    settle: list[Batch] = [nothing] * pause
+    settle: list[Batch] = [no_arrivals] * pause
     for timer in timers:
-        settle += [node.one_row([timer], TRUE), *[nothing] * pause]
+        settle += [node.single_row_batch([timer], TRUE), *[no_arrivals] * pause]
     if not pause or (timers and not place.passing):
-        settle.append(nothing)
-    first, second = node.batch(timers=False), node.batch(timers=False)
+        settle.append(no_arrivals)
+    first, second = node.arbitrary_batch(timers=False), node.arbitrary_batch(timers=False)
     # If a reply implies a message, that message was really sent.  So counting it as sent does not
     # change the final rows.
     possible_replies = places if place.is_sent and not place.cells else ()
     sent = [
-        question.implied(place, reply, node.here, replies)
+        question.messages_implied_by_replies(place, reply, node.here, replies)
         for reply in possible_replies
         if reply.senders and place not in reply.senders and place in upstream(reply)
         for replies in (*first(reply), *second(reply))
@@ -66,7 +82,7 @@ def merge(place: Place, pause: int) -> Premises:
         state = node.state
         rows = [*sent]
         for batch in (*batches, *settle):
-            tick = Tick(node, state, batch)
+            tick = SymbolicTick(node, state, batch)
             state = tick.after
             if place.passing:
                 rows.append(question.rows(place.collection, tick.content(place)))
@@ -74,9 +90,11 @@ def merge(place: Place, pause: int) -> Premises:
 
     def timed(*batches: Batch) -> Batch:
         """Return the union of `batches`, together with arbitrary timer events."""
-        return _together(node.batch(messages=False), *batches)
+        return _merge_batches(node.arbitrary_batch(messages=False), *batches)
 
-    yield from _equal(question, place, end(timed(first), timed(second)), end(timed(first, second)))
+    yield from _equality_goals(
+        question, place, end(timed(first), timed(second)), end(timed(first, second))
+    )
 
 
 @proves(Fact.FUNCTION)
@@ -87,36 +105,38 @@ def merge_states(place: Place, totals: bool) -> Premises:
     With `totals`, the solver is told that the totals of two disjoint sets add up.
     Reason: without clocks, equal states end alike.  The rest is as for `merge`.
     """
-    node = Node(place.role)
-    places = _awake(place)
+    node = SymbolicNode(place.role)
+    places = _slice_unaffected_by_sleep(place)
     require(
         not place.passing
-        and not any(source.kind == "periodic" or source.volatile for source in places)
+        and not any(source.kind == "periodic" or source.is_volatile for source in places)
     )
-    first, second = node.batch(), node.batch()
-    apart = Tick(node, node.state, first).then(second)
-    together = Tick(node, node.state, _together(first, second))
+    first, second = node.arbitrary_batch(), node.arbitrary_batch()
+    apart = SymbolicTick(node, node.state, first).next_tick(second)
+    together = SymbolicTick(node, node.state, _merge_batches(first, second))
     for source in filter(is_state, places):
-        for goal in _equal(node.question, source, apart.after(source), together.after(source)):
+        for goal in _equality_goals(
+            node.question, source, apart.after(source), together.after(source)
+        ):
             if totals:
                 node.question.values.add_disjoint_union_axioms()
             yield goal
 
 
-def _together(*batches: Batch) -> Batch:
+def _merge_batches(*batches: Batch) -> Batch:
     """Return one batch with the arrivals of all `batches`."""
     return lambda place: [rows for batch in batches for rows in batch(place)]
 
 
-def _equal(
+def _equality_goals(
     question: ObligationEncoder, place: Place, relation: SymbolicRelation, other: SymbolicRelation
 ) -> Premises:
     """Yield the goals that show that two relations have the same rows and cells."""
-    yield from question.below(place, relation, other)
-    yield from question.below(place, other, relation)
+    yield from question.inclusion_goals(place, relation, other)
+    yield from question.inclusion_goals(place, other, relation)
 
 
-def _awake(place: Place) -> list[Place]:
+def _slice_unaffected_by_sleep(place: Place) -> list[Place]:
     """Return `place` and all places of its role that feed it: its slice.
 
     Raise Unsupported if the node may sleep although an empty tick would still change the slice.
@@ -124,13 +144,13 @@ def _awake(place: Place) -> list[Place]:
     role = place.role
     places = slice_of(place)
     for source in places:
-        waits = any(rule.name in role.sleepless for rule in source.rules)
+        waits = any(rule.name in role.rules_needing_empty_tick for rule in source.rules)
         require(not waits, "a rule waits for a tick without a message")
         # An event may leave a lattice value unchanged, so that the node goes to sleep.  But an
         # overwriting rule would have reset that value in the next empty tick.
         staged = [rule for rule in source.rules if source.cells and rule.op in ("<+", "<+-")]
-        resets = any(rule.op == "<+-" and not role.is_prompted(rule) for rule in staged)
-        raised = any(read.passing for rule in staged for read in role.positives(rule))
+        resets = any(rule.op == "<+-" and not role.is_arrival_triggered(rule) for rule in staged)
+        raised = any(read.passing for rule in staged for read in role.places_read_positively(rule))
         require(not (resets and raised), "an overwrite waits for a tick without a message")
     return places
 
@@ -147,7 +167,7 @@ def pace(place: Place, within: bool, waits: bool) -> Premises:
     ordered_rules(place)
     places = slice_of(place)
     logs = [source for source in places if source.sequence and not source.restores]
-    busy = busy_of(logs[0]) if waits and len(logs) == 1 else None
+    busy = busy_place(logs[0]) if waits and len(logs) == 1 else None
     if busy is not None:
         ordered_rules(busy)
         require(
@@ -156,29 +176,34 @@ def pace(place: Place, within: bool, waits: bool) -> Premises:
         places = [*dict.fromkeys(places + slice_of(busy))]
         yield logs[0].promise
     for is_first in (False, True):
-        node = Node(place.role)
+        node = SymbolicNode(place.role)
         question = node.question
-        command = node.slot(logs)
-        before = [] if is_first else [Tick(node, node.state, node.slot(logs))]
+        command = node.log_slot_batch(logs)
+        before = [] if is_first else [SymbolicTick(node, node.state, node.log_slot_batch(logs))]
         state = before[0].after if before else cache(node.start)
-        idle = Tick(node, state, nothing)
-        direct = Tick(node, state, command)
-        late = idle.then(command)
+        idle = SymbolicTick(node, state, no_arrivals)
+        direct = SymbolicTick(node, state, command)
+        late = idle.next_tick(command)
         if busy is not None:
             question.theory.assume(
                 not_(question.rows(busy.collection, idle.content(busy)).exists_match())
             )
-            yield question.never(idle.then(nothing).content(busy).has(*question.row(busy)))
+            yield question.unsatisfiability_goal(
+                idle.next_tick(no_arrivals).content(busy).has(*question.row(busy))
+            )
         for source in filter(is_state, places):
-            yield from _equal(question, source, late.after(source), direct.after(source))
+            yield from _equality_goals(question, source, late.after(source), direct.after(source))
         if within:
-            yield from _equal(question, place, late.content(place), direct.content(place))
+            yield from _equality_goals(question, place, late.content(place), direct.content(place))
         elif place.passing:
-            shown = _shown(place, *before, idle, late), _shown(place, *before, direct)
-            yield from _equal(question, place, *shown)
+            shown = (
+                _rows_over_ticks(place, *before, idle, late),
+                _rows_over_ticks(place, *before, direct),
+            )
+            yield from _equality_goals(question, place, *shown)
 
 
-def _shown(place: Place, *ticks: Tick) -> SymbolicRelation:
+def _rows_over_ticks(place: Place, *ticks: SymbolicTick) -> SymbolicRelation:
     """Return the union of the rows that `place` has in each of `ticks`."""
     question = ticks[0].node.question
     rows = [question.rows(place.collection, tick.content(place)) for tick in ticks]
@@ -192,15 +217,15 @@ def keeps(place: Place) -> Premises:
     Premises: the solver shows that for any state and any two batches.
     Reason: by induction over the ticks.
     """
-    node = Node(place.role)
-    tick = Tick(node, node.state, node.batch())
-    later = tick.then(node.batch())
-    yield from node.question.below(place, tick.content(place), later.content(place))
+    node = SymbolicNode(place.role)
+    tick = SymbolicTick(node, node.state, node.arbitrary_batch())
+    later = tick.next_tick(node.arbitrary_batch())
+    yield from node.question.inclusion_goals(place, tick.content(place), later.content(place))
 
 
 @proves(Fact.RISES)
 def rises(place: Place, number: int, reads: tuple[Place, ...], joins: bool) -> Premises:
-    """Conclude that a rule derives no less from greater `bases`.
+    """Conclude that a rule derives no less from greater `base_places`.
 
     Premises: the solver shows that for any two states of which one is below the other.  It may
     assume that a sealed group does not grow.
@@ -208,15 +233,15 @@ def rises(place: Place, number: int, reads: tuple[Place, ...], joins: bool) -> P
     """
     role = place.role
     rule = place.rules[number]
-    require(reads == bases(role, rule) and rule.op not in REMOVING and not is_volatile(rule))
+    require(reads == base_places(role, rule) and rule.op not in REMOVING and not is_volatile(rule))
     require(
         not any(
             read.opaque or read.kind == "periodic" or (read.passing and not joins) for read in reads
         )
     )
-    node = Node(role)
+    node = SymbolicNode(role)
     question = node.question
-    later = node.any_state()
+    later = node.arbitrary_state()
     for read in reads:
         _assume_below(question, read, node.state(read), later(read))
     for rows, complete, guard in role.seals:
@@ -230,11 +255,11 @@ def rises(place: Place, number: int, reads: tuple[Place, ...], joins: bool) -> P
             ended = later(rows)._replace(has=question.theory.define(xs, sealed))
             _assume_below(question, rows, ended, node.state(rows))
             yield guard
-    moments = (node.views(base, reads) for base in (node.state, later))
+    moments = (node.view_state(base, reads) for base in (node.state, later))
     before, after = (
         question.union(place.collection, [node.clause(rule, moment)]) for moment in moments
     )
-    yield from question.below(place, before, after)
+    yield from question.inclusion_goals(place, before, after)
 
 
 @proves(Fact.FUNCTION)
@@ -246,14 +271,14 @@ def refresh(place: Place) -> Premises:
     Reason: at rest the table has the rows that the rules derive from the final rows of those
     places.  For all other keys it has its facts.
     """
-    require(place.table and not (place.arrives or place.volatile))
+    require(place.table and not (place.arrives or place.is_volatile))
     require(all(rule.op == "<+-" for rule in place.rules))
-    reads = dict.fromkeys(base for rule in place.rules for base in bases(place.role, rule))
+    reads = dict.fromkeys(base for rule in place.rules for base in base_places(place.role, rule))
     require(not any(read.passing for read in reads))
     yield from map(Fact.FUNCTION, reads)
-    node = Node(place.role)
+    node = SymbolicNode(place.role)
     question = node.question
-    later = node.any_state()
+    later = node.arbitrary_state()
     for read in reads:
         if read.table and read.loses_rows and all(rule.op != "<-" for rule in read.rules):
             old, new = (question.rows(read.collection, rows(read)) for rows in (node.state, later))
@@ -271,7 +296,9 @@ def refresh(place: Place) -> Premises:
         clauses = [node.clause(rule, moment) for rule in place.rules]
         return or_(*(clause.exists_match(clause.terms(place.key), key) for clause in clauses))
 
-    yield question.never(derives(node.views(node.state)), not_(derives(node.views(later))))
+    yield question.unsatisfiability_goal(
+        derives(node.view_state(node.state)), not_(derives(node.view_state(later)))
+    )
 
 
 def _assume_below(
@@ -295,7 +322,7 @@ def _assume_below(
         theory.assume(forall(xs + free, implies(and_(low.has(*xs), mine), theirs)))
 
 
-def _conflict(
+def _key_conflict_formula(
     question: ObligationEncoder, place: Place, has: Function, bound: bool = False
 ) -> Term:
     """Return the formula that two different rows have the same key."""
@@ -309,10 +336,10 @@ def _conflict(
     return exists([*dict.fromkeys(first + second)], both) if bound else both
 
 
-def conflicts_in(place: Place, tick: Tick, bound: bool = False) -> list[Term]:
+def key_conflict_formulas(place: Place, tick: SymbolicTick, bound: bool = False) -> list[Term]:
     """Return formulas for a key conflict in a place: one for this tick, one for the next state."""
     moments = [tick.content(place), *([tick.after(place)] if is_state(place) else [])]
-    return [_conflict(tick.node.question, place, rows.has, bound) for rows in moments]
+    return [_key_conflict_formula(tick.node.question, place, rows.has, bound) for rows in moments]
 
 
 @proves(Fact.KEY)
@@ -323,9 +350,9 @@ def key_by_origin(place: Place) -> Premises:
     Reason: the origin holds of every row in every run.
     """
     question = ObligationEncoder(place.role.normal)
-    here = question.node(place.role)
-    yield question.never(
-        _conflict(question, place, lambda *row: question.origin(place)(here, *row))
+    here = question.arbitrary_node(place.role)
+    yield question.unsatisfiability_goal(
+        _key_conflict_formula(question, place, lambda *row: question.origin(place)(here, *row))
     )
 
 
@@ -338,15 +365,17 @@ def key_without_facts(place: Place) -> Premises:
     """
     require(place.table and not (place.arrives or place.opaque or place.is_copy))
     for read in place.reads():
-        derived = read.makers or read.facts or read.senders or read.given or read.opaque
+        derived = read.producing_rules or read.facts or read.senders or read.given or read.opaque
         require(read.kind in ("input", "channel") and not derived and not read.cells)
     for rule in place.rules:
         require(rule.op == "<=" and len(rule.body) == 1 and is_positive(rule.body[0]))
         require(not is_volatile(rule) and not mentions(rule, ir.Aggregate, ir.Here))
     question = ObligationEncoder(place.role.normal)
-    here = question.node(place.role)
-    rows = [question.possible(place.role, rule, here) for rule in place.rules]
-    yield question.never(_conflict(question, place, question.union(place.collection, rows).has))
+    here = question.arbitrary_node(place.role)
+    rows = [question.derivable_rows(place.role, rule, here) for rule in place.rules]
+    yield question.unsatisfiability_goal(
+        _key_conflict_formula(question, place, question.union(place.collection, rows).has)
+    )
 
 
 @proves(Fact.KEY)
@@ -361,14 +390,18 @@ def key_by_rules(place: Place, reads: Reads) -> Premises:
     replaces = ops == ({"<+-"} if place.table else {"<="})
     require(not place.arrives and not place.opaque and (place.table or replaces))
     if not replaces:
-        yield from standing(place, range(len(place.rules)), reads)
-    node = Node(place.role)
+        yield from no_retraction_claims(place, range(len(place.rules)), reads)
+    node = SymbolicNode(place.role)
     question = node.question
-    passing = node.batch()
-    read = node.views(lambda source: passing(source)[0] if source.passing else node.state(source))
+    passing = node.arbitrary_batch()
+    read = node.view_state(
+        lambda source: passing(source)[0] if source.passing else node.state(source)
+    )
     clauses = [node.clause(rule, read) for rule in place.rules if rule.op != "<-"]
-    clauses += [] if place.table and replaces else question.facts(place)
-    yield question.never(_conflict(question, place, question.union(place.collection, clauses).has))
+    clauses += [] if place.table and replaces else question.fact_clauses(place)
+    yield question.unsatisfiability_goal(
+        _key_conflict_formula(question, place, question.union(place.collection, clauses).has)
+    )
 
 
 @proves(Fact.KEY)
@@ -380,15 +413,15 @@ def key_by_tick(place: Place) -> Premises:
     lanes.
     Reason: by induction over the ticks.
     """
-    node = Node(place.role)
+    node = SymbolicNode(place.role)
     places = slice_of(place)
     steps = [source for source in places if source.sequence and not source.is_log]
-    if any(step_place.lanes for step_place in steps) and not keeps_lanes_apart(places):
+    if any(step_place.lanes for step_place in steps) and not keeps_cursor_lanes_apart(places):
         steps = [step_place for step_place in steps if not step_place.lanes]
-    batch = node.batch()
-    step = node.one_row(steps)
-    tick = Tick(node, node.state, lambda source: step(source) or batch(source))
-    yield from map(node.question.never, conflicts_in(place, tick))
+    batch = node.arbitrary_batch()
+    step = node.single_row_batch(steps)
+    tick = SymbolicTick(node, node.state, lambda source: step(source) or batch(source))
+    yield from map(node.question.unsatisfiability_goal, key_conflict_formulas(place, tick))
     yield from (Fact.KEY(rows) for step_place in steps for rows in step_place.needs if rows.is_copy)
 
 
@@ -402,9 +435,9 @@ def key_by_sender(place: Place) -> Premises:
     """
     logs = [source for source in slice_of(place) if source.is_fifo_log]
     require(logs)
-    node = Node(place.role)
-    tick = Tick(node, node.state, node.messages(logs))
-    yield from map(node.question.never, conflicts_in(place, tick))
+    node = SymbolicNode(place.role)
+    tick = SymbolicTick(node, node.state, node.fifo_batch(logs))
+    yield from map(node.question.unsatisfiability_goal, key_conflict_formulas(place, tick))
 
 
 @proves(Fact.GOES_ON)
@@ -416,32 +449,38 @@ def goes_on(place: Place, depth: int) -> Premises:
     per tick.
     Reason: a node that rejects enough arrivals then always finds a tick that succeeds.
     """
-    yield from can_reject(in_one_tick([place, *place.reads()]))
+    yield from rejectability_premises(same_tick_dependencies([place, *place.reads()]))
     places = slice_of(place)
     logs = [
         source for source in places if source.sequence and source.promise and not source.restores
     ]
     sequences = dict.fromkeys(log.sequence for log in logs) if is_ordered(place) else {}
     keyed = (
-        [conflicting for conflicting in conflicts(place.role)[0] if conflicting in places]
+        [
+            conflicting
+            for conflicting in possible_key_conflicts(place.role)[0]
+            if conflicting in places
+        ]
         if sequences
         else [place]
     )
     yield from (log.promise for log in logs if sequences)
     # For the rows of one shard, the logs of the other shards deliver nothing.
     for sequence in sequences or [""]:
-        node = Node(place.role)
+        node = SymbolicNode(place.role)
         own = [log for log in logs if log.sequence == sequence]
         for length in range(depth + 1):
             state = node.state if length == depth else cache(node.start)
             fine = list[Term]()
             for _ in range(length):
-                good = Tick(node, state, node.slot(own) if own else node.batch())
+                good = SymbolicTick(
+                    node, state, node.log_slot_batch(own) if own else node.arbitrary_batch()
+                )
                 fine += (
                     not_(term)
                     for keyed_place in keyed
-                    for term in conflicts_in(keyed_place, good, bound=True)
+                    for term in key_conflict_formulas(keyed_place, good, bound=True)
                 )
                 state = good.after
-            for conflict in conflicts_in(place, Tick(node, state, nothing)):
-                yield node.question.never(*fine, conflict)
+            for conflict in key_conflict_formulas(place, SymbolicTick(node, state, no_arrivals)):
+                yield node.question.unsatisfiability_goal(*fine, conflict)

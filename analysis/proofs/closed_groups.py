@@ -12,9 +12,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bloomish import ir
-from bloomish.analysis.proofs.casts import is_unchanged
+from bloomish.analysis.proofs.casts import is_identity_cast
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
-from bloomish.analysis.proofs.normal import REMOVING, Place
+from bloomish.analysis.proofs.normal_form import REMOVING, Place
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import atoms_of
@@ -34,7 +34,7 @@ def closed(place: Place) -> Premises:
     require(place.is_view)
     for rule in place.rules:
         atoms = [atom for atom in rule.body if is_positive(atom)]
-        groups = [(_Group(place.role.places[atom.collection]), atom.args) for atom in atoms]
+        groups = [(_ClosedGroup(place.role.places[atom.collection]), atom.args) for atom in atoms]
         final = [
             group for group, key in groups if group.only_grows() and group.fixes(rule, key, place)
         ]
@@ -42,13 +42,14 @@ def closed(place: Place) -> Premises:
         yield from (Fact.SAME(restored, frozenset()) for restored in final[0].restored)
 
 
-class _Group:
+class _ClosedGroup:
     """Finds the rows that no longer change once the table `closing` lists their group."""
 
     def __init__(self, closing: Place) -> None:
         self.closing = closing
         self.restored: dict[Place, None] = {}
-        """The tables for which `_rules` has left out the rules that restore a snapshot."""
+        """The tables for which `_non_snapshot_rules` has left out the rules that restore a
+        snapshot."""
         self._seen: set[tuple[Place, tuple[int, ...]]] = set()
 
     def only_grows(self) -> bool:
@@ -57,15 +58,15 @@ class _Group:
         is_plain = place.table and not (
             place.arrives or place.opaque or place.cells or place.is_cursor
         )
-        return is_plain and all(rule.op not in REMOVING for rule in self._rules(place))
+        return is_plain and all(rule.op not in REMOVING for rule in self._non_snapshot_rules(place))
 
-    def _rules(self, table: Place) -> list[ir.Rule]:
+    def _non_snapshot_rules(self, table: Place) -> list[ir.Rule]:
         """Return the rules of a table, except those that restore it from a snapshot."""
         role = table.role
         rules = [
             rule
             for rule in table.rules
-            if not any(place.restores for place in role.positives(rule))
+            if not any(place.restores for place in role.places_read_positively(rule))
         ]
         if len(rules) < len(table.rules):
             self.restored[table] = None
@@ -82,18 +83,22 @@ class _Group:
                 return False  # the aggregate would combine several groups
         for atom, read in zip(atoms_of(rule), head.role.read(rule), strict=True):
             if not (read.constant or (read is self.closing and atom.args == tuple(key))):
-                columns = self._columns(read, atom.args, key)
+                columns = self._group_key_columns(read, atom.args, key)
                 if columns is None or not self._is_final(read, columns):
                     return False
-        return not head.cells or self._columns(head, rule.args, key) is not None
+        return not head.cells or self._group_key_columns(head, rule.args, key) is not None
 
-    def _columns(
+    def _group_key_columns(
         self, place: Place, args: Sequence[ir.HeadArg], key: Sequence[ir.HeadArg]
     ) -> tuple[int, ...] | None:
         """Return the columns in which `args` has the group's `key`, unconverted, or None."""
         columns = []
         for value, type_ in zip(key, self.closing.types, strict=True):
-            fitting = (i for i in place.plain if args[i] == value and _alike(place.types[i], type_))
+            fitting = (
+                i
+                for i in place.plain
+                if args[i] == value and _hold_same_values(place.types[i], type_)
+            )
             if (column := next(fitting, None)) is None:
                 return None
             columns.append(column)
@@ -113,14 +118,19 @@ class _Group:
         outlasts = place.collection.durable and not self.closing.collection.durable
         if not place.table or place.arrives or place.opaque or place.is_cursor or outlasts:
             return False
-        return all(self._needs_it_open(place, rule, columns) for rule in self._rules(place))
+        return all(
+            self._changes_only_open_groups(place, rule, columns)
+            for rule in self._non_snapshot_rules(place)
+        )
 
-    def _needs_it_open(self, table: Place, rule: ir.Rule, columns: Sequence[int]) -> bool:
+    def _changes_only_open_groups(
+        self, table: Place, rule: ir.Rule, columns: Sequence[int]
+    ) -> bool:
         """Return whether a rule changes only the rows of groups that are not closed."""
         key = tuple(rule.args[i] for i in columns)
         types = table.role.checker.rule(rule)
         is_exact = all(
-            isinstance(arg, ir.Var) and _alike(types[arg.name], type_)
+            isinstance(arg, ir.Var) and _hold_same_values(types[arg.name], type_)
             for arg, type_ in zip(key, self.closing.types, strict=True)
         )
         tests = (
@@ -130,6 +140,6 @@ class _Group:
         return is_exact and spares_others and any(atom.args == key for atom in tests)
 
 
-def _alike(type_: ir.Type, other: ir.Type) -> bool:
+def _hold_same_values(type_: ir.Type, other: ir.Type) -> bool:
     """Return whether columns of two types hold the same values."""
-    return is_unchanged(type_, other) and is_unchanged(other, type_)
+    return is_identity_cast(type_, other) and is_identity_cast(other, type_)

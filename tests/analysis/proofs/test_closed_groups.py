@@ -6,7 +6,7 @@ import pytest
 
 from bloomish import coordinate
 from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.proofs import closing
+from bloomish.analysis.proofs import closed_groups
 from bloomish.analysis.proofs.kernel import Fact
 from bloomish.analysis.proofs.prover import Prover
 from bloomish.runtime.evaluate.evaluator import TickFailed
@@ -49,7 +49,7 @@ def is_proved(edit):
     assert old in RULES
     made = compiled(START + RULES.replace(old, new))
     prover = Prover(AnalysisGraph(made.program), {"Near": 1})
-    return made, concludes(prover, Fact.KEEPS(prover.place("Near", "sold")), closing.closed)
+    return made, concludes(prover, Fact.KEEPS(prover.place("Near", "sold")), closed_groups.closed)
 
 
 @pytest.mark.parametrize(

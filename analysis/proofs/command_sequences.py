@@ -13,8 +13,8 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.logic.values import carrier
-from bloomish.analysis.proofs.normal import Place, interference, slice_of
-from bloomish.analysis.proofs.promises import SUBMITTED, is_shipped, under
+from bloomish.analysis.proofs.normal_form import Place, protocol_interference, slice_of
+from bloomish.analysis.proofs.protocol_promises import SUBMITTED, embedded_name, is_shipped
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.ir import transform
 from bloomish.ir.walk import atoms_of, conjuncts, mentions, walk
@@ -25,14 +25,18 @@ def is_ordered(place: Place) -> bool:
     places = slice_of(place)
     sources = [source for source in places if source.arrives]
     sequences = {source.sequence for source in sources}
-    if not sources or "" in sequences or any(source.opaque or source.volatile for source in places):
+    if (
+        not sources
+        or "" in sequences
+        or any(source.opaque or source.is_volatile for source in places)
+    ):
         return False
     if any(source.lanes for source in sources):
-        return keeps_lanes_apart(places)
+        return keeps_cursor_lanes_apart(places)
     return len(sequences) == 1 or _are_shards(places)
 
 
-def keeps_lanes_apart(places: Sequence[Place]) -> bool:
+def keeps_cursor_lanes_apart(places: Sequence[Place]) -> bool:
     """Return whether only one cursor feeds `places`, and no rule combines two of its lanes."""
     source, *others = (place for place in places if place.arrives)
     return not others and all(
@@ -48,7 +52,7 @@ def follows_a_log(place: Place) -> bool:
     return all(source.promise or source.needs[0].promise for source in sources)
 
 
-class _Route(NamedTuple):
+class _ShardRoute(NamedTuple):
     """How a rule picks a shard: it submits `label` commands only if `choice` equals `shard`.
 
     The variables of the expression `choice` are renamed to 0, 1, and so on.  `types` has their
@@ -72,7 +76,7 @@ def _are_shards(places: Sequence[Place]) -> bool:
     items: dict[str, tuple[int, ...]] = {}
     choices = set()
     for log in logs:
-        for route in _routes(log):
+        for route in _shard_routes(log):
             if route is None or owners.setdefault(route.shard, log.sequence) != log.sequence:
                 return False
             if items.setdefault(route.label, route.items) != route.items:
@@ -92,37 +96,37 @@ def shards_of(log: Place) -> set[int | None]:
 
     None stands for commands that no route assigns to a shard.
     """
-    return {route and route.shard for route in _routes(log)}
+    return {route and route.shard for route in _shard_routes(log)}
 
 
-def _routes(log: Place) -> Iterator[_Route | None]:
-    """Yield the `_Route` of each rule that submits to a log; None for a submission without one."""
+def _shard_routes(log: Place) -> Iterator[_ShardRoute | None]:
+    """Yield the `_ShardRoute` of each rule that submits to a log, or None if it has no route."""
     if log.promise is None or not is_shipped(log.promise) or _is_bypassed(log):
         yield None
         return
     for role in log.role.normal.roles.values():
-        boxes = (role.places.get(under(log.promise, name)) for name in SUBMITTED)
+        boxes = (role.places.get(embedded_name(log.promise, name)) for name in SUBMITTED)
         for box in filter(None, boxes):
             if box.facts or box.timed:
                 yield None
-            yield from (_route(box, rule) for rule in box.makers + box.cut_off)
+            yield from (_shard_route(box, rule) for rule in box.producing_rules + box.cut_off)
 
 
 def _is_bypassed(log: Place) -> bool:
     """Return whether a log may get commands that no rule has submitted."""
     if (_is_bypassed, log) not in log.role.known:
-        log.role.known[_is_bypassed, log] = interference(log)
+        log.role.known[_is_bypassed, log] = protocol_interference(log)
     return bool(log.role.known[_is_bypassed, log])
 
 
-def _route(box: Place, rule: ir.Rule) -> _Route | None:
+def _shard_route(box: Place, rule: ir.Rule) -> _ShardRoute | None:
     """Return the route of `submit((label, key, ...)) <= ... & (choice(key) == shard)`."""
     match rule.args:
         case (ir.TupleExpr((ir.Const(str(label)), *_) as command),):
             pass
         case _:
             return None
-    for test in reversed([*_tests(rule)]):
+    for test in reversed([*_rule_conditions(rule)]):
         match test:
             case ir.Binary("==", choice, ir.Const(int(shard))):
                 key = [*dict.fromkeys(expr for expr in walk(choice) if isinstance(expr, ir.Var))]
@@ -132,11 +136,13 @@ def _route(box: Place, rule: ir.Rule) -> _Route | None:
                     types = tuple(
                         carrier(box.role.checker.rule(rule)[variable.name]) for variable in key
                     )
-                    return _Route(label, _meaning(box, choice, key), types, items, shard)
+                    return _ShardRoute(
+                        label, _shard_function_fingerprint(box, choice, key), types, items, shard
+                    )
     return None
 
 
-def _meaning(box: Place, choice: ir.Expr, key: Sequence[ir.Var]) -> str:
+def _shard_function_fingerprint(box: Place, choice: ir.Expr, key: Sequence[ir.Var]) -> str:
     """Return a fingerprint of `choice`: equal fingerprints mean the same function of `key`.
 
     Two roles may have different functions with the same name.  They may be defined on different
@@ -152,7 +158,7 @@ def _meaning(box: Place, choice: ir.Expr, key: Sequence[ir.Var]) -> str:
     return repr((transform.expr(choice, names.get), sources))
 
 
-def _tests(rule: ir.Rule) -> Iterator[ir.Expr]:
+def _rule_conditions(rule: ir.Rule) -> Iterator[ir.Expr]:
     """Yield the conditions that hold in each match of a rule."""
     return (
         conjunct
@@ -179,7 +185,8 @@ def _keeps_keys_apart(
         (head, rule)
         for head in places
         for rule in head.rules
-        if not head.constant and not any(place.restores for place in role.positives(rule))
+        if not head.constant
+        and not any(place.restores for place in role.places_read_positively(rule))
     ]
     first = places[0]
     collects = first.passing and not first.cells and {*first.plain} <= {*first.key}
@@ -225,7 +232,7 @@ def _delivered_keys(
     rule: ir.Rule, delivered: Sequence[ir.HeadArg], items: dict[str, int]
 ) -> list[ir.HeadArg]:
     """Return the arguments of a rule's head that hold the key of the delivered command."""
-    for test in _tests(rule):
+    for test in _rule_conditions(rule):
         match test:
             case ir.Binary("==", ir.Field(ir.Var() as command, 0), ir.Const(str(label))):
                 negates = any(atom.negated for atom in atoms_of(rule))

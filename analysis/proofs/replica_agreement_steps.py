@@ -9,15 +9,22 @@ from collections.abc import Collection, Sequence
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import reachable_from
-from bloomish.analysis.proofs.core import is_ignored, to_all
-from bloomish.analysis.proofs.facts import Sources, ends_empty
-from bloomish.analysis.proofs.growth import Reads, rising
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
-from bloomish.analysis.proofs.keys import accepts
-from bloomish.analysis.proofs.logs import busy_of, keeps_awake
-from bloomish.analysis.proofs.normal import Place, entry_of, slice_of
-from bloomish.analysis.proofs.promises import BUSY, INSTALLED, ONE_SLOT, STEERING, is_shipped, under
-from bloomish.analysis.proofs.snapshots import is_replaced
+from bloomish.analysis.proofs.key_conflict_steps import no_conflict_claims
+from bloomish.analysis.proofs.log_steps import busy_place, keeps_awake
+from bloomish.analysis.proofs.monotonicity_premises import Reads, monotonicity_claims
+from bloomish.analysis.proofs.normal_form import Place, log_input_place, slice_of
+from bloomish.analysis.proofs.protocol_promises import (
+    BUSY,
+    INSTALLED,
+    ONE_SLOT,
+    STEERING,
+    embedded_name,
+    is_shipped,
+)
+from bloomish.analysis.proofs.snapshot_rules import is_restored_by_snapshot
+from bloomish.analysis.proofs.syntactic_monotonicity import broadcast_target_role, is_ignored
+from bloomish.analysis.proofs.verdict_steps import Sources, ends_empty
 from bloomish.analysis.shipped_programs import is_library_file
 from bloomish.checks.behind_logs import behind_logs
 from bloomish.checks.ephemeral import is_volatile
@@ -41,7 +48,7 @@ def same(place: Place, shared: Sources) -> Premises:
         yield Fact.ENDS(place)
         return
     normal = place.role.normal
-    own = normal.cut(shared).own(place)
+    own = normal.with_extra_sources(shared).own(place)
     places = reachable_from(
         [own], lambda source: [] if source.promise else source.reads() + source.needs
     )
@@ -50,24 +57,32 @@ def same(place: Place, shared: Sources) -> Premises:
     require(own.kind == "channel" or not any(addressee is own for addressee, _ in addressed or ()))
     for source in places:
         if _is_agreed(source):
-            require(_snapshots_fit(source, places) and not _is_steered(source))
-            yield from _stalls_alike(normal.own(source))
+            require(_snapshots_cover_state(source, places) and not _is_delivery_altered(source))
+            yield from _equal_stall_premises(normal.own(source))
             yield source.promise
         elif source.is_fifo_log:
             (sent,) = source.senders
             require(not sent.given)
-            require(all(to_all(sent.role, rule) == source.role.name for rule in sent.rules))
+            require(
+                all(
+                    broadcast_target_role(sent.role, rule) == source.role.name
+                    for rule in sent.rules
+                )
+            )
         elif source.arrives and source.kind != "periodic" and (source.promise or not source.needs):
             yield Fact.SHARED(normal.own(source))
-        yield source.collection if source.mixes else None
+        yield source.collection if source.has_any_keyed_map else None
     yield Fact.FUNCTION(own)
     for source in places:
         for needed in source.needs:
             yield from (Fact.FUNCTION(needed), Fact.KEEPS(needed))
-    for claim in accepts(map(normal.own, places)):
+    for claim in no_conflict_claims(map(normal.own, places)):
         differs = claim.fact is Fact.REJECTS and _address_columns(slice_of(claim.place)) is None
         yield Fact.KEY(claim.place) if differs else claim
-    require(not (own.kind == "output" and own.passing and any(map(_may_skip, places))), SKIPPED)
+    require(
+        not (own.kind == "output" and own.passing and any(map(_may_skip_by_snapshot, places))),
+        SKIPPED,
+    )
 
 
 def _is_agreed(log: Place) -> bool:
@@ -82,14 +97,19 @@ def _is_agreed(log: Place) -> bool:
     if any(
         other.scope == guard.scope and LOCAL_ORDER in other.by for other in log.role.written.guards
     ):
-        return is_shipped(guard) and _follows_one_sender(log.role.places[under(guard, "submit")])
-    return not (is_shipped(guard) and ONE_SLOT in guard.by) or under(guard, BUSY) in log.role.places
+        return is_shipped(guard) and _follows_one_sender(
+            log.role.places[embedded_name(guard, "submit")]
+        )
+    return (
+        not (is_shipped(guard) and ONE_SLOT in guard.by)
+        or embedded_name(guard, BUSY) in log.role.places
+    )
 
 
-def _is_steered(log: Place) -> bool:
+def _is_delivery_altered(log: Place) -> bool:
     """Return whether a rule of the program changes which commands a shipped log delivers."""
-    entries = filter(None, (entry_of(log, name) for name in STEERING))
-    rules = (rule for place in entries for rule in place.makers + place.cut_off)
+    entries = filter(None, (log_input_place(log, name) for name in STEERING))
+    rules = (rule for place in entries for rule in place.producing_rules + place.cut_off)
     return not all(is_library_file(rule.span.file) for rule in rules)
 
 
@@ -101,7 +121,7 @@ def _follows_one_sender(queued: Place) -> bool:
     """
     role = queued.role
     sent = list[Place]()
-    for rule in queued.makers + queued.cut_off:
+    for rule in queued.producing_rules + queued.cut_off:
         match rule.body:
             case (ir.Atom(name, (ir.Wild(), *_), False),) if role.places[name].collection.fifo:
                 if is_volatile(rule) or mentions(rule, ir.Here) or not role.places[name].senders:
@@ -114,18 +134,22 @@ def _follows_one_sender(queued: Place) -> bool:
         not (queued.facts or queued.timed)
         and len(senders) == 1
         and not senders.pop().is_replicated
-        and all(to_all(place.role, rule) == role.name for place in sent for rule in place.makers)
+        and all(
+            broadcast_target_role(place.role, rule) == role.name
+            for place in sent
+            for rule in place.producing_rules
+        )
     )
 
 
-def _stalls_alike(log: Place) -> Premises:
+def _equal_stall_premises(log: Place) -> Premises:
     """Yield premises which show that no replica stalls at a command that the others apply.
 
     A node wakes up for its log only if a table changes.  So `busy` must keep the node awake, or be
     a view of tables.  Such a view must end empty, or have the same rows at every replica when a
     command is applied.
     """
-    busy = busy_of(log)
+    busy = busy_place(log)
     if busy is None or keeps_awake(busy):
         return
     viewed = reachable_from([busy], lambda place: place.reads() if place.is_view else ())
@@ -133,20 +157,24 @@ def _stalls_alike(log: Place) -> Premises:
     if not ends_empty(busy):
         places = slice_of(busy)
         require({place.sequence for place in places if place.arrives} == {log.sequence})
-        require(_address_columns(places) is not None and _snapshots_fit(log, places))
+        require(_address_columns(places) is not None and _snapshots_cover_state(log, places))
         yield Fact.PACED(busy, True)
 
 
-def _may_skip(log: Place) -> bool:
+def _may_skip_by_snapshot(log: Place) -> bool:
     """Return whether a replica may take a snapshot of a shipped log instead of some commands."""
     guard = log.promise
-    if guard is None or not is_shipped(guard) or under(guard, INSTALLED) not in log.role.places:
+    if (
+        guard is None
+        or not is_shipped(guard)
+        or embedded_name(guard, INSTALLED) not in log.role.places
+    ):
         return False
     behind = behind_logs(log.role.written).get(guard.scope)
     return behind is None or not behind.needs_every_command
 
 
-def _snapshots_fit(log: Place, places: Sequence[Place]) -> bool:
+def _snapshots_cover_state(log: Place, places: Sequence[Place]) -> bool:
     """Return whether snapshots replace each table that a log feeds, and no other place reads them.
 
     A replica that is far behind gets a snapshot instead of the commands.  The other replicas get no
@@ -154,12 +182,14 @@ def _snapshots_fit(log: Place, places: Sequence[Place]) -> bool:
     """
     guard = log.promise
     named = log.role.places
-    if guard is None or not is_shipped(guard) or under(guard, INSTALLED) not in named:
+    if guard is None or not is_shipped(guard) or embedded_name(guard, INSTALLED) not in named:
         return True
-    snapshots = named[under(guard, INSTALLED)]
+    snapshots = named[embedded_name(guard, INSTALLED)]
     restored = {place for place in places if snapshots in place.reads()}
     fed = {place for place in places if place.table and log in slice_of(place)}
-    return fed <= restored and all(place.table and is_replaced(place, log) for place in restored)
+    return fed <= restored and all(
+        place.table and is_restored_by_snapshot(place, log) for place in restored
+    )
 
 
 def _address_columns(places: Sequence[Place]) -> set[tuple[Place, int]] | None:
@@ -222,7 +252,7 @@ def below(
         and all(inner_place.passing and not inner_place.given for inner_place in inner)
     )
     require(place.kind != "output" or place.name in place.role.events)  # a view takes rows back
-    outer = yield from rising(inner, reads, joins=True)
+    outer = yield from monotonicity_claims(inner, reads, joins=True)
     for source in reachable_from(
         (outer_place for outer_place in outer if outer_place.passing),
         lambda reached: () if reached.table else reached.reads(),
@@ -236,4 +266,4 @@ def below(
         *(sent for inner_place in inner for sent in inner_place.senders if sent not in inner),
     ):
         yield Fact.FOLLOWS(source, shared) if source in following else Fact.ENDS(source)
-    yield from accepts([*inner, *(source for source in outer if source.passing)])
+    yield from no_conflict_claims([*inner, *(source for source in outer if source.passing)])

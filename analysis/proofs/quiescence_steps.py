@@ -1,8 +1,8 @@
 """The steps of a proof that ask the solver about several nodes.
 
 At rest, no table changes any more.  Messages still flow: timers fire, and rules repeat what they
-send.  `Flow` describes some of these messages.  It follows each message through the rules that need
-no second message.
+send.  `QuiescentMessages` describes some of these messages.  It follows each message through the
+rules that need no second message.
 """
 
 from __future__ import annotations
@@ -17,38 +17,48 @@ from bloomish.analysis.analysis_graph import reachable_from
 from bloomish.analysis.logic.clauses import Clause, SymbolicRelation
 from bloomish.analysis.logic.formulas import TRUE, Term, and_, equal, forall, implies, not_, or_
 from bloomish.analysis.logic.values import UnsupportedRule
-from bloomish.analysis.proofs import search
-from bloomish.analysis.proofs.core import is_ignored, shape, to_all
-from bloomish.analysis.proofs.forms import without_own
+from bloomish.analysis.proofs import search_heuristics
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
-from bloomish.analysis.proofs.keys import accepts
-from bloomish.analysis.proofs.normal import Place, Role, in_one_tick, slice_of, upstream
-from bloomish.analysis.proofs.origins import State
-from bloomish.analysis.proofs.ticks import Node, Tick
+from bloomish.analysis.proofs.key_conflict_steps import no_conflict_claims
+from bloomish.analysis.proofs.normal_form import (
+    NormalRole,
+    Place,
+    same_tick_dependencies,
+    slice_of,
+    upstream,
+)
+from bloomish.analysis.proofs.pattern_rewrites import without_self_negation
+from bloomish.analysis.proofs.row_origins import State
+from bloomish.analysis.proofs.syntactic_monotonicity import (
+    as_monotone_rule,
+    broadcast_target_role,
+    is_ignored,
+)
+from bloomish.analysis.proofs.tick_encoding import SymbolicNode, SymbolicTick
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.checks.type_relations import ADDRESS
 from bloomish.ir.walk import atoms_of, walk
 
 
-class Flow:
+class QuiescentMessages:
     """Describes the messages and other one-tick rows that are certain to occur at rest.
 
     With `resent`, a message that is derived from state counts as one that comes again and again.
     """
 
-    def __init__(self, nodes: Sequence[Node], resent: bool) -> None:
+    def __init__(self, nodes: Sequence[SymbolicNode], resent: bool) -> None:
         self.question = nodes[0].question
         self.nodes = nodes
         self.resent = resent
-        self.at_rest = {node: node.views(node.state) for node in nodes}
+        self.at_rest = {node: node.view_state(node.state) for node in nodes}
 
-    def derived(
+    def certain_rows(
         self,
-        node: Node,
+        node: SymbolicNode,
         place: Place,
         ops: Sequence[str],
         again: bool = False,
-        hops: int = search.HOPS,
+        hops: int = search_heuristics.HOPS,
     ) -> Iterator[Clause]:
         """Yield rows that the rules of `place` with the operators `ops` are certain to derive.
 
@@ -58,16 +68,16 @@ class Flow:
             if rule.op not in ops or not hops:
                 continue
             with suppress(UnsupportedRule):
-                yield from self._clause(node, place, rule, again, hops)
+                yield from self._certain_rule_rows(node, place, rule, again, hops)
 
-    def _clause(
-        self, node: Node, head: Place, written: ir.Rule, again: bool, hops: int
+    def _certain_rule_rows(
+        self, node: SymbolicNode, head: Place, written: ir.Rule, again: bool, hops: int
     ) -> Iterator[Clause]:
         """Yield the rows of one rule, if it needs at most one passing row."""
-        rule = _lucky(written)
+        rule = _without_randomness(written)
         places = node.role.places
         if head.table and rule.op != "<-" and not head.cells:
-            rule = without_own(rule)
+            rule = without_self_negation(rule)
         passing = [atom for atom in atoms_of(rule) if places[atom.collection].passing]
         state = [
             place for place in node.role.read(rule) if not place.passing and not place.constant
@@ -81,15 +91,19 @@ class Flow:
                 yield node.clause(rule, self.at_rest[node])
         elif len(passing) == 1 and _only_copies(node.role, rule, passing[0]):
             source = places[passing[0].collection]
-            rows = self._rows(node, source, again or bool(state) or is_volatile(written), hops - 1)
+            rows = self._certain_one_tick_rows(
+                node, source, again or bool(state) or is_volatile(written), hops - 1
+            )
             yield node.clause(
                 rule, lambda place: rows if place is source else self.at_rest[node](place)
             )
 
-    def _rows(self, node: Node, place: Place, again: bool, hops: int) -> SymbolicRelation:
+    def _certain_one_tick_rows(
+        self, node: SymbolicNode, place: Place, again: bool, hops: int
+    ) -> SymbolicRelation:
         """Return the one-tick rows that are certain to occur in a place."""
         question = self.question
-        clauses = [*self.derived(node, place, ("<=", "<+"), again, hops)]
+        clauses = [*self.certain_rows(node, place, ("<=", "<+"), again, hops)]
         if place.kind == "periodic":
             clauses.append(question.fact(place.collection, (1,)))
         if not place.given:
@@ -97,9 +111,9 @@ class Flow:
                 for sender in self.nodes:
                     if sender.role is not sent.role:
                         continue
-                    messages = [*self.derived(sender, sent, ("<=",), again, hops)]
-                    messages = [question.received(place, clause) for clause in messages]
-                    messages += [] if again else _acknowledged(sent, sender, sender.state)
+                    messages = [*self.certain_rows(sender, sent, ("<=",), again, hops)]
+                    messages = [question.received_clause(place, clause) for clause in messages]
+                    messages += [] if again else _acknowledged_messages(sent, sender, sender.state)
                     both = and_(
                         *(
                             question.is_node(end_node.role.name, end_node.here)
@@ -113,7 +127,7 @@ class Flow:
         return question.union(place.collection, clauses)
 
 
-def _acknowledged(sent: Place, node: Node, state: State) -> list[Clause]:
+def _acknowledged_messages(sent: Place, node: SymbolicNode, state: State) -> list[Clause]:
     """Return the messages in `sent` that must have arrived, because the sender stored a reply."""
     places = [] if sent.cells else slice_of(sent)
     negated = {
@@ -128,10 +142,13 @@ def _acknowledged(sent: Place, node: Node, state: State) -> list[Clause]:
         for place in places
         if place.name in negated and place.table and sent in upstream(place)
     )
-    return [node.question.implied(sent, place, node.here, state(place)) for place in tables]
+    return [
+        node.question.messages_implied_by_replies(sent, place, node.here, state(place))
+        for place in tables
+    ]
 
 
-def _only_copies(role: Role, rule: ir.Rule, atom: ir.Atom) -> bool:
+def _only_copies(role: NormalRole, rule: ir.Rule, atom: ir.Atom) -> bool:
     """Return whether a rule's result for a one-tick row is independent of the tick's other rows."""
     source = role.places[atom.collection]
     head = role.places[rule.head]
@@ -151,7 +168,7 @@ def _only_copies(role: Role, rule: ir.Rule, atom: ir.Atom) -> bool:
     return source.kind != "periodic" or is_ignored(rule, atom.args[0])
 
 
-def _lucky(rule: ir.Rule) -> ir.Rule:
+def _without_randomness(rule: ir.Rule) -> ir.Rule:
     """Return a rule without `random() < 0.3` and `argmin(x, by=random())`.
 
     The rule runs again and again, so chance picks each match in some tick.
@@ -186,11 +203,11 @@ def spreads(table: Place) -> Premises:
     Reason: at rest these messages change nothing, so the other node already has all these rows.
     """
     require(table.table and not (table.loses_rows or table.given or table.senders))
-    node = Node(table.role)
+    node = SymbolicNode(table.role)
     question = node.question
-    other = Node(table.role, node.question)
+    other = SymbolicNode(table.role, node.question)
     question.theory.assume(not_(equal(node.here, other.here)))
-    got = [*Flow([node, other], resent=False).derived(other, table, ("<=", "<+"))]
+    got = [*QuiescentMessages([node, other], resent=False).certain_rows(other, table, ("<=", "<+"))]
     got.append(question.rows(table.collection, other.state(table)))
     own = node.state(table)
     row = question.row(table)
@@ -203,14 +220,14 @@ def spreads(table: Place) -> Premises:
             not_(or_(*(clause.exists_match(clause.terms(table.plain), row) for clause in clauses))),
         )
 
-    yield question.never(lacks(got))
+    yield question.unsatisfiability_goal(lacks(got))
     for i in table.cells:
         type_ = table.types[i]
         atom = [question.theory.constant(sort) for sort in question.values.atom_sorts(type_)]
         lower = lacks([clause.where(has(clause.row[i], type_, atom)) for clause in got])
-        yield question.never(has(own.cells[i](*row), type_, atom), lower)
+        yield question.unsatisfiability_goal(has(own.cells[i](*row), type_, atom), lower)
     places = (place for place in upstream(table) if place.role is table.role)
-    yield from accepts(
+    yield from no_conflict_claims(
         place
         for place in places
         if place.senders or place.is_sent or place is table or place.kind == "periodic"
@@ -227,18 +244,23 @@ def reaches_all(channel: Place) -> Premises:
     """
     require(channel.senders and not channel.given and not channel.rules)
     for sent in channel.senders:
-        if all(to_all(sent.role, rule) == channel.role.name for rule in sent.rules):
+        if all(broadcast_target_role(sent.role, rule) == channel.role.name for rule in sent.rules):
             continue
-        node = Node(sent.role)
+        node = SymbolicNode(sent.role)
         question = node.question
-        content = Tick(node, node.state, node.batch()).content
-        term, other = question.node(channel.role), question.node(channel.role)
-        known = [question.rows(sent.collection, content(sent)), *_acknowledged(sent, node, content)]
+        content = SymbolicTick(node, node.state, node.arbitrary_batch()).content
+        term, other = question.arbitrary_node(channel.role), question.arbitrary_node(channel.role)
+        known = [
+            question.rows(sent.collection, content(sent)),
+            *_acknowledged_messages(sent, node, content),
+        ]
         sure = question.union(sent.collection, known)
-        yield from question.below(sent, _addressed(content(sent), term), _addressed(sure, other))
+        yield from question.inclusion_goals(
+            sent, _messages_addressed_to(content(sent), term), _messages_addressed_to(sure, other)
+        )
 
 
-def _addressed(rows: SymbolicRelation, to: Term) -> SymbolicRelation:
+def _messages_addressed_to(rows: SymbolicRelation, to: Term) -> SymbolicRelation:
     """Return the messages in `rows` that go to the node `to`.
 
     The result ignores its first column, so that the messages for two nodes can be compared.
@@ -263,27 +285,29 @@ def drains(table: Place) -> Premises:
     adding = [rule for rule in table.rules if rule.op != "<-"]
     answers = {
         place
-        for place in in_one_tick(place for place in table.reads("<-") if place.passing)
+        for place in same_tick_dependencies(place for place in table.reads("<-") if place.passing)
         if place.senders
     }
     require(table.table and answers and not table.arrives and not table.cells)
-    require(answers.isdisjoint(in_one_tick(table.reads("<=", "<+"))))
-    require(all(rule.op != "<+-" and role.is_prompted(rule) for rule in adding))
-    node = Node(role)
+    require(answers.isdisjoint(same_tick_dependencies(table.reads("<=", "<+"))))
+    require(all(rule.op != "<+-" and role.is_arrival_triggered(rule) for rule in adding))
+    node = SymbolicNode(role)
     question = node.question
     nodes = [node]
     row = question.row(table)
     sends = [place for place in upstream(table) if place.is_sent]
     named = [term for term, type_ in zip(row, table.types, strict=True) if type_ == ADDRESS]
     for other in dict.fromkeys(place.role for place in sends):
-        nodes += [Node(other, question, here) for here in named] or [Node(other, question)]
+        nodes += [SymbolicNode(other, question, here) for here in named] or [
+            SymbolicNode(other, question)
+        ]
         # The row contains no address.  So consider any node that the table's rows are sent to, if
         # such a node exists.
         if not named:
-            alone = Flow([node], resent=True)
+            alone = QuiescentMessages([node], resent=True)
             x = question.theory.variable()
             own = (place for place in sends if place.role is role and table in place.reads())
-            sent = [clause for place in own for clause in alone.derived(node, place, ("<=",))]
+            sent = [clause for place in own for clause in alone.certain_rows(node, place, ("<=",))]
             some, it = (
                 or_(*(clause.exists_match(clause.terms([0]), [term]) for clause in sent))
                 for term in (x, nodes[-1].here)
@@ -291,12 +315,14 @@ def drains(table: Place) -> Premises:
             question.theory.assume(
                 forall([x], implies(and_(question.is_node(other.name, x), some), it))
             )
-    gone = Flow(nodes, resent=True).derived(node, table, ("<-",), again=True)
-    deleting = [question.possible(role, rule, node.here) for rule in table.rules if rule.op == "<-"]
+    gone = QuiescentMessages(nodes, resent=True).certain_rows(node, table, ("<-",), again=True)
+    deleting = [
+        question.derivable_rows(role, rule, node.here) for rule in table.rules if rule.op == "<-"
+    ]
     answered = question.union(table.collection, deleting).has(*row)
     stays = not_(question.union(table.collection, [*gone]).has(*row))
     stores = all(
-        (rule_shape := shape(role, rule))
+        (rule_shape := as_monotone_rule(role, rule))
         and not (
             rule_shape.joins
             or rule_shape.promises
@@ -304,4 +330,6 @@ def drains(table: Place) -> Premises:
         )
         for rule in adding
     )
-    yield question.never(node.state(table).has(*row), stays, answered if stores else TRUE)
+    yield question.unsatisfiability_goal(
+        node.state(table).has(*row), stays, answered if stores else TRUE
+    )

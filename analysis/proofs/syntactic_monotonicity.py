@@ -13,9 +13,9 @@ from contextlib import suppress
 from typing import NamedTuple, cast
 
 from bloomish import ir
-from bloomish.analysis.proofs.casts import keeps_order
-from bloomish.analysis.proofs.normal import REMOVING, Place, Role
-from bloomish.analysis.proofs.promises import Promise
+from bloomish.analysis.proofs.casts import is_order_preserving_cast
+from bloomish.analysis.proofs.normal_form import REMOVING, NormalRole, Place
+from bloomish.analysis.proofs.protocol_promises import Promise
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.checks.expression_types import Clash
 from bloomish.checks.monotonicity import Doubt, Monotonicity, lattice_positions
@@ -24,7 +24,7 @@ from bloomish.ir.errors import ProgramError
 from bloomish.ir.walk import atoms_of, chooses, group_of, mentions, walk
 
 
-class Shape(NamedTuple):
+class MonotoneRule(NamedTuple):
     """A monotone rule: it derives more rows as the places in `reads` grow, if `promises` hold.
 
     `joins` says that the rule joins a one-tick row with a row that may come in another tick.  Such
@@ -36,55 +36,61 @@ class Shape(NamedTuple):
     joins: bool
 
 
-class Falls(Exception):
+class NotMonotone(Exception):
     """A rule is not monotone: it may derive less when its inputs grow."""
 
 
-def shape(role: Role, rule: ir.Rule) -> Shape | None:
+def as_monotone_rule(role: NormalRole, rule: ir.Rule) -> MonotoneRule | None:
     """Return the shape of a rule, or None if it is not monotone by its form."""
     if id(rule) not in role.known:
         role.known[id(rule)] = None, rule  # a shape that depends on itself is None
-        with suppress(Falls, UnboundVariables, ProgramError, Clash):
-            role.known[id(rule)] = _shape(role, rule), rule
-    return cast("Shape | None", role.known[id(rule)][0])
+        with suppress(NotMonotone, UnboundVariables, ProgramError, Clash):
+            role.known[id(rule)] = _require_monotone_rule(role, rule), rule
+    return cast("MonotoneRule | None", role.known[id(rule)][0])
 
 
-def shapes(place: Place) -> list[Shape] | None:
+def monotone_rules_of(place: Place) -> list[MonotoneRule] | None:
     """Return the shapes of the rules of a place, or None if one of them is not monotone."""
-    found = [rule_shape for rule in place.rules if (rule_shape := shape(place.role, rule))]
+    found = [
+        rule_shape for rule in place.rules if (rule_shape := as_monotone_rule(place.role, rule))
+    ]
     return found if len(found) == len(place.rules) and not place.opaque else None
 
 
-def _shape(role: Role, rule: ir.Rule) -> Shape:
+def _require_monotone_rule(role: NormalRole, rule: ir.Rule) -> MonotoneRule:
     """Return the shape of a rule; raise Falls."""
     places = role.places
     if rule.op in REMOVING or is_volatile(rule) or places[rule.head].opaque:
-        raise Falls
+        raise NotMonotone
     grouped = any(isinstance(arg, ir.Aggregate) for arg in rule.args)
     group = [rule.args[i] for i in group_of(rule.args)] if grouped else None
     atoms = (atom for atom in atoms_of(rule) if not places[atom.collection].constant)
-    found = [(atom, _sealed(role, rule, atom, group)) for atom in atoms]
+    found = [(atom, _completeness_evidence(role, rule, atom, group)) for atom in atoms]
     changing = [atom for atom, sealed in found if sealed is None]
     passing = [atom for atom in changing if places[atom.collection].passing]
     timers = [atom for atom in passing if places[atom.collection].kind == "periodic"]
     if any(atom.negated for atom in changing) or not all(
         is_ignored(rule, timer.args[0]) for timer in timers
     ):
-        raise Falls
+        raise NotMonotone
     reads = (
         place
         for atom, seal_shape in found
         for place in (seal_shape.reads if seal_shape else [places[atom.collection]])
     )
     promises = {promise for _, sealed in found if sealed for promise in sealed.promises}
-    is_linear = not changing or _rises(role, rule, changing, promises)
+    is_linear = not changing or _check_monotone_in(role, rule, changing, promises)
     repeated = len(passing) == 1 and (timers or not grouped)
-    repeated = repeated and _repeats(places[passing[0].collection], promises)
+    repeated = repeated and _repeats_on_timer(places[passing[0].collection], promises)
     alone = sum(not atom.negated for atom, _ in found) == 1 and is_linear
-    return Shape(tuple(reads), frozenset(promises), bool(passing) and not (repeated or alone))
+    return MonotoneRule(
+        tuple(reads), frozenset(promises), bool(passing) and not (repeated or alone)
+    )
 
 
-def _rises(role: Role, rule: ir.Rule, changing: list[ir.Atom], promises: set[Promise]) -> bool:
+def _check_monotone_in(
+    role: NormalRole, rule: ir.Rule, changing: list[ir.Atom], promises: set[Promise]
+) -> bool:
     """Check that a rule is monotone in the atoms `changing`, or raise Falls.
 
     This covers their lattice values, and the aggregates over them.  Return whether two one-tick
@@ -97,25 +103,25 @@ def _rises(role: Role, rule: ir.Rule, changing: list[ir.Atom], promises: set[Pro
     found = Monotonicity(checker, rule, positions, head.columns)
     counts = False
     if found.objections:
-        raise Falls
+        raise NotMonotone
     for arg, column in zip(rule.args, head.columns, strict=True):
         if not isinstance(arg, ir.Aggregate):
             continue
         if not found.rises(arg, column.type, Doubt.NONE):
-            raise Falls
+            raise NotMonotone
         if arg.name == "count":
             counts = True
-        elif arg.value and not keeps_order(
+        elif arg.value and not is_order_preserving_cast(
             checker.expr(arg.value, checker.rule(rule)), column.type
         ):
-            raise Falls  # the column would pick another value than the aggregate
+            raise NotMonotone  # the column would pick another value than the aggregate
     promises.update(found.marks, [head] if found.mixes else [])
     return not counts and not found.needed_whole(found.cells.keys())
 
 
-def _repeats(place: Place, promises: set[Promise]) -> bool:
+def _repeats_on_timer(place: Place, promises: set[Promise]) -> bool:
     """Return whether a passing place shows each of its rows again whenever a timer fires."""
-    found = None if place.arrives or place.cells else shapes(place)
+    found = None if place.arrives or place.cells else monotone_rules_of(place)
     if found is None or any(rule.op != "<=" for rule in place.rules):
         return place.kind == "periodic"
     promises.update(*(rule_shape.promises for rule_shape in found))
@@ -124,9 +130,9 @@ def _repeats(place: Place, promises: set[Promise]) -> bool:
     return kept and not any(rule_shape.joins for rule_shape in found)
 
 
-def _sealed(
-    role: Role, rule: ir.Rule, atom: ir.Atom, group: list[ir.HeadArg] | None
-) -> Shape | None:
+def _completeness_evidence(
+    role: NormalRole, rule: ir.Rule, atom: ir.Atom, group: list[ir.HeadArg] | None
+) -> MonotoneRule | None:
     """Return the places and promises which show that no more rows can match `atom`, or None.
 
     If the rule has aggregates, the atom's rows must be complete for the whole `group`.
@@ -155,7 +161,7 @@ def _sealed(
             )
             if repr(own) == repr(guard.args):  # compare texts, because `Const(1) == Const(True)`
                 return True
-        found = shapes(place) if place.table and not place.arrives else None
+        found = monotone_rules_of(place) if place.table and not place.arrives else None
         copies = found is not None and all(
             read.table for rule_shape in found for read in rule_shape.reads
         )
@@ -180,7 +186,7 @@ def _sealed(
             if seals_place and not place.passing:
                 columns = zip(place.collection.columns, atom.args, strict=True)
                 if all(is_fixed(arg) for column, arg in columns if column.name in assumption.key):
-                    return Shape((place,), frozenset([assumption]), False)
+                    return MonotoneRule((place,), frozenset([assumption]), False)
     waits = [
         (guard, seal)
         for seal in role.seals
@@ -190,7 +196,7 @@ def _sealed(
     ]
     if waits and is_complete(place, {i: atom.args[i] for i in place.plain}):
         reads = tuple(seal_place for _, seal in waits for seal_place in seal[:2])
-        return Shape(reads, frozenset(seal[2] for _, seal in waits), False)
+        return MonotoneRule(reads, frozenset(seal[2] for _, seal in waits), False)
     return None
 
 
@@ -199,7 +205,7 @@ def is_ignored(rule: ir.Rule, arg: ir.Expr) -> bool:
     return arg == ir.Wild() or (isinstance(arg, ir.Var) and [*walk(rule)].count(arg) == 1)
 
 
-def to_all(role: Role, rule: ir.Rule) -> str:
+def broadcast_target_role(role: NormalRole, rule: ir.Rule) -> str:
     """Return the role to which a rule broadcasts (each node gets the same rows), or "".
 
     The address must come from that role's roster, and the rule must use it for nothing else.

@@ -15,7 +15,7 @@ from bloomish.notation.layout import INSERTED
 
 Promise = ir.Guard | ir.Assume | ir.FunctionDecl | ir.LatticeDecl | ir.Collection
 """A statement of the program that a proof may rely on.  A collection stands for the promise that
-its maps never get equal keys of different types: see `Place.mixes`."""
+its maps never get equal keys of different types: see `Place.has_any_keyed_map`."""
 
 ONE_SLOT = "one slot per tick"
 """A module that has this text in `protocol(by=...)` promises that each of its logs delivers at most
@@ -71,17 +71,17 @@ def is_shipped_seal(guard: ir.Guard) -> bool:
     return bool(guard.sealed) and is_shipped(guard) and Path(guard.span.file).stem == "sealing"
 
 
-def under(guard: ir.Guard, name: str) -> str:
+def embedded_name(guard: ir.Guard, name: str) -> str:
     """Return the name that a collection of a module has in the program that embeds it."""
     return f"{guard.scope}.{name}" if guard.scope else name
 
 
 def is_within(name: str, guard: ir.Guard) -> bool:
     """Return whether a collection is under the path at which a protocol is embedded."""
-    return name.startswith(under(guard, ""))
+    return name.startswith(embedded_name(guard, ""))
 
 
-def covers(guard: ir.Guard, rule: ir.Rule) -> bool:
+def covers_rule(guard: ir.Guard, rule: ir.Rule) -> bool:
     """Return whether a protocol's promise covers a rule, because its class states or embeds it.
 
     A shipped protocol also covers the shipped rules that it is tested with, and the rules that
