@@ -108,7 +108,7 @@ def infer_modes(
                 tuple(case.origins) if reported else (),
                 tuple(case.steps),
                 case.settled,
-                known.contracts.scope(unit) is not None,
+                known.contracts.owning_module(unit) is not None,
             )
         )
     return Inference(system, known, dict(modes), tuple(conclusions))
@@ -199,7 +199,7 @@ def apply_inference_rules(
 ) -> Case:
     """Apply all inference rules to one rule of the program."""
     case = Case(known, unit, modes, verbose)
-    promised = known.contracts.mode(unit, modes)
+    promised = known.contracts.promised_mode(unit, modes)
     if promised is not None:
         case.become(promised, "R14", "promised by the module that the rule belongs to")
         return case

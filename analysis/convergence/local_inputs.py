@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
-from bloomish.analysis.properties.contracts import within
+from bloomish.analysis.properties.seal_contracts import is_in_module
 from bloomish.checks.behind_logs import ORDERED, SEEN
 
 
@@ -109,4 +109,4 @@ def _submitted_command_label(unit: RuleNode) -> str:
 def _is_in_protocol(system: AnalysisGraph, id: str) -> bool:
     node = system.nodes[id]
     guards = system.program(node.role).guards if node.role else ()
-    return any(within(node.collection.name, guard.scope) for guard in guards)
+    return any(is_in_module(node.collection.name, guard.scope) for guard in guards)

@@ -26,7 +26,7 @@ from bloomish.analysis.coordination.same_tick_joins import messages_separated_by
 from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.modes import NONDET, PART, SEQ
 from bloomish.analysis.proofs.protocol_promises import covers_rule
-from bloomish.analysis.properties.contracts import within
+from bloomish.analysis.properties.seal_contracts import is_in_module
 from bloomish.analysis.result import Point
 
 SOURCE = "source"
@@ -218,7 +218,7 @@ def is_protocol_owned(system: AnalysisGraph, role: str, node: str) -> bool:
     units = [unit for unit in (*system.readers[node], *system.producers[node]) if unit.role == role]
     packers = {module.path for module in program.modules if module.source == PACKER}
     return any(
-        any(within(name, guard.scope) for name in names)
+        any(is_in_module(name, guard.scope) for name in names)
         if guard.scope
         else any(covers_rule(guard, unit.rule) for unit in units)
         for guard in program.guards

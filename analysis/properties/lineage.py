@@ -49,35 +49,35 @@ class Lineage:
 
     # --------------------------------------------------------------- timers
 
-    def clocks(self, unit: RuleNode) -> tuple[str, ...]:
+    def clock_expressions(self, unit: RuleNode) -> tuple[str, ...]:
         """Return the clock expressions in a rule: `now()`, `random()`, `tick_number()`."""
         if unit.id not in self._clocks:
             kinds = {type(part) for node in (*unit.rule.args, *unit.body) for part in walk(node)}
             self._clocks[unit.id] = tuple(name for kind, name in CLOCKS.items() if kind in kinds)
         return self._clocks[unit.id]
 
-    def pulse(self, node: str) -> str:
+    def source_timer(self, node: str) -> str:
         """Return the timer whose firings a collection copies, or "".
 
         The collection may join them with constants.
         """
         if node not in self._pulses:
             self._pulses[node] = ""
-            self._pulses[node] = self._pulse(node)
+            self._pulses[node] = self._find_source_timer(node)
         return self._pulses[node]
 
-    def only_says_when(self, use: BodyAtom) -> bool:
+    def is_trigger_only(self, use: BodyAtom) -> bool:
         """Return whether an atom uses a timer only as a trigger, and ignores its firing number."""
-        return bool(self.pulse(use.node)) and not self.reads_number(use)
+        return bool(self.source_timer(use.node)) and not self.reads_timer_count(use)
 
     def timers(self, unit: RuleNode) -> frozenset[str]:
         """Return the timers that a rule reads.
 
         The rule matches only in a tick in which they all fire.
         """
-        return frozenset(self.pulse(use.node) for use in unit.positives) - {""}
+        return frozenset(self.source_timer(use.node) for use in unit.positives) - {""}
 
-    def _pulse(self, node: str) -> str:
+    def _find_source_timer(self, node: str) -> str:
         system = self.system
         if system.nodes[node].kind == "periodic":
             return node
@@ -86,11 +86,11 @@ class Lineage:
         if system.nodes[node].kind != "scratch" or len(system.producers[node]) != 1:
             return ""
         (unit,) = system.producers[node]
-        if unit.op != "<=" or unit.negatives or unit.aggregates or self.clocks(unit):
+        if unit.op != "<=" or unit.negatives or unit.aggregates or self.clock_expressions(unit):
             return ""
         if any(use.atom.at is not None for use in unit.positives):
             return ""
-        timers = [self.pulse(use.node) for use in unit.positives]
+        timers = [self.source_timer(use.node) for use in unit.positives]
         pulses = [timer for timer in timers if timer]
         for use, timer in zip(unit.positives, timers, strict=True):
             if timer:
@@ -103,17 +103,17 @@ class Lineage:
 
     def reads_clock(self, unit: RuleNode) -> bool:
         """Return whether a rule reads a clock, chance, or the firing number of a timer."""
-        return bool(self.clocks(unit)) or any(map(self.reads_number, unit.uses))
+        return bool(self.clock_expressions(unit)) or any(map(self.reads_timer_count, unit.uses))
 
-    def reads_number(self, use: BodyAtom) -> bool:
+    def reads_timer_count(self, use: BodyAtom) -> bool:
         """Return whether an atom reads the firing number of a timer, or when it fires."""
         if use.atom.at is not None:
-            return bool(self.pulse(use.node))
+            return bool(self.source_timer(use.node))
         return self.system.nodes[use.node].kind == "periodic" and not all(
             isinstance(argument, ir.Wild) for argument in use.atom.args
         )
 
-    def races(self, unit: RuleNode) -> bool:
+    def depends_on_tick_timing(self, unit: RuleNode) -> bool:
         """Return whether the result of a local rule depends on when its node ticks.
 
         It does if a clock reading or chance flows into the rule. It also does if two independent
@@ -127,10 +127,10 @@ class Lineage:
         return self.reads_clock(unit) or CLOCK in self._causes_in(unit)
 
     def _causes_in(self, unit: RuleNode) -> frozenset[str]:
-        return frozenset().union(*(self.causes[use.node] for use in unit.uses))
+        return frozenset().union(*(self.change_causes[use.node] for use in unit.uses))
 
     @cached_property
-    def causes(self) -> Mapping[str, frozenset[str]]:
+    def change_causes(self) -> Mapping[str, frozenset[str]]:
         """Return what makes each local collection change: timers, `TICKS` and `CLOCK`."""
         system = self.system
         found = {
@@ -143,7 +143,9 @@ class Lineage:
             causes = found[unit.head].union(*(found[use.node] for use in unit.uses))
             if self.reads_clock(unit):
                 causes |= {CLOCK}
-            if unit.temporal and not any(use.node in self._fired for use in unit.positives):
+            if unit.temporal and not any(
+                use.node in self._timer_driven_collections for use in unit.positives
+            ):
                 causes |= {TICKS}
             if causes != found[unit.head]:
                 found[unit.head] = causes
@@ -155,25 +157,27 @@ class Lineage:
         return found
 
     @cached_property
-    def _fired(self) -> frozenset[str]:
+    def _timer_driven_collections(self) -> frozenset[str]:
         """Return the timers, and the views that only have rows in ticks in which one fires."""
         timers = {id for id, node in self.system.nodes.items() if node.kind == "periodic"}
-        return self._only_with(timers, lambda unit: unit.op == "<=", lambda unit: False)
+        return self._views_requiring(timers, lambda unit: unit.op == "<=", lambda unit: False)
 
-    def is_prompted(self, unit: RuleNode) -> bool:
+    def is_event_triggered(self, unit: RuleNode) -> bool:
         """Return whether a rule fires only in ticks in which it reads a one-tick row."""
-        return any(use.node in self._passing for use in unit.positives)
+        return any(use.node in self._ephemeral_collections for use in unit.positives)
 
     @cached_property
-    def _passing(self) -> frozenset[str]:
+    def _ephemeral_collections(self) -> frozenset[str]:
         """Return the collections whose rows last one tick: arrivals, and views that need them."""
         nodes = self.system.nodes
         facts = self.system.facts
         given = {id for id, node in nodes.items() if node.kind in SOURCES}
         given |= {id for id in self.logs if not nodes[id].persisted}
-        return self._only_with(given, lambda unit: unit.head not in facts, self.one_slot)
+        return self._views_requiring(
+            given, lambda unit: unit.head not in facts, self.reads_one_slot
+        )
 
-    def _only_with(
+    def _views_requiring(
         self, given: Set[str], may: Callable[[RuleNode], bool], does: Callable[[RuleNode], bool]
     ) -> frozenset[str]:
         """Return `given`, and the views that have rows only when one of `given` has a row.
@@ -215,11 +219,11 @@ class Lineage:
         registers = set()
         for id, node in self.system.nodes.items():
             units = [unit for unit in self.system.producers[id] if unit.op != "<-"]
-            if node.persisted and units and all(self._advances(unit) for unit in units):
+            if node.persisted and units and all(self._advances_cursor(unit) for unit in units):
                 registers.add(id)
         return frozenset(registers)
 
-    def _advances(self, unit: RuleNode) -> bool:
+    def _advances_cursor(self, unit: RuleNode) -> bool:
         if unit.op != "<+-" or unit.negatives or unit.aggregates:
             return False
         own = [use for use in unit.positives if use.node == unit.head]
@@ -228,9 +232,11 @@ class Lineage:
             return False
         steps = [arg for arg in unit.rule.args if isinstance(arg, ir.Binary) and arg.op == "+"]
         slots = {arg.name for arg in own[0].atom.args if isinstance(arg, ir.Var)}
-        return any(variables_of(step) & slots for step in steps) and self._at_cursor(unit, own[0])
+        return any(variables_of(step) & slots for step in steps) and self._reads_only_at_cursor(
+            unit, own[0]
+        )
 
-    def _at_cursor(self, unit: RuleNode, cursor: BodyAtom) -> bool:
+    def _reads_only_at_cursor(self, unit: RuleNode, cursor: BodyAtom) -> bool:
         """Return whether the rule reads the log only at the slot of the cursor.
 
         The cursor's step must join this log on the same column. The log must keep its slots.
@@ -240,24 +246,28 @@ class Lineage:
         logs = [use for use in unit.positives if use.node in self.logs]
         return bool(logs) and all(
             self.system.nodes[log.node].persisted
-            and all(_joins(cursor, log) & _waits_at(step, log.node) for step in steps)
+            and all(
+                _join_column_pairs(cursor, log) & _cursor_join_columns(step, log.node)
+                for step in steps
+            )
             for log in logs
         )
 
-    def one_slot(self, unit: RuleNode) -> bool:
+    def reads_one_slot(self, unit: RuleNode) -> bool:
         """Return whether the rule reads the log at a cursor, and so one slot per tick."""
         return any(
-            use.node in self.cursors and self._at_cursor(unit, use) for use in unit.positives
+            use.node in self.cursors and self._reads_only_at_cursor(unit, use)
+            for use in unit.positives
         )
 
-    def one_per_tick(self, node: str) -> bool:
+    def delivers_one_slot_per_tick(self, node: str) -> bool:
         """Return whether a declared log passes on one slot per tick."""
         units = self.system.producers[node]
         return bool(units) and all(self._takes_a_slot(unit) for unit in units)
 
     def _takes_a_slot(self, unit: RuleNode) -> bool:
         for use in unit.positives:
-            if use.node in self._advancing:
+            if use.node in self._counter_tables:
                 slots = {arg for arg in use.atom.args if isinstance(arg, ir.Var)}
                 others = [other for other in unit.positives if other is not use]
                 if any(slots & set(other.atom.args) for other in others):
@@ -265,13 +275,13 @@ class Lineage:
         return False
 
     @cached_property
-    def _advancing(self) -> frozenset[str]:
+    def _counter_tables(self) -> frozenset[str]:
         """The tables in which some `<+-` rule adds to the stored value, as a counter does."""
         registers = set()
         for unit in self.system.units:
             if unit.op == "<+-" and self.system.nodes[unit.head].persisted:
                 for use in unit.positives:
-                    if use.node == unit.head and _adds(unit, use):
+                    if use.node == unit.head and _increments_stored_value(unit, use):
                         registers.add(unit.head)
         return frozenset(registers)
 
@@ -290,20 +300,20 @@ class Lineage:
 
     def log_mode(self, node: str, persisted: bool) -> Mode:
         """Return the mode of a declared log: `SEQ` only if it passes on one slot per tick."""
-        if self.one_per_tick(node) or node in self.trusted_logs:
+        if self.delivers_one_slot_per_tick(node) or node in self.trusted_logs:
             return SEQ
         return Mode.GROW if persisted else Mode.EVENT
 
-    def over_a_log(self, unit: RuleNode, modes: Mapping[str, Mode]) -> str:
+    def why_log_determined(self, unit: RuleNode, modes: Mapping[str, Mode]) -> str:
         """Return why the result of a rule depends only on the log, or "" if it does not."""
-        if self.clocks(unit):
+        if self.clock_expressions(unit):
             return ""
-        if unit.head in self.cursors and self._advances(unit):
+        if unit.head in self.cursors and self._advances_cursor(unit):
             rest = [
                 use for use in unit.positives if use.node not in self.logs and use.node != unit.head
             ]
             return "advances to the next slot" if self._all_const(rest, modes) else ""
-        if self.one_slot(unit):
+        if self.reads_one_slot(unit):
             aside = [use for use in unit.uses if use.node not in self.logs]
             fine = all(modes[use.node] in (CONST, SEQ) for use in aside)
             logs = {use.node for use in unit.negatives} & self.logs
@@ -313,15 +323,15 @@ class Lineage:
             return "depends only on the log"
         return ""
 
-    def follows_several(self, unit: RuleNode) -> bool:
+    def depends_on_several_logs(self, unit: RuleNode) -> bool:
         """Return whether a rule depends on several logs, which replicas may apply unevenly."""
         mixed = [use.node for use in unit.uses]
         if unit.op in ("<+-", "<-") or self.system.nodes[unit.head].plain_values:
             mixed.append(unit.head)  # the head's rows replace each other
-        return len(frozenset().union(*map(self._followed.__getitem__, mixed))) > 1
+        return len(frozenset().union(*map(self._logs_by_collection.__getitem__, mixed))) > 1
 
     @cached_property
-    def _followed(self) -> Mapping[str, frozenset[object]]:
+    def _logs_by_collection(self) -> Mapping[str, frozenset[object]]:
         """Maps each collection to the cursors and modules through which log entries reach it.
 
         The modules `order_1` and `order_2` are shards of one log. No rule joins the rows of one
@@ -370,7 +380,7 @@ class Lineage:
 
     # -------------------------------------------------------------- columns
 
-    def trace(self, node: str, target: str) -> Columns | None:
+    def copied_columns(self, node: str, target: str) -> Columns | None:
         """Return which columns of a collection are copied from which columns of another.
 
         None if some row of `node` may come from elsewhere. In a rule that reads a channel, or a
@@ -379,10 +389,10 @@ class Lineage:
         memo = (node, target)
         if memo not in self._traces:
             self._traces[memo] = None  # rows must not be derived only from themselves
-            self._traces[memo] = self._trace(node, target)
+            self._traces[memo] = self._compute_copied_columns(node, target)
         return self._traces[memo]
 
-    def _trace(self, node: str, target: str) -> Columns | None:
+    def _compute_copied_columns(self, node: str, target: str) -> Columns | None:
         if node == target:
             return {i: frozenset((i,)) for i in range(len(self.system.nodes[node].columns))}
         system = self.system
@@ -399,11 +409,11 @@ class Lineage:
             else:
                 result = {i: result[i] & columns[i] for i in result}
         assert result is not None
-        for i in self.mixed(node):
+        for i in self.merged_lattice_columns(node):
             result[i] &= frozenset(system.nodes[target].lattices)
         return result
 
-    def mixed(self, node: str) -> frozenset[int]:
+    def merged_lattice_columns(self, node: str) -> frozenset[int]:
         """Return the lattice columns of a collection that may combine the values of several rows.
 
         A single `Max` column has the value of one row. Two `Max` columns may have their values from
@@ -416,10 +426,10 @@ class Lineage:
         return frozenset(() if alone else declared.lattices)
 
     def _trace_rule(self, unit: RuleNode, target: str) -> dict[int, frozenset[int]] | None:
-        use = self._carrier(unit, target)
-        return None if use is None else self._carried(unit, use, target)
+        use = self._carrying_atom(unit, target)
+        return None if use is None else self._carried_columns(unit, use, target)
 
-    def _carrier(self, unit: RuleNode, target: str) -> BodyAtom | None:
+    def _carrying_atom(self, unit: RuleNode, target: str) -> BodyAtom | None:
         """Return the atom that copies the most columns of a `target` row into the head, or None.
 
         Two atoms may come from different rows, so their columns cannot be put together.
@@ -428,48 +438,58 @@ class Lineage:
         if memo not in self._carriers:
             self._carriers[memo] = None
             self._carriers[memo] = max(
-                (use for use in unit.positives if self.trace(use.node, target) is not None),
-                key=lambda use: sum(map(bool, self._carried(unit, use, target).values())),
+                (
+                    use
+                    for use in unit.positives
+                    if self.copied_columns(use.node, target) is not None
+                ),
+                key=lambda use: sum(map(bool, self._carried_columns(unit, use, target).values())),
                 default=None,
             )
         return self._carriers[memo]
 
-    def _carried(self, unit: RuleNode, use: BodyAtom, target: str) -> dict[int, frozenset[int]]:
+    def _carried_columns(
+        self, unit: RuleNode, use: BodyAtom, target: str
+    ) -> dict[int, frozenset[int]]:
         """Return which columns of `target` an atom carries to each column of the head."""
-        traced = self.trace(use.node, target) or {}
+        traced = self.copied_columns(use.node, target) or {}
         carried: dict[int, frozenset[int]] = {}
         for i, argument in enumerate(unit.rule.args):
-            columns = [traced.get(j, frozenset()) for j in self._same_value(use, argument)]
+            columns = [traced.get(j, frozenset()) for j in self._columns_holding(use, argument)]
             if isinstance(argument, ir.Here):
-                columns.append(self.holder(use.node, target))
+                columns.append(self.address_columns(use.node, target))
             carried[i] = frozenset[int]().union(*columns)
         return carried
 
-    def holder(self, node: str, channel: str, seen: Set[str] = frozenset()) -> frozenset[int]:
+    def address_columns(
+        self, node: str, channel: str, seen: Set[str] = frozenset()
+    ) -> frozenset[int]:
         """Return the columns of `channel` that say at which address a derived row is held.
 
         The row belongs to the collection `node`, and is derived from a message on `channel`.
         """
         if self.system.nodes[node].kind == "channel":
-            traced = self.trace(node, channel)
+            traced = self.copied_columns(node, channel)
             return traced[0] if traced else frozenset()
         found: frozenset[int] | None = None
         for unit in self.system.producers[node]:
             if unit.op == "<-" or node in seen:
                 continue
-            use = self._carrier(unit, channel)
-            columns = self.holder(use.node, channel, seen | {node}) if use else frozenset[int]()
+            use = self._carrying_atom(unit, channel)
+            columns = (
+                self.address_columns(use.node, channel, seen | {node}) if use else frozenset[int]()
+            )
             found = columns if found is None else found & columns
         return found or frozenset()
 
-    def _same_value(self, use: BodyAtom, argument: ir.HeadArg) -> list[int]:
+    def _columns_holding(self, use: BodyAtom, argument: ir.HeadArg) -> list[int]:
         """Return the columns of an atom that hold the value of an argument of the head."""
         if isinstance(argument, (ir.Aggregate, ir.Wild)):
             return []
         return [j for j, other in enumerate(use.atom.args) if other == argument]
 
 
-def _joins(cursor: BodyAtom, log: BodyAtom) -> set[tuple[int, int]]:
+def _join_column_pairs(cursor: BodyAtom, log: BodyAtom) -> set[tuple[int, int]]:
     """Return each pair of a cursor's column and a log's column that share a variable."""
     return {
         (i, j)
@@ -479,14 +499,19 @@ def _joins(cursor: BodyAtom, log: BodyAtom) -> set[tuple[int, int]]:
     }
 
 
-def _waits_at(step: RuleNode, log: str) -> set[tuple[int, int]]:
+def _cursor_join_columns(step: RuleNode, log: str) -> set[tuple[int, int]]:
     """Return the column pairs on which the rule `step`, which advances a cursor, joins `log`."""
     cursors = [use for use in step.positives if use.node == step.head]
     entries = [use for use in step.positives if use.node == log]
-    return {pair for cursor in cursors for entry in entries for pair in _joins(cursor, entry)}
+    return {
+        pair
+        for cursor in cursors
+        for entry in entries
+        for pair in _join_column_pairs(cursor, entry)
+    }
 
 
-def _adds(unit: RuleNode, own: BodyAtom) -> bool:
+def _increments_stored_value(unit: RuleNode, own: BodyAtom) -> bool:
     slots = {argument.name for argument in own.atom.args if isinstance(argument, ir.Var)}
     return any(
         isinstance(argument, ir.Binary) and argument.op == "+" and variables_of(argument) & slots

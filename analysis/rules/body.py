@@ -18,7 +18,7 @@ from bloomish.analysis.modes import (
     Mode,
     mode_label,
 )
-from bloomish.analysis.properties.cells import implicit_cells
+from bloomish.analysis.properties.lattice_variables import implicit_cells
 from bloomish.analysis.rules.case import Case
 from bloomish.ir.walk import variables_of
 
@@ -153,11 +153,11 @@ def t13_clock(case: Case) -> None:
         case.flag(PointKind.CLOCK, "T13", STAMPED)
     timer = ""
     for use in case.unit.positives:
-        pulse = case.known.lineage.pulse(use.node)
+        pulse = case.known.lineage.source_timer(use.node)
         shown = "" if pulse else _shown_by(case, use.node)
         if not pulse and not shown:
             continue
-        if case.known.lineage.reads_number(use):
+        if case.known.lineage.reads_timer_count(use):
             case.effective[use.index] = DET
             if not case.local:
                 why = f"the firing number of {use.atom.collection} flows into data"
@@ -178,15 +178,15 @@ def _shown_by(case: Case, node: str) -> str:
     if declared.kind != "scratch" or declared.persisted or declared.lattices or len(units) != 1:
         return ""
     (unit,) = units
-    if unit.op != "<=" or unit.negatives or unit.aggregates or lineage.clocks(unit):
+    if unit.op != "<=" or unit.negatives or unit.aggregates or lineage.clock_expressions(unit):
         return ""
-    timers = [use for use in unit.positives if lineage.only_says_when(use)]
+    timers = [use for use in unit.positives if lineage.is_trigger_only(use)]
     others = [use for use in unit.positives if use not in timers]
     if case.known.typing(unit, case.modes) or any(
         case.modes[use.node] not in LASTING for use in others
     ):
         return ""
-    found = {lineage.pulse(use.node) for use in timers}
+    found = {lineage.source_timer(use.node) for use in timers}
     return found.pop() if len(found) == 1 else ""
 
 
@@ -383,7 +383,7 @@ def _forgetful(case: Case, use: BodyAtom) -> str:
     if not case.is_send or not system.nodes[use.node].collection.durable:
         return ""
     names_the_receiver = variables_of(case.unit.rule.args[0]) <= variables_of(use.atom)
-    if not names_the_receiver or case.known.lineage.trace(use.node, channel) is None:
+    if not names_the_receiver or case.known.lineage.copied_columns(use.node, channel) is None:
         return ""
     in_memory = system.downstream(
         [channel], lambda unit: unit.op != "<~" and not system.nodes[unit.head].collection.durable
@@ -431,7 +431,9 @@ def t3_aggregate(case: Case) -> None:
         return
     assert case.typing is not None
     columns = case.head.columns
-    rising = all(case.typing.rises(aggregate, columns[i].type) for i, aggregate in aggregates)
+    rising = all(
+        case.typing.is_monotone_aggregate(aggregate, columns[i].type) for i, aggregate in aggregates
+    )
     merging = rising and all(aggregate.name in ("max", "min") for _, aggregate in aggregates)
     number, aggregate = aggregates[0]
     name = f"{aggregate.name}()"

@@ -26,10 +26,17 @@ from bloomish.analysis.findings import (
 )
 from bloomish.analysis.mode_read_tracking import ReadTrackingModes
 from bloomish.analysis.modes import CONST, NONDET, Mode
-from bloomish.analysis.properties.cells import Cell, Typing, implicit_cells
-from bloomish.analysis.properties.contracts import Contracts
-from bloomish.analysis.properties.dependencies import Dependencies, Level
+from bloomish.analysis.properties.functional_dependencies import (
+    DependencyScope,
+    FunctionalDependencies,
+)
+from bloomish.analysis.properties.lattice_variables import (
+    LatticeUsage,
+    LatticeVariable,
+    implicit_cells,
+)
 from bloomish.analysis.properties.lineage import Lineage
+from bloomish.analysis.properties.seal_contracts import SealContracts
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,12 +66,14 @@ class Known:
     def __init__(self, system: AnalysisGraph, whole: Known | None = None) -> None:
         self.system = system
         self.proved: dict[str, Proved] = dict(whole.proved) if whole else {}
-        self.dependencies: Dependencies = whole.dependencies if whole else Dependencies(system)
+        self.dependencies: FunctionalDependencies = (
+            whole.dependencies if whole else FunctionalDependencies(system)
+        )
         self.lineage: Lineage = whole.lineage if whole else Lineage(system)
-        self.contracts: Contracts = whole.contracts if whole else Contracts(system)
+        self.contracts: SealContracts = whole.contracts if whole else SealContracts(system)
         self.cell_modes = ReadTrackingModes({})
         """The modes of views with aggregates, for readers that only test thresholds."""
-        self._typings: dict[tuple[int, frozenset[str]], Typing | None] = {}
+        self._typings: dict[tuple[int, frozenset[str]], LatticeUsage | None] = {}
         self._with_cells: dict[int, tuple[str, ...] | None] = {}
 
     def reveals(self, unit: RuleNode, use: BodyAtom, modes: Mapping[str, Mode]) -> bool:
@@ -75,14 +84,14 @@ class Known:
             or any(cell.use.index == use.index and cell.blame for cell in typing.cells)
         )
 
-    def typing(self, unit: RuleNode, modes: Mapping[str, Mode]) -> Typing | None:
+    def typing(self, unit: RuleNode, modes: Mapping[str, Mode]) -> LatticeUsage | None:
         """Return how a rule uses lattice values, or None if it has none."""
         sources = self._cell_sources(unit)
         if sources is None:
             return None
         memo = (unit.id, frozenset(node for node in sources if modes[node] is CONST))
         if memo not in self._typings:
-            self._typings[memo] = Typing(self.system, unit, memo[1], self.fixed_cells)
+            self._typings[memo] = LatticeUsage(self.system, unit, memo[1], self.fixed_cells)
         return self._typings[memo]
 
     def fixed_cells(self, node: str) -> frozenset[int]:
@@ -94,7 +103,7 @@ class Known:
         others = frozenset(range(len(self.system.nodes[node].columns))) - lattices
         if not lattices:
             return lattices
-        return lattices & self.dependencies.determined(node, others, Level.NODE)
+        return lattices & self.dependencies.determined_columns(node, others, DependencyScope.NODE)
 
     def _cell_sources(self, unit: RuleNode) -> tuple[str, ...] | None:
         """Return the collections in a body that have lattice values.
@@ -136,7 +145,7 @@ class Case:
         self.local = not known.system.is_async(unit)
         """Whether no message reaches the rule."""
         self.typing = known.typing(unit, modes)
-        self.cells: tuple[Cell, ...] = self.typing.cells if self.typing else ()
+        self.cells: tuple[LatticeVariable, ...] = self.typing.cells if self.typing else ()
         self.effective: dict[int, Mode] = {use.index: modes[use.node] for use in unit.positives}
         """The modes of the positive atoms, by index, as this rule uses them."""
         self.excuses: dict[Hashable, Excuse] = {}
@@ -242,12 +251,12 @@ class Case:
     @property
     def clock_terms(self) -> tuple[str, ...]:
         """The clock expressions in the rule: `now()`, `random()`, `tick_number()`."""
-        return self.known.lineage.clocks(self.unit)
+        return self.known.lineage.clock_expressions(self.unit)
 
     @property
     def is_given(self) -> bool:
         """Whether the rule hands rows to a sealing module.  Like a send, this cannot be undone."""
-        return self.known.contracts.gives(self.unit)
+        return self.known.contracts.feeds_module(self.unit)
 
     def is_constant(self, node: str) -> bool:
         """Return whether a collection never changes."""
@@ -257,7 +266,7 @@ class Case:
         """Return whether an atom has the same rows in every tick.  `p(x)@3` is empty at first."""
         return self.is_constant(use.node) and use.atom.at in (None, 1)
 
-    def cells_of(self, use: BodyAtom) -> list[Cell]:
+    def cells_of(self, use: BodyAtom) -> list[LatticeVariable]:
         """Return the variables that an atom binds to lattice values."""
         return [cell for cell in self.cells if cell.use.index == use.index]
 

@@ -7,8 +7,8 @@ from collections.abc import Container, Set
 from bloomish import ir
 from bloomish.analysis.analysis_graph import BodyAtom
 from bloomish.analysis.modes import CONST, GROW, LASTING, NONDET, Mode
-from bloomish.analysis.properties.dependencies import Level
-from bloomish.analysis.properties.support import Leaf, Walk
+from bloomish.analysis.properties.functional_dependencies import DependencyScope
+from bloomish.analysis.properties.rule_support import SupportFinder, SupportLeaf
 from bloomish.analysis.rules.case import Case
 from bloomish.ir.walk import variables_of
 
@@ -24,7 +24,7 @@ def _all_closed(case: Case, complete: Container[int]) -> bool:
 
     The other atoms must be constant, or only test whether the group exists.
     """
-    known = case.known.dependencies.closure(case.unit, _group(case), Level.NODE)
+    known = case.known.dependencies.variable_closure(case.unit, _group(case), DependencyScope.NODE)
     return all(
         use.index in complete or case.reads_constant(use) or _only_says_whether(case, use, known)
         for use in case.unit.uses
@@ -43,7 +43,7 @@ def _only_says_whether(case: Case, use: BodyAtom, known: Set[str]) -> bool:
     if not use.atom.negated and any(
         _counts_matches(aggregate) for _, aggregate in case.unit.aggregates
     ):
-        wild &= case.known.dependencies.determined(use.node, named, Level.NODE)
+        wild &= case.known.dependencies.determined_columns(use.node, named, DependencyScope.NODE)
     return len(wild | named) == len(use.atom.args)
 
 
@@ -153,14 +153,14 @@ def _mode_once_complete(case: Case, guards: list[BodyAtom], use: BodyAtom) -> Mo
         sealed = node in contracts.by_rows or node in contracts.by_complete
         return sealed or kind in ("channel", "input")
 
-    walk = Walk(
+    walk = SupportFinder(
         case.system,
         modes,
         is_leaf,
         lambda unit, other: case.known.reveals(unit, other, modes),
-        case.known.lineage.clocks,
+        case.known.lineage.clock_expressions,
     )
-    support = walk.question(case.unit, (use,))
+    support = walk.support_of(case.unit, (use,))
     if support.obstacles or modes[use.node] is NONDET:
         return None
     mode = CONST
@@ -175,12 +175,14 @@ def _mode_once_complete(case: Case, guards: list[BodyAtom], use: BodyAtom) -> Mo
 def _answers_once(case: Case, complete: frozenset[int]) -> bool:
     """Return whether the rule gives each key one value, and no other rule fills the head."""
     keys = frozenset(case.head.keys)
-    determined = case.known.dependencies.head_determined(case.unit, keys, Level.NODE, complete)
+    determined = case.known.dependencies.determined_head_columns(
+        case.unit, keys, DependencyScope.NODE, complete
+    )
     alone = len(case.system.producers[case.head.id]) == 1 and not case.has_facts
     return alone and bool(keys) and determined >= frozenset(case.head.plain_values)
 
 
-def _covers(case: Case, guard: BodyAtom, leaf: Leaf) -> bool:
+def _covers(case: Case, guard: BodyAtom, leaf: SupportLeaf) -> bool:
     """Return whether the atom `guard` promises that all rows which `leaf` needs have arrived."""
     contract = case.known.contracts.by_complete[guard.node]
     fixed = dict(leaf.fixed)

@@ -71,7 +71,7 @@ def t5_irreversible(case: Case) -> None:
             name = case.system.nodes[through].collection.name
             why = f"{name} may lack rows: those that it joins miss each other in different ticks"
         case.flag(PointKind.UNGUARDED_JOIN, "T5", why, through=through)
-    elif mode is DET and case.known.lineage.races(unit):
+    elif mode is DET and case.known.lineage.depends_on_tick_timing(unit):
         if case.is_send:
             why = "what is sent depends on a clock, or on when this node ticks"
             case.flag(PointKind.CLOCK, "T13", why)
@@ -124,7 +124,7 @@ def t6_accumulate(case: Case) -> None:
     if unit.op not in INSERTS:
         return
     mode = case.mode
-    if mode is DET and case.known.lineage.races(unit):
+    if mode is DET and case.known.lineage.depends_on_tick_timing(unit):
         return
     if case.is_send and mode in (CONST, GROW, DET):
         mode = EVENT
@@ -328,7 +328,7 @@ def _settles(case: Case) -> bool:
     view = not case.head.persisted and (
         case.head.kind != "output" or case.system.is_live(case.head.id)
     )
-    return view and case.unit.op == "<=" and not case.known.lineage.is_prompted(case.unit)
+    return view and case.unit.op == "<=" and not case.known.lineage.is_event_triggered(case.unit)
 
 
 def t14_ordered(case: Case) -> None:
@@ -353,13 +353,13 @@ def t14_ordered(case: Case) -> None:
     lineage = case.known.lineage
     if not lineage.logs:
         return
-    reason = lineage.over_a_log(case.unit, case.modes)
+    reason = lineage.why_log_determined(case.unit, case.modes)
     if not reason:
         return
     case.findings.clear()
     case.origins.clear()
     case.become(EVENT if case.is_send else SEQ, "T14", reason)
-    if lineage.follows_several(case.unit) and not _settles(case):
+    if lineage.depends_on_several_logs(case.unit) and not _settles(case):
         why = "replicas may be at different entries of one log when they apply the same of another"
         case.flag(case.kind_at_head(), "T14", why)
 

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Set
 from bloomish import ir
 from bloomish.analysis.analysis_graph import BodyAtom, RuleNode
 from bloomish.analysis.modes import CONST, DET, EVENT, LASTING
-from bloomish.analysis.properties.dependencies import Level
+from bloomish.analysis.properties.functional_dependencies import DependencyScope
 from bloomish.analysis.rules.case import Case
 
 
@@ -67,7 +67,8 @@ def _may_take_back(case: Case) -> bool:
     assert case.typing is not None
     columns = case.head.columns
     return not all(
-        case.typing.rises(aggregate, columns[i].type) for i, aggregate in case.unit.aggregates
+        case.typing.is_monotone_aggregate(aggregate, columns[i].type)
+        for i, aggregate in case.unit.aggregates
     )
 
 
@@ -128,7 +129,7 @@ def _is_alone(case: Case, columns: Iterable[int]) -> bool:
     level = _level(case, for_good=any(rival.op != case.unit.op for rival in rivals))
     return all(
         disjoint(case.unit, rival, columns, None if passing and rival.op == case.unit.op else same)
-        or case.known.dependencies.agreed(case.unit, rival, columns, level) >= whole
+        or case.known.dependencies.agreeing_columns(case.unit, rival, columns, level) >= whole
         for rival in rivals
         if rival is not case.unit
     )
@@ -141,7 +142,7 @@ def _names_the_row(case: Case, guard: BodyAtom) -> bool:
 
 def _keeps_out_equals(case: Case, guard: BodyAtom) -> bool:
     """Return whether the `notin` atom `guard` blocks only rows that the table already has."""
-    traced = case.known.lineage.trace(guard.node, case.unit.head) or {}
+    traced = case.known.lineage.copied_columns(guard.node, case.unit.head) or {}
     args = case.unit.rule.args
     columns = frozenset(
         position for i in traced for position in traced[i] if args[position] == guard.atom.args[i]
@@ -153,19 +154,19 @@ def _keeps_out_equals(case: Case, guard: BodyAtom) -> bool:
 def _determined(case: Case, columns: frozenset[int], for_good: bool) -> frozenset[int]:
     """Return the columns of the head that these columns determine."""
     level = _level(case, for_good)
-    return case.known.dependencies.head_determined(case.unit, columns, level)
+    return case.known.dependencies.determined_head_columns(case.unit, columns, level)
 
 
-def _level(case: Case, for_good: bool) -> Level:
+def _level(case: Case, for_good: bool) -> DependencyScope:
     """Return the level at which a dependency must hold among the rows of the head.
 
     It must hold among all rows that the rule ever derives if `for_good` is set, or if the rows are
     kept or sent. Otherwise it must hold among the rows of one tick.
     """
     if case.is_send:
-        return Level.RUN
+        return DependencyScope.RUN
     kept = for_good or case.head.persisted or case.unit.op == "<+-"
-    return Level.NODE if kept else Level.TICK
+    return DependencyScope.NODE if kept else DependencyScope.TICK
 
 
 def _is_own_key(case: Case, use: BodyAtom) -> bool:
@@ -178,7 +179,7 @@ def _is_own_key(case: Case, use: BodyAtom) -> bool:
     inserts_only = all(unit.op in ("<=", "<+") for unit in system.producers[head])
     if not case.head.persisted or not inserts_only:
         return False
-    traced = case.known.lineage.trace(use.node, head)
+    traced = case.known.lineage.copied_columns(use.node, head)
     if use.node != head and not all(
         unit.op == "<="
         and len(unit.body) == 1

@@ -83,7 +83,7 @@ class Blame:
             if fine and len(fine) < len(conclusions):
                 # Prefer a rule that hands rows to a module, because the module's promise does not
                 # cover such a rule.
-                gives = self.inference.known.contracts.gives
+                gives = self.inference.known.contracts.feeds_module
                 rest = next(
                     conclusion for conclusion in reversed(conclusions) if conclusion.mode is NONDET
                 )

@@ -13,8 +13,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import BodyAtom, RuleNode
-from bloomish.analysis.properties.dependencies import Level
-from bloomish.analysis.properties.unfolding import Unfolding
+from bloomish.analysis.properties.functional_dependencies import DependencyScope
+from bloomish.analysis.properties.view_unfolding import ViewUnfolder
 from bloomish.analysis.rules.case import Known
 from bloomish.ir.walk import mentions, variables_of, walk
 
@@ -26,7 +26,7 @@ class Outboxes:
         self.system = known.system
         self.lineage = known.lineage
         self.dependencies = known.dependencies
-        self.unfolding = Unfolding(known.system)
+        self.unfolding = ViewUnfolder(known.system)
         self.reaches_several = reaches_several
 
     def emptied_early(self, unit: RuleNode, table: str) -> str:
@@ -35,7 +35,7 @@ class Outboxes:
         `table` itself is never returned.  If its rows are sent to other nodes, so are its
         deletions.
         """
-        for alternative in self.unfolding.alternatives(unit):
+        for alternative in self.unfolding.unfolded_rules(unit):
             for use in self._carried(alternative):
                 if use.node != table and not all(
                     self._has_arrived(alternative, use, end) for end in self._ends(use)
@@ -85,7 +85,9 @@ class Outboxes:
         fixed = [use for use in sending.positives if nodes[use.node].kind in ("const", "roster")]
         changing = _variables(use.atom for use in sending.uses if use not in fixed)
         free = _variables(use.atom for use in fixed) - changing
-        known = free | self.dependencies.closure(sending, variables_of(kept.atom), Level.NODE)
+        known = free | self.dependencies.variable_closure(
+            sending, variables_of(kept.atom), DependencyScope.NODE
+        )
         tests = (part for part in sending.body if variables_of(part) & free)
         clocks = any(mentions(arg, ir.Random, ir.Now, ir.TickNumber) for arg in sending.rule.args)
         return not clocks and _variables((*sending.rule.args, *tests)) <= known
@@ -94,7 +96,7 @@ class Outboxes:
         self, ack: BodyAtom, sending: RuleNode, kept: BodyAtom, end: RuleNode
     ) -> bool:
         """Return whether an atom acknowledges the message for the very row that is removed."""
-        traced = self.lineage.trace(ack.node, sending.head)
+        traced = self.lineage.copied_columns(ack.node, sending.head)
         message = sending.rule.args
         if traced is None:
             return False
@@ -111,13 +113,15 @@ class Outboxes:
         own = self._returns_to_sender(sending, ack.node)
         if not own and any(mentions(arg, ir.Here) for arg in message):
             return False  # another node's message may be acknowledged instead
-        level = Level.NODE if own else Level.RUN
+        level = DependencyScope.NODE if own else DependencyScope.RUN
         named = {i for i, _ in carried}
-        return len(self.dependencies.determined(kept.node, named, level)) == len(end.rule.args)
+        return len(self.dependencies.determined_columns(kept.node, named, level)) == len(
+            end.rule.args
+        )
 
     def _returns_to_sender(self, sending: RuleNode, node: str) -> bool:
         """Return whether each reply in the collection `node` goes back to the node that asked."""
-        columns = self.lineage.holder(node, sending.head)
+        columns = self.lineage.address_columns(node, sending.head)
         return any(sending.rule.args[column] == ir.Here() for column in columns)
 
     def _counts_all(self, end: RuleNode) -> bool:
@@ -150,9 +154,9 @@ class Outboxes:
         effects = system.downstream(
             [sending.head], lambda unit: unit.head != answer.node and unit.op != "<-"
         )
-        return len(self.dependencies.determined(answer.node, named, Level.NODE)) == len(
-            args
-        ) and all(
+        return len(
+            self.dependencies.determined_columns(answer.node, named, DependencyScope.NODE)
+        ) == len(args) and all(
             system.nodes[id].persisted
             and not system.nodes[id].collection.durable
             and system.readers[id]

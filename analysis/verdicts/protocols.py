@@ -19,7 +19,7 @@ from bloomish.analysis.proofs.command_sequences import is_ordered
 from bloomish.analysis.proofs.proof import Proof, ProofGap, combine_proofs, proof_by
 from bloomish.analysis.proofs.protocol_promises import covers_rule
 from bloomish.analysis.proofs.verdict_search import Judgement
-from bloomish.analysis.properties.contracts import within
+from bloomish.analysis.properties.seal_contracts import is_in_module
 from bloomish.analysis.result import Word
 from bloomish.analysis.verdicts.evidence import FLAGGED, Evidence
 from bloomish.programs.log.interface import LOCAL_ORDER
@@ -27,7 +27,7 @@ from bloomish.programs.log.interface import LOCAL_ORDER
 
 def declaring(inference: Inference, unit: RuleNode) -> list[ir.Guard]:
     """Return the protocols that a rule belongs to."""
-    if inference.known.contracts.gives(unit):
+    if inference.known.contracts.feeds_module(unit):
         return []  # a module does not answer for the rows that its user hands to it
     declared = inference.system.program(unit.role).guards
     return [guard for guard in declared if covers_rule(guard, unit.rule)]
@@ -81,7 +81,7 @@ class Protocols:
         return any(
             guard.ordered
             and guard.scope
-            and within(node.collection.name, guard.scope)
+            and is_in_module(node.collection.name, guard.scope)
             and all(covers_rule(guard, rule) for rule in rules)
             for guard in self.system.program(node.role).guards
         )
@@ -95,7 +95,7 @@ class Protocols:
         system = self.system
         lineage = self.inference.known.lineage
         arriving = {id for id, node in system.nodes.items() if node.kind in SOURCES}
-        timed = {unit.head for unit in system.units if lineage.clocks(unit)}
+        timed = {unit.head for unit in system.units if lineage.clock_expressions(unit)}
         own = (racing | arriving | timed) - self.promises.keys()
         free = system.downstream(own, lambda unit: unit.head not in self.promises)
         return {

@@ -17,7 +17,7 @@ from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
 from bloomish.analysis.findings import OrderFinding, PointKind
 from bloomish.analysis.mode_inference import Inference
-from bloomish.analysis.properties.dependencies import Level
+from bloomish.analysis.properties.functional_dependencies import DependencyScope
 from bloomish.analysis.rules.refinements import disjoint
 from bloomish.analysis.verdicts.protocols import guards
 from bloomish.ir.walk import conjuncts
@@ -57,7 +57,9 @@ def _may_conflict(inference: Inference, unit: RuleNode) -> bool:
         if producer is not unit and producer.op != "<-"
     ]
     dependencies = inference.known.dependencies
-    determined = dependencies.head_determined(unit, frozenset(head.keys), Level.TICK)
+    determined = dependencies.determined_head_columns(
+        unit, frozenset(head.keys), DependencyScope.TICK
+    )
     return not determined.issuperset(head.plain_values) or not all(
         disjoint(unit, rival, head.keys) for rival in rivals
     )

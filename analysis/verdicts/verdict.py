@@ -288,7 +288,7 @@ class Judge:
         found = self.evidence.judge(id, guess.word)
         units = map(self._unit, guess.findings)
         # A rule that hands rows to a module must not take them back.
-        gives = self.inference.known.contracts.gives
+        gives = self.inference.known.contracts.feeds_module
         if found.proof or not self.protocols.feed(id) or any(map(gives, units)):
             return found
         declared = self.protocols.judge(id, guess.word, found)

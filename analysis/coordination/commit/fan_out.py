@@ -25,7 +25,7 @@ from bloomish.analysis.coordination.template_instantiation import (
     substitute_variable,
     unused_variables,
 )
-from bloomish.analysis.properties.unfolding import Unfolding
+from bloomish.analysis.properties.view_unfolding import ViewUnfolder
 from bloomish.checks.ephemeral import ephemeral_collections
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import variables_of
@@ -79,7 +79,7 @@ def with_one_trigger(
     is the trigger of all parts.  A view that is the one trigger of several rules stays as it is.
     """
     wires = {system.nodes[id].collection.wire for id in channels if id in system.nodes}
-    unfolding = Unfolding(system)
+    unfolding = ViewUnfolder(system)
     for name, role in system.roles.items():
         events = {system.id(name, event_name) for event_name in ephemeral_collections(role.program)}
         whole = system.nodes.keys() - events
@@ -97,7 +97,7 @@ def with_one_trigger(
                 rule = message.rule
                 (unit,) = system.units_of_rule(name, rule.name)
                 negated = {use.node for use in unit.negatives}
-                if (forms := unfolding.alternatives(unit, whole | negated)) != (unit,):
+                if (forms := unfolding.unfolded_rules(unit, whole | negated)) != (unit,):
                     span = replace(rule.span, text="")
                     names = (
                         rule.name,

@@ -108,7 +108,7 @@ def _may_act_on_time_alone(inference: Inference, timed: Sequence[RuleNode]) -> b
     system = inference.system
     queue = [*timed]
     for unit in queue:
-        if not inference.known.lineage.is_prompted(unit):
+        if not inference.known.lineage.is_event_triggered(unit):
             head = system.nodes[unit.head]
             if head.persisted or head.kind != "scratch":
                 return True

@@ -16,7 +16,7 @@ from bloomish.analysis.coordination.log.row_keys import RowKey, key_in_atom_term
 from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.modes import CONST, SEQ
 from bloomish.analysis.proofs.casts import is_identity_cast
-from bloomish.analysis.properties.contracts import within
+from bloomish.analysis.properties.seal_contracts import is_in_module
 from bloomish.checks.types import RuleChecker
 
 COMMAND = ir.Var("command")
@@ -111,8 +111,8 @@ class CommandEffects:
             for collection in program.collections
             if collection.name in own
             or collection.name.startswith(replies)
-            or not within(collection.name, self.path)
-            and any(within(collection.name, scope) for scope in scopes)
+            or not is_in_module(collection.name, self.path)
+            and any(is_in_module(collection.name, scope) for scope in scopes)
         )
 
     @cached_property
@@ -153,9 +153,9 @@ class CommandEffects:
             return True
         if any(use.atom.collection.startswith(f"{self.path}.") for use in unit.uses):
             return False  # the rules for snapshots, and the log itself
-        if any(within(unit.rule.head, path) for path in self._reply_senders):
+        if any(is_in_module(unit.rule.head, path) for path in self._reply_senders):
             return False  # the rules that number and repeat the replies
-        if unit.head in self.protocol_inputs and not within(unit.rule.head, self.path):
+        if unit.head in self.protocol_inputs and not is_in_module(unit.rule.head, self.path):
             return False  # a view that is handed to another protocol
         modes = {self.modes[use.node] for use in unit.uses}
         if not modes <= {SEQ, CONST}:

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from bloomish.analysis.analysis_graph import MONITORS, STAGED, AnalysisGraph, RuleNode
 from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.modes import SEQ
-from bloomish.analysis.properties.contracts import within
+from bloomish.analysis.properties.seal_contracts import is_in_module
 
 
 def rules_behind_log(system: AnalysisGraph, role: str, commands: Iterable[str]) -> list[RuleNode]:
@@ -20,7 +20,7 @@ def rules_behind_log(system: AnalysisGraph, role: str, commands: Iterable[str]) 
         unit.id
         for unit in system.units
         if unit.role == role and system.nodes[unit.head].kind not in MONITORS
-        if not any(within(unit.rule.head, scope) for scope in scopes)
+        if not any(is_in_module(unit.rule.head, scope) for scope in scopes)
     }
     found: dict[int, RuleNode] = {}
     queue = list(commands)
@@ -66,7 +66,9 @@ def may_delay_effects(after: Inference, unit: RuleNode) -> bool:
 
     A rule that the command triggers directly, and that writes a table, causes no such delay.
     """
-    at_once = after.known.lineage.is_prompted(unit) and after.system.nodes[unit.head].persisted
+    at_once = (
+        after.known.lineage.is_event_triggered(unit) and after.system.nodes[unit.head].persisted
+    )
     return unit.op in STAGED and not at_once
 
 
@@ -84,7 +86,7 @@ def effect_rules(after: Inference, role: str) -> list[RuleNode]:
         for unit in after.system.units
         if unit.role == role and nodes[unit.head].kind not in MONITORS
         if (unit.op == "<=" and not nodes[unit.head].persisted)
-        or not any(within(unit.rule.head, scope) for scope in scopes)
+        or not any(is_in_module(unit.rule.head, scope) for scope in scopes)
         if not _is_initialization_rule(after, unit)
     ]
 

@@ -64,7 +64,7 @@ def find_endless_rule(after: Inference, rules: Iterable[RuleNode]) -> RuleNode |
         if not any(system.is_recursive_use(unit, use) for use in unit.positives):
             continue
         # The rule passes on a one-tick row.  It is endless only if no other literal can stop it.
-        if after.known.lineage.is_prompted(unit):
+        if after.known.lineage.is_event_triggered(unit):
             if len(unit.body) == 1 and unit.positives[0].node == unit.head:
                 return unit
         elif not all(_is_bounded(unit, arg) for arg in unit.rule.args):
@@ -76,7 +76,7 @@ def find_endless_rule(after: Inference, rules: Iterable[RuleNode]) -> RuleNode |
 def _refills_emptied_table(after: Inference, unit: RuleNode) -> bool:
     """Return whether a rule puts back the missing rows of a table that each tick empties."""
     misses = any(use.node == unit.head for use in unit.negatives)
-    if not misses or unit.op == "<-" or after.known.lineage.is_prompted(unit):
+    if not misses or unit.op == "<-" or after.known.lineage.is_event_triggered(unit):
         return False
     if any(_is_consumed_from_queue(after, use.node) for use in unit.positives):
         return False
@@ -101,7 +101,7 @@ def _is_consumed_from_queue(after: Inference, node: str) -> bool:
             continue
         makers = [] if node == queue else system.producers[node]
         adding = (unit for unit in system.producers[queue] if unit.op != "<-")
-        if all(map(after.known.lineage.is_prompted, adding)) and all(
+        if all(map(after.known.lineage.is_event_triggered, adding)) and all(
             not system.nodes[node].persisted and any(use.node == queue for use in maker.positives)
             for maker in makers
         ):
@@ -170,7 +170,7 @@ def _with_one_waiting_log(
     own: list[ir.Rule] = []
     for number, unit in enumerate(rules, 1):
         head = declared[unit.rule.head]
-        if head.kind != "table" and after.known.lineage.is_prompted(unit):
+        if head.kind != "table" and after.known.lineage.is_event_triggered(unit):
             parts.append(
                 instantiate_template(
                     templates.Passing, path, {"passing": head.name}, {"row": head.columns}

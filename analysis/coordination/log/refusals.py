@@ -97,7 +97,7 @@ def _clock_read_reason(inference: Inference, point: Point) -> str:
     queue = system.units_of_rule(point.role, point.rule)
     seen = set[str]()
     for unit in queue:
-        clocks = lineage.clocks(unit)
+        clocks = lineage.clock_expressions(unit)
         if not is_polling_rule(system, unit):
             clocks = tuple(clock for clock in clocks if clock == "tick_number()")
         if clocks:

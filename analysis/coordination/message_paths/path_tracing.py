@@ -38,7 +38,7 @@ from bloomish.analysis.coordination.message_paths.symbolic_terms import (
     single_node_address,
 )
 from bloomish.analysis.proofs.protocol_promises import covers_rule
-from bloomish.analysis.properties.dependencies import Level
+from bloomish.analysis.properties.functional_dependencies import DependencyScope
 from bloomish.analysis.verdicts.repetition import Repetition
 from bloomish.ir.walk import mentions
 
@@ -354,7 +354,9 @@ class MessagePaths:
         if unit.op in ("<-", "<+-"):
             return "delete" if unit.op == "<-" else "replace"
         head = self.system.nodes[unit.head]
-        determined = self.known.dependencies.determined(head.id, head.keys, Level.RUN)
+        determined = self.known.dependencies.determined_columns(
+            head.id, head.keys, DependencyScope.RUN
+        )
         return "merge" if determined.issuperset(head.plain_values) else "fill"
 
 

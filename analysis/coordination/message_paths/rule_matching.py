@@ -15,7 +15,10 @@ from bloomish.analysis.coordination.message_paths.symbolic_terms import (
     single_node_address,
 )
 from bloomish.analysis.logic.clauses import PICKING
-from bloomish.analysis.properties.dependencies import Dependencies, Level
+from bloomish.analysis.properties.functional_dependencies import (
+    DependencyScope,
+    FunctionalDependencies,
+)
 from bloomish.checks.ephemeral import ephemeral_collections, is_volatile
 from bloomish.ir.binding import assignments
 from bloomish.ir.walk import conjuncts, mentions, parts, variables_of
@@ -30,7 +33,7 @@ class CollectionFacts:
 
     def __init__(self, system: AnalysisGraph) -> None:
         self.system = system
-        self.dependencies = Dependencies(system)
+        self.dependencies = FunctionalDependencies(system)
         sources = [id for id, node in system.nodes.items() if node.kind in SOURCES]
         sources += (unit.head for unit in system.units if is_volatile(unit.rule))
         self.changing = system.downstream(sources)
@@ -179,7 +182,7 @@ class SymbolicMatch:
         declared = system.nodes[use.node].collection
         if declared.kind == "roster":
             return frozenset([0] if system.sizes.get(declared.role) == 1 else [])
-        return self._known.dependencies.determined(use.node, given, Level.TICK)
+        return self._known.dependencies.determined_columns(use.node, given, DependencyScope.TICK)
 
     def _lookup_term(self, use: BodyAtom, place: int, given: dict[int, RowTerm]) -> RowTerm:
         """Return the term of a column that the `given` columns determine."""

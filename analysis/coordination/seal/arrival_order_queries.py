@@ -43,8 +43,8 @@ def _joins_result_with_negated_row(
     lineage: Lineage, unit: RuleNode, absent: BodyAtom, result: BodyAtom, present: BodyAtom
 ) -> bool:
     """Return whether two atoms join a rule's result with the row that the rule negates."""
-    accepted = lineage.trace(result.node, unit.head)
-    came = lineage.trace(present.node, absent.node)
+    accepted = lineage.copied_columns(result.node, unit.head)
+    came = lineage.copied_columns(present.node, absent.node)
     if accepted is None or came is None:
         return False
 

@@ -21,7 +21,7 @@ from bloomish.analysis.coordination.seal.stream_analysis import (
     Stream,
     WaitingRule,
 )
-from bloomish.analysis.properties.contracts import Contracts
+from bloomish.analysis.properties.seal_contracts import SealContracts
 
 WHOLE = ir.Column("all", ir.Plain("bool"))
 """The column that names the part of a stream if the stream ends as a whole.  Its value is always
@@ -35,7 +35,7 @@ def is_unpartitioned(columns: tuple[ir.Column, ...]) -> bool:
 
 def choose_partition_columns(
     system: AnalysisGraph,
-    contracts: Contracts,
+    contracts: SealContracts,
     streams: Mapping[str, Stream],
     questions: Iterable[WaitingRule],
     coarse: Set[str] = frozenset(),
@@ -144,7 +144,7 @@ def ending_columns(stream: Stream, end: EndCondition) -> tuple[ir.Column, ...]:
 
 
 def _sealed_partition_columns(
-    system: AnalysisGraph, contracts: Contracts, rows: str
+    system: AnalysisGraph, contracts: SealContracts, rows: str
 ) -> frozenset[str]:
     """Return the columns that name a part of a collection that is already sealed."""
     columns = system.nodes[contracts.by_rows[rows].complete].columns
@@ -154,7 +154,7 @@ def _sealed_partition_columns(
 
 
 def _check_sealed(
-    system: AnalysisGraph, contracts: Contracts, stream: Stream, end: EndCondition
+    system: AnalysisGraph, contracts: SealContracts, stream: Stream, end: EndCondition
 ) -> None:
     """Raise TooFine if a stream is derived from rows that are sealed in smaller parts."""
     for rows in end.sealed:

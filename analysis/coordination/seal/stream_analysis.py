@@ -24,7 +24,7 @@ from bloomish.analysis.coordination.seal.arrival_order_queries import find_arriv
 from bloomish.analysis.findings import CHOOSING, PointKind
 from bloomish.analysis.mode_inference import Conclusion, Inference
 from bloomish.analysis.modes import CERTAIN, CONST, EVENT, LASTING, NONDET, PART
-from bloomish.analysis.properties.support import Leaf, Walk
+from bloomish.analysis.properties.rule_support import SupportFinder, SupportLeaf
 from bloomish.analysis.result import Point
 
 KINDS = (
@@ -133,12 +133,12 @@ class StreamAnalysis:
             conclusion.unit.id: conclusion for conclusion in inference.conclusions
         }
         self.streams: dict[str, Stream] = {}
-        self.walk = Walk(
+        self.walk = SupportFinder(
             self.system,
             self.modes,
             self._is_leaf,
             lambda unit, use: inference.known.reveals(unit, use, inference.modes),
-            inference.known.lineage.clocks,
+            inference.known.lineage.clock_expressions,
         )
 
     def _is_leaf(self, node: str) -> bool:
@@ -166,10 +166,10 @@ class StreamAnalysis:
             raise Unsealable(
                 "it deletes or replaces rows, and a seal does not say which comes last"
             )
-        if self.inference.known.lineage.clocks(unit):
+        if self.inference.known.lineage.clock_expressions(unit):
             raise Unsealable("it depends on a clock, and a seal does not change that")
         question = WaitingRule(point, unit)
-        occurrences: dict[str, list[Leaf]] = {}
+        occurrences: dict[str, list[SupportLeaf]] = {}
         asking: list[BodyAtom] = []
         for use in unit.uses:
             self._collect_required_streams(question, use, occurrences, asking)
@@ -192,7 +192,7 @@ class StreamAnalysis:
         self,
         question: WaitingRule,
         use: BodyAtom,
-        occurrences: dict[str, list[Leaf]],
+        occurrences: dict[str, list[SupportLeaf]],
         asking: list[BodyAtom],
     ) -> None:
         """Record the streams that the atom `use` depends on, in `occurrences`.
@@ -200,7 +200,7 @@ class StreamAnalysis:
         If the atom is an event that triggers the rule, such as a request, add it to `asking`
         instead.
         """
-        ground = self.walk.question(question.unit, (use,))
+        ground = self.walk.support_of(question.unit, (use,))
         strict = [leaf for leaf in ground.leaves if leaf.strict]
         if use.node in self.contracts.by_complete:
             return
@@ -234,7 +234,7 @@ class StreamAnalysis:
         return frozenset(arg for use in moving for arg in use.atom.args if isinstance(arg, ir.Var))
 
     def _common_variable_columns(
-        self, node: str, leaves: list[Leaf], askers: frozenset[ir.Expr] | None
+        self, node: str, leaves: list[SupportLeaf], askers: frozenset[ir.Expr] | None
     ) -> dict[int, ir.Expr]:
         """Return the columns of a stream that hold the same variable wherever the rule needs it."""
         shared: dict[int, ir.Expr] | None = None
@@ -277,7 +277,7 @@ class StreamAnalysis:
             if mode is CONST or mode in LASTING:
                 continue
             name = use.atom.collection
-            if self.inference.known.lineage.pulse(use.node):
+            if self.inference.known.lineage.source_timer(use.node):
                 raise Unsealable(f"the timer {name} decides when it is asked")
             if mode is not EVENT:
                 raise Unsealable(f"{name} is {mode.word}, and a seal does not change that")
@@ -359,7 +359,7 @@ class StreamAnalysis:
         name = self.name(unit.head)
         where = f"{unit.role} cannot say when it has sent its last `{name}`"
         conclusion = self.by_unit[unit.id]
-        if self.inference.known.lineage.clocks(unit):
+        if self.inference.known.lineage.clock_expressions(unit):
             raise Unsealable(f"{where}: `{unit.rule.name}` depends on a clock")
         if conclusion.mode not in CERTAIN:
             reasons = {PART: "miss rows that come later", NONDET: "depend on the schedule"}
@@ -367,11 +367,11 @@ class StreamAnalysis:
             raise NeedsEarlierSeal(f"{where}: the result of `{unit.rule.name}` may {may}")
         # A negation that only stops a rule from resending acknowledged rows is ignored.  It does
         # not change which rows are sent.
-        retried = self.inference.known.lineage.trace
+        retried = self.inference.known.lineage.copied_columns
         uses = tuple(
             use for use in unit.uses if not use.atom.negated or retried(use.node, unit.head) is None
         )
-        ground = self.walk.question(unit, uses, strict=True)
+        ground = self.walk.support_of(unit, uses, strict=True)
         if ground.obstacles:
             raise Unsealable(f"{where}: {ground.obstacles[0]}")
         needed: dict[str, dict[str, None]] = {"inputs": {}, "channels": {}, "sealed": {}}
@@ -406,7 +406,7 @@ class StreamAnalysis:
         )
 
     def _copied_columns(
-        self, unit: RuleNode, leaves: list[Leaf]
+        self, unit: RuleNode, leaves: list[SupportLeaf]
     ) -> Iterator[tuple[int, list[tuple[str, int]]]]:
         """Yield the columns that a rule copies from every one of its sources.
 

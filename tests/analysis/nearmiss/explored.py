@@ -11,7 +11,7 @@ import networkx as nx
 
 from bloomish import ir
 from bloomish.analysis.checking import analyse
-from bloomish.analysis.properties.contracts import within
+from bloomish.analysis.properties.seal_contracts import is_in_module
 from bloomish.analysis.result import Report, Verdict
 from bloomish.checks.passes import check
 from bloomish.ir.errors import ProgramError
@@ -110,7 +110,9 @@ def _changed(made: Compiled | CompiledCluster, chance: random.Random) -> Compile
 def _protocols(program: ir.Program) -> list[ir.Rule]:
     """Return the rules of embedded protocols.  Verdicts rest on what these promise."""
     scopes = [guard.scope for guard in program.guards if guard.scope]
-    return [rule for rule in program.rules if any(within(rule.head, scope) for scope in scopes)]
+    return [
+        rule for rule in program.rules if any(is_in_module(rule.head, scope) for scope in scopes)
+    ]
 
 
 def _data(made: Compiled | CompiledCluster) -> ir.Program | ir.Deployment:

@@ -1,8 +1,8 @@
 """Support: the collections that the answer of a rule depends on.
 
 A seal says that all rows of a group have arrived. An answer about this group is final if everything
-that it depends on is sealed and derived in the same tick. `Walk` checks this. It starts at an atom,
-follows the rules of views downwards, and remembers which columns hold the group.
+that it depends on is sealed and derived in the same tick. `SupportFinder` checks this. It starts at
+an atom, follows the rules of views downwards, and remembers which columns hold the group.
 
 The walk has two uses. Seal insertion walks down to channels and inputs. `r14_contract` stops at
 collections that are sealed already.
@@ -23,7 +23,7 @@ which the walk started."""
 
 
 @dataclass(frozen=True, slots=True)
-class Leaf:
+class SupportLeaf:
     """A collection at which the walk ends.
 
     `strict` means that it must be complete, because later rows could take the answer back.
@@ -36,15 +36,15 @@ class Leaf:
 
 
 @dataclass(slots=True)
-class Ground:
+class Support:
     """Everything that an answer depends on, and the obstacles to sealing it."""
 
-    leaves: list[Leaf] = field(default_factory=list)
+    leaves: list[SupportLeaf] = field(default_factory=list)
     units: dict[int, RuleNode] = field(default_factory=dict)
     obstacles: list[str] = field(default_factory=list)
 
 
-class Walk:
+class SupportFinder:
     """Finds the support of atoms in a system whose modes are known."""
 
     def __init__(
@@ -61,12 +61,14 @@ class Walk:
         self.reveals = reveals
         self.clocks = clocks
 
-    def question(self, unit: RuleNode, uses: tuple[BodyAtom, ...], strict: bool = False) -> Ground:
+    def support_of(
+        self, unit: RuleNode, uses: tuple[BodyAtom, ...], strict: bool = False
+    ) -> Support:
         """Return the collections that the atoms `uses` of a rule depend on.
 
         With `strict`, all of them must be complete.
         """
-        ground = Ground()
+        ground = Support()
         group = {unit.rule.args[i] for i in unit.group_by_columns}
         for use in uses:
             fixed = tuple(
@@ -75,16 +77,16 @@ class Walk:
                 if isinstance(argument, ir.Const)
                 or (isinstance(argument, ir.Var) and (not unit.aggregates or argument in group))
             )
-            self._use(unit, use, fixed, strict, ground, set())
+            self._visit_atom(unit, use, fixed, strict, ground, set())
         return ground
 
-    def _use(
+    def _visit_atom(
         self,
         unit: RuleNode,
         use: BodyAtom,
         fixed: Fixed,
         strict: bool,
-        ground: Ground,
+        ground: Support,
         seen: set[tuple[str, Fixed, bool]],
     ) -> None:
         strict = strict or use.atom.negated or bool(unit.aggregates) or self.reveals(unit, use)
@@ -97,27 +99,27 @@ class Walk:
         if use.atom.at is not None:
             ground.obstacles.append(f"{use.atom.collection} is read at one numbered tick")
         elif self.is_leaf(node):
-            ground.leaves.append(Leaf(node, fixed, strict))
+            ground.leaves.append(SupportLeaf(node, fixed, strict))
         elif not strict and self.system.nodes[node].persisted and self.modes[node] in LASTING:
-            ground.leaves.append(Leaf(node, fixed, strict))
+            ground.leaves.append(SupportLeaf(node, fixed, strict))
         elif self.system.nodes[node].kind == "periodic":
             ground.obstacles.append(f"the timer {use.atom.collection} decides when the rule runs")
         else:
-            self._node(node, fixed, strict, ground, seen)
+            self._visit_collection(node, fixed, strict, ground, seen)
 
-    def _node(
+    def _visit_collection(
         self,
         node: str,
         fixed: Fixed,
         strict: bool,
-        ground: Ground,
+        ground: Support,
         seen: set[tuple[str, Fixed, bool]],
     ) -> None:
         name = self.system.nodes[node].collection.name
         if self.system.has_late_facts(node):
             ground.obstacles.append(f"{name} gets facts in a later tick")
         for unit in self.system.producers[node]:
-            why = self._obstacle(unit, name)
+            why = self._incompleteness_reason(unit, name)
             if why:
                 ground.obstacles.append(why)
                 continue
@@ -136,9 +138,9 @@ class Walk:
                     for column, argument in enumerate(use.atom.args)
                     if isinstance(argument, ir.Const) or argument in holds
                 )
-                self._use(unit, use, inner, strict, ground, seen)
+                self._visit_atom(unit, use, inner, strict, ground, seen)
 
-    def _obstacle(self, unit: RuleNode, name: str) -> str:
+    def _incompleteness_reason(self, unit: RuleNode, name: str) -> str:
         """Return why the rows of a rule may be incomplete although its body is complete, or ""."""
         if unit.op in ("<-", "<+-"):
             return f"rows of {name} are deleted or replaced"

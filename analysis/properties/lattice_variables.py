@@ -22,7 +22,7 @@ RISING = {"count": "Max", "sum": "Max", "max": "Max", "min": "Min"}
 
 
 @dataclass(frozen=True, slots=True)
-class Cell:
+class LatticeVariable:
     """A variable that an atom binds to a value that rises, and how the rule uses it."""
 
     name: str
@@ -36,7 +36,7 @@ class Cell:
     """Whether `blame` is about a condition of the rule."""
 
 
-class Typing:
+class LatticeUsage:
     """The cells of one rule.
 
     Lattice columns of `constant` collections never change, so they are not cells.  Neither are the
@@ -88,11 +88,11 @@ class Typing:
             if objection.doubt > ACCEPTED
         }
         self.cells = tuple(
-            Cell(name, use, name in whole, *blame.get(name, ("", False)))
+            LatticeVariable(name, use, name in whole, *blame.get(name, ("", False)))
             for name, use in cells.items()
         )
 
-    def rises(self, aggregate: ir.Aggregate, column: ir.Type) -> bool:
+    def is_monotone_aggregate(self, aggregate: ir.Aggregate, column: ir.Type) -> bool:
         """Return whether an aggregate over growing rows only rises in the lattice of its column."""
         return self._found.rises(aggregate, column, ACCEPTED)
 
@@ -107,11 +107,13 @@ def implicit_cells(system: AnalysisGraph, node: str) -> dict[int, ir.Lattice | N
     A column is None if its aggregate may fall. The result is None if the view has no aggregates.
     """
     if node not in system.implicit:
-        system.implicit[node] = _implicit_cells(system, node)
+        system.implicit[node] = _compute_implicit_cells(system, node)
     return system.implicit[node]
 
 
-def _implicit_cells(system: AnalysisGraph, node: str) -> dict[int, ir.Lattice | None] | None:
+def _compute_implicit_cells(
+    system: AnalysisGraph, node: str
+) -> dict[int, ir.Lattice | None] | None:
     units = system.producers[node]
     declared = system.nodes[node]
     if len(units) != 1 or not units[0].aggregates or declared.lattices or declared.persisted:
@@ -119,10 +121,12 @@ def _implicit_cells(system: AnalysisGraph, node: str) -> dict[int, ir.Lattice | 
     (unit,) = units
     if unit.op != "<=" or node in system.facts or declared.kind == "channel":
         return None
-    typing = Typing(system, unit)
+    typing = LatticeUsage(system, unit)
     cells: dict[int, ir.Lattice | None] = {}
     for number, aggregate in unit.aggregates:
         value = declared.columns[number].type if aggregate.name in ("max", "min") else INT
         lattice = ir.Lattice(RISING[aggregate.name], (value,)) if aggregate.name in RISING else None
-        cells[number] = lattice if lattice and typing.rises(aggregate, lattice) else None
+        cells[number] = (
+            lattice if lattice and typing.is_monotone_aggregate(aggregate, lattice) else None
+        )
     return cells

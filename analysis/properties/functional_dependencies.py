@@ -19,7 +19,7 @@ MOST_RULES = 20
 """The rules of a collection are compared only if there are at most this many."""
 
 
-class Level(Enum):
+class DependencyScope(Enum):
     """The set of rows within which a functional dependency holds."""
 
     TICK = "tick"
@@ -30,68 +30,74 @@ class Level(Enum):
     """Among all rows that the collection ever has at any node."""
 
 
-class Dependencies:
+class FunctionalDependencies:
     """Proves functional dependencies in one system, and remembers the proofs."""
 
     def __init__(self, system: AnalysisGraph) -> None:
         self.system = system
-        self._proofs: dict[tuple[str, frozenset[int], Level], frozenset[int]] = {}
+        self._proofs: dict[tuple[str, frozenset[int], DependencyScope], frozenset[int]] = {}
         self._assumed: dict[str, list[tuple[frozenset[int], frozenset[int]]]] = {}
         for role in system.roles.values():
             for assumption in role.program.assumptions:
                 if assumption.kind == "fd":
-                    self._assume(system.id(role.name, assumption.collection), assumption)
+                    self._add_assumption(system.id(role.name, assumption.collection), assumption)
 
-    def _assume(self, node: str, assumption: ir.Assume) -> None:
+    def _add_assumption(self, node: str, assumption: ir.Assume) -> None:
         names = [column.name for column in self.system.nodes[node].columns]
         key = frozenset(names.index(name) for name in assumption.key)
         value = frozenset(names.index(name) for name in assumption.value or names)
         self._assumed.setdefault(node, []).append((key, value))
 
-    def determined(self, node: str, columns: Iterable[int], level: Level) -> frozenset[int]:
+    def determined_columns(
+        self, node: str, columns: Iterable[int], level: DependencyScope
+    ) -> frozenset[int]:
         """Return the columns of a collection whose values follow from the given `columns`."""
         start = frozenset(columns)
         memo = (node, start, level)
         if memo not in self._proofs:
             self._proofs[memo] = start  # a recursive proof must not rely on its own result
-            self._proofs[memo] = self._determined(node, start, level)
+            self._proofs[memo] = self._compute_determined_columns(node, start, level)
         return self._proofs[memo]
 
-    def _determined(self, node: str, start: frozenset[int], level: Level) -> frozenset[int]:
-        determined = self._stated(node, start)
+    def _compute_determined_columns(
+        self, node: str, start: frozenset[int], level: DependencyScope
+    ) -> frozenset[int]:
+        determined = self._declared_closure(node, start)
         declared = self.system.nodes[node]
         everything = frozenset(range(len(declared.columns)))
         keys = frozenset(declared.keys)
-        if keys and keys <= start and self._enforced(node, level):
-            if level is Level.TICK or declared.kind == "const":
+        if keys and keys <= start and self._is_key_enforced(node, level):
+            if level is DependencyScope.TICK or declared.kind == "const":
                 return everything
             # A lattice value has one value per key in a tick, and may grow until the next one.
             determined |= everything - frozenset(declared.lattices)
         if declared.kind == "roster" or determined == everything:
             return determined
-        return determined | self._proven(node, start, level)
+        return determined | self._proved_closure(node, start, level)
 
-    def _stated(self, node: str, start: frozenset[int]) -> frozenset[int]:
+    def _declared_closure(self, node: str, start: frozenset[int]) -> frozenset[int]:
         """Return `start`, and the columns that follow from it by the user's declarations."""
         stated = (value for key, value in self._assumed.get(node, ()) if key <= start)
         return start.union(*stated)
 
-    def _enforced(self, node: str, level: Level) -> bool:
+    def _is_key_enforced(self, node: str, level: DependencyScope) -> bool:
         """Return whether a declared key holds at this level."""
         declared = self.system.nodes[node]
-        if level is Level.TICK or declared.kind == "const":
+        if level is DependencyScope.TICK or declared.kind == "const":
             return True
         if node in self.system.external:  # the sender promises it
-            return level is Level.NODE or declared.kind == "channel"
+            return level is DependencyScope.NODE or declared.kind == "channel"
         if not declared.persisted:
             return False
-        if level is Level.NODE:  # the table rejects a second row of a key
+        if level is DependencyScope.NODE:  # the table rejects a second row of a key
             return all(unit.op in ("<=", "<+") for unit in self.system.producers[node])
         return not self.system.producers[
             node
         ]  # only facts of the program, which are the same at every node
 
-    def _proven(self, node: str, start: frozenset[int], level: Level) -> frozenset[int]:
+    def _proved_closure(
+        self, node: str, start: frozenset[int], level: DependencyScope
+    ) -> frozenset[int]:
         units = [unit for unit in self.system.producers[node] if unit.op != "<-"]
         facts = self.system.facts.get(node, ())
         if not units:
@@ -103,24 +109,26 @@ class Dependencies:
         if len(units) > MOST_RULES:
             return frozenset()
         if units[0].op == "<~":
-            level = Level.RUN  # what arrives in a tick was sent by any node, in any of its ticks
-        elif level is Level.TICK and (
+            level = (
+                DependencyScope.RUN
+            )  # what arrives in a tick was sent by any node, in any of its ticks
+        elif level is DependencyScope.TICK and (
             self.system.nodes[node].persisted or len({unit.op for unit in units}) > 1
         ):
-            level = Level.NODE  # the collection's rows come from several ticks
+            level = DependencyScope.NODE  # the collection's rows come from several ticks
         found = frozenset(range(len(self.system.nodes[node].columns)))
         for unit in units:
-            found &= self.head_determined(unit, start, level)
+            found &= self.determined_head_columns(unit, start, level)
         for first, second in combinations(units, 2):
             if found <= start:
                 break
-            found &= self.agreed(first, second, start, level)
+            found &= self.agreeing_columns(first, second, start, level)
         return found
 
     # ----------------------------------------------------- between two rules
 
-    def agreed(
-        self, first: RuleNode, second: RuleNode, start: Iterable[int], level: Level
+    def agreeing_columns(
+        self, first: RuleNode, second: RuleNode, start: Iterable[int], level: DependencyScope
     ) -> frozenset[int]:
         """Return the columns in which rows of two rules must agree if they agree in `start`.
 
@@ -134,9 +142,9 @@ class Dependencies:
         if len(self.system.producers[first.head]) > MOST_RULES:
             return start
         pairs = list(zip(first.rule.args, second.rule.args, strict=True))
-        if level is Level.RUN and self._one_node(first, second, start):
-            level = Level.NODE
-        matching = _Matching(level)
+        if level is DependencyScope.RUN and self._come_from_same_node(first, second, start):
+            level = DependencyScope.NODE
+        matching = _VariableEqualities(level)
         for i in start:
             matching.equate(*pairs[i])
         grown = True
@@ -148,23 +156,26 @@ class Dependencies:
                         self._match_atoms(matching, use, other)
             grown = len(matching.equal) > before
         found = {i for i, pair in enumerate(pairs) if matching.is_equal(*pair)}
-        return self._stated(first.head, start) | found
+        return self._declared_closure(first.head, start) | found
 
-    def _match_atoms(self, matching: _Matching, use: BodyAtom, other: BodyAtom) -> None:
+    def _match_atoms(self, matching: _VariableEqualities, use: BodyAtom, other: BodyAtom) -> None:
         pairs = list(zip(use.atom.args, other.atom.args, strict=True))
         columns = [i for i, pair in enumerate(pairs) if matching.is_equal(*pair)]
-        if self.system.nodes[use.node].kind == "channel" and matching.level is not Level.RUN:
+        if (
+            self.system.nodes[use.node].kind == "channel"
+            and matching.level is not DependencyScope.RUN
+        ):
             columns.append(0)  # all messages that a node reads carry its own address
-        for i in self.determined(use.node, columns, matching.level):
+        for i in self.determined_columns(use.node, columns, matching.level):
             matching.equate(*pairs[i])
 
     # ------------------------------------------------------------ in a rule
 
-    def head_determined(
+    def determined_head_columns(
         self,
         unit: RuleNode,
         start: frozenset[int],
-        level: Level,
+        level: DependencyScope,
         settled: frozenset[int] = frozenset(),
     ) -> frozenset[int]:
         """Return the columns of a rule's head whose values follow from the given head columns.
@@ -172,25 +183,31 @@ class Dependencies:
         `settled` has the indices of atoms whose rows are the same in all ticks that matter.
         """
         args = unit.rule.args
-        if level is Level.RUN and self._one_node(unit, unit, start):
-            level = Level.NODE
+        if level is DependencyScope.RUN and self._come_from_same_node(unit, unit, start):
+            level = DependencyScope.NODE
         group = [i for i, arg in enumerate(args) if not isinstance(arg, ir.Aggregate)]
-        known = self.closure(unit, variables_at(args, start), level, settled)
+        known = self.variable_closure(unit, variables_at(args, start), level, settled)
         determined = {i for i in group if i in start or self._is_known(args[i], known, level)}
         ranked = any(aggregate.name == "index" for _, aggregate in unit.aggregates)
-        if determined >= set(group) and not ranked and self._same_groups(unit, level, settled):
+        if (
+            determined >= set(group)
+            and not ranked
+            and self._has_one_value_per_group(unit, level, settled)
+        ):
             determined |= {i for i, _ in unit.aggregates}
-        if ranked and level is Level.TICK:
-            determined |= self._ranked(unit, start, known)
-        return frozenset(determined) | self._stated(unit.head, start)
+        if ranked and level is DependencyScope.TICK:
+            determined |= self._rank_determined_columns(unit, start, known)
+        return frozenset(determined) | self._declared_closure(unit.head, start)
 
-    def _ranked(self, unit: RuleNode, start: frozenset[int], known: frozenset[str]) -> set[int]:
+    def _rank_determined_columns(
+        self, unit: RuleNode, start: frozenset[int], known: frozenset[str]
+    ) -> set[int]:
         """Return the head columns that are determined within a tick because of an `index`.
 
         A rank determines the ranked value, and the value determines its rank.
         """
         found = set()
-        level = Level.TICK
+        level = DependencyScope.TICK
         for i, rank in unit.aggregates:
             if rank.name != "index" or rank.value is None:
                 continue
@@ -199,12 +216,14 @@ class Dependencies:
             if self._is_known(rank.value, known, level):
                 found.add(i)
             if i in start:
-                more = self.closure(unit, {*known, *_names_in(rank.value)}, level)
+                more = self.variable_closure(
+                    unit, {*known, *_variables_determined_by(rank.value)}, level
+                )
                 args = enumerate(unit.rule.args)
                 found |= {j for j, arg in args if self._is_known(arg, more, level)}
         return found
 
-    def _one_node(self, first: RuleNode, second: RuleNode, start: Iterable[int]) -> bool:
+    def _come_from_same_node(self, first: RuleNode, second: RuleNode, start: Iterable[int]) -> bool:
         """Return whether two rules' rows must come from the same node if they agree in `start`."""
         by_address = any(
             isinstance(item, ir.Here) and isinstance(rival, ir.Here)
@@ -214,15 +233,20 @@ class Dependencies:
         alone = self.system.closed and self.system.roles[first.role].size == 1
         return by_address or (alone and first.role == second.role)
 
-    def _same_groups(self, unit: RuleNode, level: Level, settled: frozenset[int]) -> bool:
+    def _has_one_value_per_group(
+        self, unit: RuleNode, level: DependencyScope, settled: frozenset[int]
+    ) -> bool:
         """Return whether an aggregate has one value per group among all rows of this level.
 
         Within one tick, that is always so. Over a run, it is so if nothing in the rule changes from
         tick to tick or from node to node.
         """
-        if level is Level.TICK:
+        if level is DependencyScope.TICK:
             return True
-        if any(mentions(part, *_moving(level)) for part in (*unit.rule.args, *unit.body)):
+        if any(
+            mentions(part, *_varying_expression_types(level))
+            for part in (*unit.rule.args, *unit.body)
+        ):
             return False
         return all(use.index in settled or self._never_changes(use.node) for use in unit.uses)
 
@@ -235,11 +259,11 @@ class Dependencies:
             and node not in system.given
         )
 
-    def closure(
+    def variable_closure(
         self,
         unit: RuleNode,
         known: Iterable[str],
-        level: Level,
+        level: DependencyScope,
         settled: frozenset[int] = frozenset(),
     ) -> frozenset[str]:
         """Return all variables of the body whose values follow from the given variables."""
@@ -248,49 +272,55 @@ class Dependencies:
         while grown:
             before = len(names)
             for use in unit.positives:
-                within = Level.TICK if use.index in settled else level
-                names |= self._from_atom(use, names, within)
+                within = DependencyScope.TICK if use.index in settled else level
+                names |= self._variables_from_atom(use, names, within)
             for condition in unit.conditions:
-                names |= self._from_condition(condition.test, names, level)
+                names |= self._variables_from_condition(condition.test, names, level)
             for part in unit.body:
                 if isinstance(part, ir.Each):
-                    names.update(self._from_each(part, names, level))
+                    names.update(self._variables_from_each(part, names, level))
             grown = len(names) > before
         return frozenset(names)
 
-    def _from_atom(self, use: BodyAtom, names: set[str], level: Level) -> set[str]:
+    def _variables_from_atom(
+        self, use: BodyAtom, names: set[str], level: DependencyScope
+    ) -> set[str]:
         columns = [i for i, arg in enumerate(use.atom.args) if self._is_known(arg, names, level)]
-        if self.system.nodes[use.node].kind == "channel" and level is not Level.RUN:
+        if self.system.nodes[use.node].kind == "channel" and level is not DependencyScope.RUN:
             columns.append(0)  # all messages that a node reads carry its own address
-        determined = self.determined(use.node, columns, level)
+        determined = self.determined_columns(use.node, columns, level)
         return {
             argument.name
             for i, argument in enumerate(use.atom.args)
             if i in determined and isinstance(argument, ir.Var)
         }
 
-    def _from_condition(self, test: ir.Expr, names: set[str], level: Level) -> set[str]:
+    def _variables_from_condition(
+        self, test: ir.Expr, names: set[str], level: DependencyScope
+    ) -> set[str]:
         return {
             name
             for part in conjuncts(test)
-            for side, value in _equal(part)
+            for side, value in _equality_sides(part)
             if self._is_known(value, names, level)
-            for name in _names_in(side)
+            for name in _variables_determined_by(side)
         }
 
-    def _from_each(self, part: ir.Each, names: set[str], level: Level) -> Iterable[str]:
+    def _variables_from_each(
+        self, part: ir.Each, names: set[str], level: DependencyScope
+    ) -> Iterable[str]:
         """Return the variables that `each` binds to a map's value, if the map and key are known."""
         fixed = all(self._is_known(expr, names, level) for expr in (part.source, part.items[0]))
-        return _names_in(part.items[1]) if fixed and len(part.items) == 2 else ()
+        return _variables_determined_by(part.items[1]) if fixed and len(part.items) == 2 else ()
 
-    def _is_known(self, term: ir.HeadArg, names: Iterable[str], level: Level) -> bool:
+    def _is_known(self, term: ir.HeadArg, names: Iterable[str], level: DependencyScope) -> bool:
         return _is_fixed(term, level) and variables_of(term) <= set(names)
 
 
-class _Matching:
+class _VariableEqualities:
     """Knows which variables of two rules have equal values."""
 
-    def __init__(self, level: Level) -> None:
+    def __init__(self, level: DependencyScope) -> None:
         self.level = level
         self.equal: set[tuple[str, str]] = set()
 
@@ -310,22 +340,24 @@ class _Matching:
         )
 
 
-def _is_fixed(term: ir.HeadArg, level: Level) -> bool:
+def _is_fixed(term: ir.HeadArg, level: DependencyScope) -> bool:
     """Return whether the variables of a term determine its value among the rows of a level."""
-    return not isinstance(term, (ir.Wild, ir.Aggregate)) and not mentions(term, *_moving(level))
+    return not isinstance(term, (ir.Wild, ir.Aggregate)) and not mentions(
+        term, *_varying_expression_types(level)
+    )
 
 
-def _moving(level: Level) -> tuple[type, ...]:
+def _varying_expression_types(level: DependencyScope) -> tuple[type, ...]:
     """Return the kinds of expressions, such as `now()`, whose value varies within a `level`."""
     moving: tuple[type, ...] = (ir.Random,)
-    if level is not Level.TICK:
+    if level is not DependencyScope.TICK:
         moving = (ir.Random, ir.Now, ir.TickNumber)
-    if level is Level.RUN:
+    if level is DependencyScope.RUN:
         moving = (*moving, ir.Here)
     return moving
 
 
-def _equal(test: ir.Expr) -> Iterator[tuple[ir.Expr, ir.Expr]]:
+def _equality_sides(test: ir.Expr) -> Iterator[tuple[ir.Expr, ir.Expr]]:
     """Yield the sides of an equality, in both orders."""
     if isinstance(test, ir.Binary) and test.op == "==":
         yield test.left, test.right
@@ -334,19 +366,19 @@ def _equal(test: ir.Expr) -> Iterator[tuple[ir.Expr, ir.Expr]]:
 
 def variables_at(args: tuple[ir.HeadArg, ...], columns: frozenset[int]) -> set[str]:
     """Return the variables whose values follow from these `columns` of a rule's head."""
-    return {name for i in columns for name in _names_in(args[i])}
+    return {name for i in columns for name in _variables_determined_by(args[i])}
 
 
-def _names_in(term: ir.HeadArg) -> Iterator[str]:
+def _variables_determined_by(term: ir.HeadArg) -> Iterator[str]:
     """Yield the variables whose values follow from the value of a term."""
-    return (item.name for item in _items(term) if isinstance(item, ir.Var))
+    return (item.name for item in _flatten_tuple(term) if isinstance(item, ir.Var))
 
 
-def _items(term: ir.HeadArg) -> Iterator[ir.HeadArg]:
+def _flatten_tuple(term: ir.HeadArg) -> Iterator[ir.HeadArg]:
     """Yield the items of a tuple, and of the tuples in it; anything else is its own item."""
     if isinstance(term, ir.TupleExpr):
         for item in term.items:
-            yield from _items(item)
+            yield from _flatten_tuple(item)
     else:
         yield term
 

@@ -20,7 +20,7 @@ from bloomish.analysis.modes import CERTAIN, EVENT, GROW, NONDET, Mode
 
 
 @dataclass(frozen=True, slots=True)
-class Contract:
+class SealContract:
     """The promise that a row of `complete` means that the matching `rows` have all arrived.
 
     `columns` pairs the columns of `complete` with those of `rows`.
@@ -31,13 +31,13 @@ class Contract:
     columns: tuple[tuple[int, int], ...]
 
 
-class Contracts:
+class SealContracts:
     """All contracts of one system."""
 
     def __init__(self, system: AnalysisGraph) -> None:
         self.system = system
-        self.by_rows: dict[str, Contract] = {}
-        self.by_complete: dict[str, Contract] = {}
+        self.by_rows: dict[str, SealContract] = {}
+        self.by_complete: dict[str, SealContract] = {}
         self.scopes: dict[str, list[str]] = {}
         for name, role in system.roles.items():
             for guard in role.program.guards:
@@ -48,15 +48,15 @@ class Contracts:
                 if guard.sealed:
                     self.scopes.setdefault(name, []).append(guard.scope)
 
-    def _contract(self, rows: str, complete: str) -> Contract:
+    def _contract(self, rows: str, complete: str) -> SealContract:
         places = {column.name: i for i, column in enumerate(self.system.nodes[rows].columns)}
         columns = self.system.nodes[complete].columns
         pairs = tuple((i, places[column.name]) for i, column in enumerate(columns))
-        return Contract(rows, complete, pairs)
+        return SealContract(rows, complete, pairs)
 
     # ---------------------------------------------------------------- scopes
 
-    def scope(self, unit: RuleNode) -> str | None:
+    def owning_module(self, unit: RuleNode) -> str | None:
         """Return the module that a rule belongs to: the one that has all its collections."""
         if not self.scopes:
             return None
@@ -65,16 +65,16 @@ class Contracts:
             *(literal.collection for literal in unit.body if isinstance(literal, ir.Atom)),
         ]
         for scope in self.scopes.get(unit.role, ()):
-            if all(within(name, scope) for name in named):
+            if all(is_in_module(name, scope) for name in named):
                 return scope
         return None
 
-    def gives(self, unit: RuleNode) -> bool:
+    def feeds_module(self, unit: RuleNode) -> bool:
         """Return whether a rule outside a module hands rows to it."""
         return (
             bool(self.scopes)
-            and self.scope(unit) is None
-            and any(within(unit.rule.head, scope) for scope in self.scopes.get(unit.role, ()))
+            and self.owning_module(unit) is None
+            and any(is_in_module(unit.rule.head, scope) for scope in self.scopes.get(unit.role, ()))
         )
 
     @cached_property
@@ -82,16 +82,16 @@ class Contracts:
         """The collections that a module offers, each with the inputs that it depends on."""
         if not self.scopes:
             return {}
-        inside = {unit.id for unit in self.system.units if self.scope(unit) is not None}
+        inside = {unit.id for unit in self.system.units if self.owning_module(unit) is not None}
         interface = {}
         for id, node in self.system.nodes.items():
             derived = any(unit.id in inside for unit in self.system.producers[id])
             offered = node.kind == "channel" or id in self.by_rows or id in self.by_complete
             if derived and offered:
-                interface[id] = self._entries(id, inside)
+                interface[id] = self._module_inputs(id, inside)
         return interface
 
-    def _entries(self, node: str, inside: set[int]) -> tuple[str, ...]:
+    def _module_inputs(self, node: str, inside: set[int]) -> tuple[str, ...]:
         """Return the module's inputs that feed `node`: the collections that outside rules fill."""
         seen = {node}
         queue = [node]
@@ -108,16 +108,16 @@ class Contracts:
                         queue.append(use.node)
         return tuple(entries)
 
-    def mode(self, unit: RuleNode, modes: Mapping[str, Mode]) -> Mode | None:
+    def promised_mode(self, unit: RuleNode, modes: Mapping[str, Mode]) -> Mode | None:
         """Return the mode that a module promises for the rows that a rule derives, or None."""
         entries = self.interface.get(unit.head)
-        if entries is None or self.scope(unit) is None:
+        if entries is None or self.owning_module(unit) is None:
             return None
         if any(modes[entry] not in CERTAIN for entry in entries):
             return NONDET
         return EVENT if self.system.nodes[unit.head].kind == "channel" else GROW
 
 
-def within(name: str, scope: str) -> bool:
+def is_in_module(name: str, scope: str) -> bool:
     """Return whether a collection belongs to the module at the path `scope`; "" is the program."""
     return not scope or name.startswith(f"{scope}.")

@@ -8,7 +8,7 @@ import pytest
 
 from bloomish import Key, Max, Program, _, ir, max_, notin, scratch, table, variables
 from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.properties.unfolding import Unfolding
+from bloomish.analysis.properties.view_unfolding import ViewUnfolder
 from bloomish.notation.program import compile
 from bloomish.readers.dedalus import read_dedalus_text
 from tests.runtime.evaluate.playing import play
@@ -53,10 +53,10 @@ class Views(Program):
 def unfolded(program: ir.Program) -> ir.Program:
     """Return a program whose rules have no views, except where `random()` would differ."""
     system = AnalysisGraph(program)
-    unfolding = Unfolding(system)
+    unfolding = ViewUnfolder(system)
     rules = []
     for unit in system.units:
-        alternatives = (unit,) if has_random(unit.rule) else unfolding.alternatives(unit)
+        alternatives = (unit,) if has_random(unit.rule) else unfolding.unfolded_rules(unit)
         for number, one in enumerate(alternatives):
             name = unit.rule.name + f"_{number}" * (len(alternatives) > 1)
             rules.append(replace(one.rule, name=name))

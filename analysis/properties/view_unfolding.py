@@ -25,7 +25,7 @@ MOST = 12
 stays unchanged."""
 
 
-class Unfolding:
+class ViewUnfolder:
     """Unfolds the rules of one system."""
 
     def __init__(self, system: AnalysisGraph) -> None:
@@ -34,18 +34,18 @@ class Unfolding:
         self._fresh = 0
         self._unit = len(system.units)
 
-    def alternatives(self, unit: RuleNode, whole: Set[str] = frozenset()) -> tuple[RuleNode, ...]:
+    def unfolded_rules(self, unit: RuleNode, whole: Set[str] = frozenset()) -> tuple[RuleNode, ...]:
         """Return rules that read no views, and together derive the same rows as `unit`.
 
         Collections in `whole` are not unfolded.
         """
-        if unit.aggregates or not any(self._is_open(use, whole) for use in unit.uses):
+        if unit.aggregates or not any(self._can_unfold(use, whole) for use in unit.uses):
             return (unit,)
         found = list(self._unfold(unit, whole, 0))
         return tuple(found) if 0 < len(found) <= MOST else (unit,)
 
     def _unfold(self, unit: RuleNode, whole: Set[str], depth: int) -> Iterator[RuleNode]:
-        use = next((use for use in unit.uses if self._is_open(use, whole)), None)
+        use = next((use for use in unit.uses if self._can_unfold(use, whole)), None)
         if use is None or depth > MOST:
             yield unit
             return
@@ -53,13 +53,13 @@ class Unfolding:
             yield from self._unfold(self._without_negated_view(unit, use), whole, depth + 1)
             return
         for view in self.system.producers[use.node]:
-            reader = self._joined(unit, use, view)
+            reader = self._inline_view(unit, use, view)
             if reader is not None:
                 yield from self._unfold(reader, whole, depth + 1)
 
     # ---------------------------------------------------------------- views
 
-    def _is_open(self, use: BodyAtom, whole: Set[str]) -> bool:
+    def _can_unfold(self, use: BodyAtom, whole: Set[str]) -> bool:
         if use.node in whole or use.atom.at is not None or not self.is_view(use.node):
             return False
         return not use.atom.negated or all(map(_is_projection, self.system.producers[use.node]))
@@ -81,7 +81,7 @@ class Unfolding:
             return False
         if declared.lattices or node in system.given:
             return False
-        return node not in self._recursive and all(
+        return node not in self._recursive_collections and all(
             unit.op == "<="
             and not unit.aggregates
             and not any(mentions(part, ir.Random) for part in (*unit.rule.args, *unit.body))
@@ -89,7 +89,7 @@ class Unfolding:
         )
 
     @cached_property
-    def _recursive(self) -> frozenset[str]:
+    def _recursive_collections(self) -> frozenset[str]:
         """Collections that depend on themselves within one tick."""
         graph = nx.DiGraph()
         for unit in self.system.judged_rules:
@@ -104,10 +104,10 @@ class Unfolding:
 
     # ------------------------------------------------------------ rewriting
 
-    def _joined(self, unit: RuleNode, use: BodyAtom, view: RuleNode) -> RuleNode | None:
+    def _inline_view(self, unit: RuleNode, use: BodyAtom, view: RuleNode) -> RuleNode | None:
         """Return the rule with one atom replaced by the body of a view, or None if none matches."""
-        args, body = self.renamed(view)
-        terms = Terms()
+        args, body = self.with_fresh_variables(view)
+        terms = Substitution()
         tests: list[ir.Literal] = []
         for formal, actual in zip(args, use.atom.args, strict=True):
             assert not isinstance(formal, ir.Aggregate)
@@ -117,10 +117,10 @@ class Unfolding:
             if equal is None:
                 tests.append(ir.Condition(ir.Binary("==", actual, formal)))
         literals = (*unit.body[: use.index], *body, *tests, *unit.body[use.index + 1 :])
-        return self.rewritten(
+        return self.with_head_and_body(
             unit,
-            tuple(transform.head_arg(arg, terms.change) for arg in unit.rule.args),
-            tuple(transform.literal(literal, terms.change) for literal in literals),
+            tuple(transform.head_arg(arg, terms.substitute_part) for arg in unit.rule.args),
+            tuple(transform.literal(literal, terms.substitute_part) for literal in literals),
         )
 
     def _without_negated_view(self, unit: RuleNode, use: BodyAtom) -> RuleNode:
@@ -136,9 +136,9 @@ class Unfolding:
             )
             denied.append(replace(atom, args=args, negated=True))
         body = (*unit.body[: use.index], *denied, *unit.body[use.index + 1 :])
-        return self.rewritten(unit, unit.rule.args, body)
+        return self.with_head_and_body(unit, unit.rule.args, body)
 
-    def rewritten(
+    def with_head_and_body(
         self, unit: RuleNode, args: tuple[ir.HeadArg, ...], body: tuple[ir.Literal, ...]
     ) -> RuleNode:
         """Return a rule with another head and body, under an id of its own."""
@@ -147,7 +147,9 @@ class Unfolding:
         rule = replace(unit.rule, args=args, body=body)
         return self.system.make_rule_node(self._unit, unit.role, rule, unit.op, body)
 
-    def renamed(self, unit: RuleNode) -> tuple[tuple[ir.HeadArg, ...], tuple[ir.Literal, ...]]:
+    def with_fresh_variables(
+        self, unit: RuleNode
+    ) -> tuple[tuple[ir.HeadArg, ...], tuple[ir.Literal, ...]]:
         """Return the head and body of a rule with variables that no other rule has."""
         self._fresh += 1
         number = self._fresh
@@ -177,29 +179,29 @@ def _is_projection(view: RuleNode) -> bool:
     )
 
 
-class Terms:
+class Substitution:
     """Variables and the expressions that they stand for."""
 
     def __init__(self) -> None:
         self.values: dict[str, ir.Expr] = {}
 
-    def change(self, part: ir.Expr) -> ir.Expr | None:
+    def substitute_part(self, part: ir.Expr) -> ir.Expr | None:
         """Replace a variable by its value, and `field((a, b), 0)` by `a`."""
         if isinstance(part, ir.Var) and part.name in self.values:
-            return self.of(self.values[part.name])
+            return self.apply(self.values[part.name])
         if isinstance(part, ir.Field):
-            inner = self.of(part.of)
+            inner = self.apply(part.of)
             if isinstance(inner, ir.TupleExpr) and part.place < len(inner.items):
                 return inner.items[part.place]
         return None
 
-    def of(self, expr: ir.Expr) -> ir.Expr:
+    def apply(self, expr: ir.Expr) -> ir.Expr:
         """Return an expression with all known variables replaced."""
-        return transform.expr(expr, self.change)
+        return transform.expr(expr, self.substitute_part)
 
     def unify(self, first: ir.Expr, second: ir.Expr) -> bool | None:
         """Make two expressions equal; None if only a test at run time can tell."""
-        a, b = self.of(first), self.of(second)
+        a, b = self.apply(first), self.apply(second)
         if a == b or isinstance(a, ir.Wild) or isinstance(b, ir.Wild):
             return True
         for variable, value in ((a, b), (b, a)):
