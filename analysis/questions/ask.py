@@ -42,11 +42,11 @@ class DatalogQuestion:
 
 def ask(catalog: Catalog, query: str, seconds: float = 10.0) -> Answers:
     """Answer a question; a BloomishError says what is wrong with it."""
-    question = parse(query)
+    question = parse_question(query)
     facts = {name: sorted(set(RELATIONS[name].rows(catalog)), key=str)
              for name in question.relations}  # fmt: skip
     task = {"facts": facts, "body": question.body, "variables": question.variables}
-    command = [sys.executable, "-m", "bloomish.analysis.questions.process"]
+    command = [sys.executable, "-m", "bloomish.analysis.questions.datalog_subprocess"]
     try:
         done = subprocess.run(
             command, input=json.dumps(task), capture_output=True, text=True, timeout=seconds
@@ -60,17 +60,19 @@ def ask(catalog: Catalog, query: str, seconds: float = 10.0) -> Answers:
         last = done.stderr.strip().splitlines()[-1:] or ["pyDatalog failed"]
         raise BloomishError(f"pyDatalog rejects the question: {last[0]}")
     rows = json.loads(done.stdout)
-    return Answers(question.variables, tuple(sorted((tuple(row) for row in rows), key=_order)))
+    return Answers(
+        question.variables, tuple(sorted((tuple(row) for row in rows), key=_row_sort_key))
+    )
 
 
-def _order(row: Row) -> tuple[tuple[bool, str | int], ...]:
+def _row_sort_key(row: Row) -> tuple[tuple[bool, str | int], ...]:
     return tuple((isinstance(value, str), value) for value in row)
 
 
 # -------------------------------------------------------------------- parsing
 
 
-def parse(query: str) -> DatalogQuestion:
+def parse_question(query: str) -> DatalogQuestion:
     """Parse a question: literals joined by `,` or `&`; `~p(X)` negates, `X != Y` compares.
 
     The question is parsed as Python and rebuilt from the parts that are allowed, because pyDatalog
@@ -78,16 +80,16 @@ def parse(query: str) -> DatalogQuestion:
     """
     text = query.strip().rstrip(".;").strip()
     if not text:
-        _refuse(query, "is empty")
+        _raise_bad_question(query, "is empty")
     try:
         tree = ast.parse(text, mode="eval").body
     except SyntaxError as error:
-        _refuse(query, f"is not valid: {error.msg}")
-    reader = _Reader(query)
+        _raise_bad_question(query, f"is not valid: {error.msg}")
+    reader = _QuestionParser(query)
     elements = tree.elts if isinstance(tree, ast.Tuple) else [tree]
     parts = [part for element in elements for part in reader.conjuncts(element)]
     if not any(positive for _, positive in parts):
-        _refuse(query, "needs at least one literal that is not negated")
+        _raise_bad_question(query, "needs at least one literal that is not negated")
     ordered = [part for part, positive in parts if positive]
     ordered += [part for part, positive in parts if not positive]
     return DatalogQuestion(
@@ -95,7 +97,7 @@ def parse(query: str) -> DatalogQuestion:
     )
 
 
-class _Reader:
+class _QuestionParser:
     def __init__(self, query: str) -> None:
         self.query = query
         self.variables: dict[str, None] = {}
@@ -112,7 +114,9 @@ class _Reader:
             case ast.Compare(left=left, ops=[op], comparators=[right]):
                 sign = _COMPARE.get(type(op))
                 if sign is None:
-                    _refuse(self.query, "has an unknown comparison; use ==, !=, <, <=, > or >=")
+                    _raise_bad_question(
+                        self.query, "has an unknown comparison; use ==, !=, <, <=, > or >="
+                    )
                 return [(f"({self.term(left)} {sign} {self.term(right)})", False)]
             case _:
                 return [(self.literal(node), True)]
@@ -125,10 +129,10 @@ class _Reader:
                 if relation is None:
                     known = ", ".join(RELATIONS)
                     why = f"names an unknown relation {name}; the relations are {known}"
-                    _refuse(self.query, why)
+                    _raise_bad_question(self.query, why)
                 if len(args) != len(relation.columns):
                     columns = ", ".join(relation.columns)
-                    _refuse(
+                    _raise_bad_question(
                         self.query, f"gives {name} {len(args)} columns; write {name}({columns})"
                     )
                 self.relations.append(name)
@@ -136,7 +140,7 @@ class _Reader:
             case _:
                 text = ast.unparse(node)
                 why = f"contains `{text}`, which is not a literal; write name(X, 'constant', _)"
-                _refuse(self.query, why)
+                _raise_bad_question(self.query, why)
 
     def term(self, node: ast.expr) -> str:
         match node:
@@ -157,7 +161,7 @@ class _Reader:
             case ast.Attribute():
                 return repr(ast.unparse(node))  # server.store, unquoted
             case _:
-                _refuse(
+                _raise_bad_question(
                     self.query,
                     f"contains `{ast.unparse(node)}`, which is neither a variable nor a constant",
                 )
@@ -168,7 +172,7 @@ _COMPARE: dict[type[ast.cmpop], str] = {
 }  # fmt: skip
 
 
-def _refuse(query: str, why: str) -> NoReturn:
+def _raise_bad_question(query: str, why: str) -> NoReturn:
     raise BloomishError(
         f"the question {query!r} {why}",
         cure="join literals by commas, as in: channel(X), reaches_negated(X, Y), output(Y)",

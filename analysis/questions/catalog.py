@@ -47,100 +47,100 @@ def rule_name(system: AnalysisGraph, unit: RuleNode) -> str:
     return unit.rule.name if len(system.roles) == 1 else f"{unit.role}.{unit.rule.name}"
 
 
-def _collections(catalog: Catalog) -> Iterator[Row]:
+def _collection_rows(catalog: Catalog) -> Iterator[Row]:
     for id, node in catalog.system.nodes.items():
         yield id, node.kind, node.role
 
 
-def _columns(catalog: Catalog) -> Iterator[Row]:
+def _column_rows(catalog: Catalog) -> Iterator[Row]:
     for id, node in catalog.system.nodes.items():
         for number, column in enumerate(node.columns):
             key = "key" if column.key else "value" if node.keys else "set"
             yield id, number, column.name, type_text(column.type), key
 
 
-def _of_kind(kind: str) -> Callable[[Catalog], Iterator[Row]]:
+def _rows_of_kind(kind: str) -> Callable[[Catalog], Iterator[Row]]:
     def rows(catalog: Catalog) -> Iterator[Row]:
         return ((id,) for id, node in catalog.system.nodes.items() if node.kind == kind)
 
     return rows
 
 
-def _durable(catalog: Catalog) -> Iterator[Row]:
+def _durable_rows(catalog: Catalog) -> Iterator[Row]:
     return ((id,) for id, node in catalog.system.nodes.items() if node.collection.durable)
 
 
-def _persisted(catalog: Catalog) -> Iterator[Row]:
+def _persisted_rows(catalog: Catalog) -> Iterator[Row]:
     return ((id,) for id, node in catalog.system.nodes.items() if node.persisted)
 
 
-def _asynchronous(catalog: Catalog) -> Iterator[Row]:
+def _asynchronous_rows(catalog: Catalog) -> Iterator[Row]:
     return ((id,) for id in catalog.system.nodes if id in catalog.system.asynchronous)
 
 
-def _rules(catalog: Catalog) -> Iterator[Row]:
+def _rule_rows(catalog: Catalog) -> Iterator[Row]:
     for unit in catalog.system.units:
         yield rule_name(catalog.system, unit), unit.head, unit.op
 
 
-def _places(catalog: Catalog) -> Iterator[Row]:
+def _rule_location_rows(catalog: Catalog) -> Iterator[Row]:
     for unit in catalog.system.units:
         yield rule_name(catalog.system, unit), unit.rule.span.file, unit.rule.span.line
 
 
-def _uses(catalog: Catalog) -> Iterator[Row]:
+def _body_atom_rows(catalog: Catalog) -> Iterator[Row]:
     for unit in catalog.system.units:
         for use in unit.uses:
             polarity = "-" if use.atom.negated else "aggregate" if unit.aggregates else "+"
             yield rule_name(catalog.system, unit), use.node, polarity, use.index
 
 
-def _modes(catalog: Catalog) -> Iterator[Row]:
+def _mode_rows(catalog: Catalog) -> Iterator[Row]:
     return ((id, mode.word) for id, mode in catalog.inference.modes.items())
 
 
-def _rule_modes(catalog: Catalog) -> Iterator[Row]:
+def _rule_mode_rows(catalog: Catalog) -> Iterator[Row]:
     for conclusion in catalog.inference.conclusions:
         yield rule_name(catalog.system, conclusion.unit), conclusion.mode.word
 
 
-def _strata(catalog: Catalog) -> Iterator[Row]:
+def _stratum_rows(catalog: Catalog) -> Iterator[Row]:
     return iter(stratum_numbers(catalog.system).items())
 
 
-def _clusters(catalog: Catalog) -> Iterator[Row]:
+def _temporal_cluster_rows(catalog: Catalog) -> Iterator[Row]:
     for number, members in enumerate(temporal_clusters(catalog.system)):
         for member in sorted(members):
             yield number, member
 
 
-def _verdicts(catalog: Catalog) -> Iterator[Row]:
+def _verdict_rows(catalog: Catalog) -> Iterator[Row]:
     return ((verdict.collection, verdict.word) for verdict in catalog.report.verdicts)
 
 
-def _labels(catalog: Catalog) -> Iterator[Row]:
+def _label_rows(catalog: Catalog) -> Iterator[Row]:
     return (
         (verdict.collection, verdict.label) for verdict in catalog.report.verdicts if verdict.label
     )
 
 
-def _points(catalog: Catalog) -> Iterator[Row]:
+def _point_rows(catalog: Catalog) -> Iterator[Row]:
     many = len(catalog.system.roles) > 1
     for point in catalog.report.points:
         yield point.id, point.kind, f"{point.role}.{point.rule}" if many else point.rule
 
 
-def _gates(catalog: Catalog) -> Iterator[Row]:
+def _gate_rows(catalog: Catalog) -> Iterator[Row]:
     return ((point.id, column) for point in catalog.report.points for column in point.gate)
 
 
-def _blames(catalog: Catalog) -> Iterator[Row]:
+def _blame_rows(catalog: Catalog) -> Iterator[Row]:
     for verdict in catalog.report.verdicts:
         for flag in verdict.flags:
             yield flag.point.id, flag.path[0].collection, verdict.collection
 
 
-def _fixes(catalog: Catalog) -> Iterator[Row]:
+def _fix_rows(catalog: Catalog) -> Iterator[Row]:
     for point in catalog.report.points:
         for number, fix in enumerate(point.fixes, 1):
             yield point.id, number, fix.cost, fix.text
@@ -149,7 +149,7 @@ def _fixes(catalog: Catalog) -> Iterator[Row]:
 # ------------------------------------------------------------------- closures
 
 
-def _steps(catalog: Catalog) -> dict[str, list[tuple[str, bool, bool]]]:
+def _dependency_edges(catalog: Catalog) -> dict[str, list[tuple[str, bool, bool]]]:
     """Return for each collection the collections derived from it.
 
     Each comes with two marks: whether the step is non-monotone, and whether it takes a tick.
@@ -163,15 +163,15 @@ def _steps(catalog: Catalog) -> dict[str, list[tuple[str, bool, bool]]]:
     return {node: list(following) for node, following in steps.items()}
 
 
-def _depends(catalog: Catalog) -> Iterator[Row]:
-    for node, steps in _steps(catalog).items():
+def _dependency_rows(catalog: Catalog) -> Iterator[Row]:
+    for node, steps in _dependency_edges(catalog).items():
         for head in dict.fromkeys(head for head, _, _ in steps):
             yield node, head
 
 
-def _closure(catalog: Catalog, marks: Callable[[bool, bool], bool]) -> Iterator[Row]:
+def _transitive_closure(catalog: Catalog, marks: Callable[[bool, bool], bool]) -> Iterator[Row]:
     """Yield the pairs of collections that are connected by a path with a marked step."""
-    steps = _steps(catalog)
+    steps = _dependency_edges(catalog)
     for start in catalog.system.nodes:
         seen: set[tuple[str, bool]] = set()
         queue = deque([(start, False)])
@@ -187,16 +187,16 @@ def _closure(catalog: Catalog, marks: Callable[[bool, bool], bool]) -> Iterator[
                 yield start, node
 
 
-def _reaches(catalog: Catalog) -> Iterator[Row]:
-    return _closure(catalog, lambda hard, later: True)
+def _reachability_rows(catalog: Catalog) -> Iterator[Row]:
+    return _transitive_closure(catalog, lambda hard, later: True)
 
 
-def _reaches_hard(catalog: Catalog) -> Iterator[Row]:
-    return _closure(catalog, lambda hard, later: hard)
+def _non_monotone_reachability_rows(catalog: Catalog) -> Iterator[Row]:
+    return _transitive_closure(catalog, lambda hard, later: hard)
 
 
-def _reaches_later(catalog: Catalog) -> Iterator[Row]:
-    return _closure(catalog, lambda hard, later: later)
+def _temporal_reachability_rows(catalog: Catalog) -> Iterator[Row]:
+    return _transitive_closure(catalog, lambda hard, later: later)
 
 
 KINDS: tuple[ir.Kind, ...] = (
@@ -207,35 +207,75 @@ KINDS: tuple[ir.Kind, ...] = (
 RELATIONS: dict[str, CatalogEntry] = {
     relation.name: relation
     for relation in (
-        CatalogEntry("collection", ("C", "Kind", "Role"), "every collection", _collections),
-        CatalogEntry("column", ("C", "Number", "Name", "Type", "Key"),
-                 "the columns of C; Key is 'key', 'value', or 'set' if C has no key", _columns),
-        *(CatalogEntry(kind, ("C",), f"collections of kind {kind}", _of_kind(kind))
-          for kind in KINDS),
-        CatalogEntry("durable", ("C",), "tables that are stored on disk", _durable),
-        CatalogEntry("persisted", ("C",), "tables, and what a frame rule persists", _persisted),
-        CatalogEntry("asynchronous", ("C",), "what messages or inputs reach", _asynchronous),
-        CatalogEntry("rule", ("R", "Head", "Op"), "every rule", _rules),
-        CatalogEntry("place", ("R", "File", "Line"), "the file and line of a rule", _places),
-        CatalogEntry("uses", ("R", "C", "Polarity", "Literal"),
-                 "the collections that a rule reads; Polarity is '+', '-' or 'aggregate'", _uses),
-        CatalogEntry("mode", ("C", "Mode"), "the mode of a collection", _modes),
-        CatalogEntry("rule_mode", ("R", "Mode"), "the mode of the rows it derives", _rule_modes),
-        CatalogEntry("stratum", ("C", "N"), "the stratum of a collection within a tick", _strata),
-        CatalogEntry("cluster", ("N", "C"), "members of non-monotone cycles through later ticks",
-                 _clusters),
-        CatalogEntry("verdict", ("C", "Word"), "the verdicts", _verdicts),
-        CatalogEntry("label", ("C", "Label"), "how far replicas may disagree about it", _labels),
-        CatalogEntry("point", ("P", "Kind", "R"), "points of order and their rules", _points),
-        CatalogEntry("gate", ("P", "Column"), "the columns within which its order matters", _gates),
-        CatalogEntry("blame", ("P", "Channel", "C"),
-                 "the channel or input through which a point affects a verdict", _blames),
-        CatalogEntry("fix", ("P", "Number", "Cost", "Text"), "the fixes for a point", _fixes),
-        CatalogEntry("depends", ("A", "B"), "some rule reads A and derives B", _depends),
-        CatalogEntry("reaches", ("A", "B"), "B depends on A, directly or indirectly", _reaches),
-        CatalogEntry("reaches_negated", ("A", "B"),
-                 "the same, through a negation, aggregate, deletion or overwrite", _reaches_hard),
-        CatalogEntry("reaches_later", ("A", "B"), "the same, through a later tick or another node",
-                 _reaches_later),
+        CatalogEntry("collection", ("C", "Kind", "Role"), "every collection", _collection_rows),
+        CatalogEntry(
+            "column",
+            ("C", "Number", "Name", "Type", "Key"),
+            "the columns of C; Key is 'key', 'value', or 'set' if C has no key",
+            _column_rows,
+        ),
+        *(
+            CatalogEntry(kind, ("C",), f"collections of kind {kind}", _rows_of_kind(kind))
+            for kind in KINDS
+        ),
+        CatalogEntry("durable", ("C",), "tables that are stored on disk", _durable_rows),
+        CatalogEntry(
+            "persisted", ("C",), "tables, and what a frame rule persists", _persisted_rows
+        ),
+        CatalogEntry("asynchronous", ("C",), "what messages or inputs reach", _asynchronous_rows),
+        CatalogEntry("rule", ("R", "Head", "Op"), "every rule", _rule_rows),
+        CatalogEntry(
+            "place", ("R", "File", "Line"), "the file and line of a rule", _rule_location_rows
+        ),
+        CatalogEntry(
+            "uses",
+            ("R", "C", "Polarity", "Literal"),
+            "the collections that a rule reads; Polarity is '+', '-' or 'aggregate'",
+            _body_atom_rows,
+        ),
+        CatalogEntry("mode", ("C", "Mode"), "the mode of a collection", _mode_rows),
+        CatalogEntry(
+            "rule_mode", ("R", "Mode"), "the mode of the rows it derives", _rule_mode_rows
+        ),
+        CatalogEntry(
+            "stratum", ("C", "N"), "the stratum of a collection within a tick", _stratum_rows
+        ),
+        CatalogEntry(
+            "cluster",
+            ("N", "C"),
+            "members of non-monotone cycles through later ticks",
+            _temporal_cluster_rows,
+        ),
+        CatalogEntry("verdict", ("C", "Word"), "the verdicts", _verdict_rows),
+        CatalogEntry(
+            "label", ("C", "Label"), "how far replicas may disagree about it", _label_rows
+        ),
+        CatalogEntry("point", ("P", "Kind", "R"), "points of order and their rules", _point_rows),
+        CatalogEntry(
+            "gate", ("P", "Column"), "the columns within which its order matters", _gate_rows
+        ),
+        CatalogEntry(
+            "blame",
+            ("P", "Channel", "C"),
+            "the channel or input through which a point affects a verdict",
+            _blame_rows,
+        ),
+        CatalogEntry("fix", ("P", "Number", "Cost", "Text"), "the fixes for a point", _fix_rows),
+        CatalogEntry("depends", ("A", "B"), "some rule reads A and derives B", _dependency_rows),
+        CatalogEntry(
+            "reaches", ("A", "B"), "B depends on A, directly or indirectly", _reachability_rows
+        ),
+        CatalogEntry(
+            "reaches_negated",
+            ("A", "B"),
+            "the same, through a negation, aggregate, deletion or overwrite",
+            _non_monotone_reachability_rows,
+        ),
+        CatalogEntry(
+            "reaches_later",
+            ("A", "B"),
+            "the same, through a later tick or another node",
+            _temporal_reachability_rows,
+        ),
     )
-}  # fmt: skip
+}

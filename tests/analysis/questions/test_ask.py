@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from bloomish.analysis.checking import analyse
-from bloomish.analysis.questions.ask import ask, parse
+from bloomish.analysis.questions.ask import ask, parse_question
 from bloomish.analysis.questions.catalog import RELATIONS, Catalog
 from bloomish.cli.main import run
 from bloomish.ir.errors import BloomishError
@@ -84,7 +84,7 @@ def test_the_listing(capsys: pytest.CaptureFixture[str]) -> None:
 )
 def test_what_is_wrong_with_a_question(query: str, why: str) -> None:
     with pytest.raises(BloomishError, match="question") as caught:
-        parse(query)
+        parse_question(query)
     assert why in str(caught.value)
 
 
