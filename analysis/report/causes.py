@@ -31,7 +31,7 @@ AGREED = "`convergent` allows that runs differ"
 
 
 @dataclass(frozen=True, slots=True)
-class Cause:
+class ReportedCause:
     """A harm, a point of order, or both.  With neither, it is a `verdict` whose runs differ."""
 
     point: Point | None = None
@@ -86,7 +86,9 @@ class Cause:
         return f"{self.label or self.point.id}  {title}" if self.point else title
 
 
-def left_by_order(report: Report, point: Point, evidence: Counterexample | None) -> list[str]:
+def races_left_after_ordering(
+    report: Report, point: Point, evidence: Counterexample | None
+) -> list[str]:
     """Return the races that stay if the rows of a point's rule get an order, one clause each."""
     own = [
         counterexample.reading.leaves
@@ -108,7 +110,7 @@ def harm_title(harm: Harm) -> str:
     return TITLES[harm.kind].format(harm.subject)
 
 
-def causes(report: Report) -> list[Cause]:
+def ranked_causes(report: Report) -> list[ReportedCause]:
     """Return the causes: harms, then races, then missing proofs.
 
     Each kind of harm has its turn before any kind has a second one.
@@ -119,15 +121,15 @@ def causes(report: Report) -> list[Cause]:
     for harm in report.harms:
         seen[harm.kind] += 1
         point = next((points[id] for id in harm.points if id in points), None)
-        harms.append((seen[harm.kind], Cause(point, harm)))
-    found: list[Cause] = []
+        harms.append((seen[harm.kind], ReportedCause(point, harm)))
+    found: list[ReportedCause] = []
     for turn, cause in sorted(harms, key=lambda harm: harm[0]):
         if not cause.point or cause.name not in (other.name for other in found):
             found.append(cause)
         elif turn == 1:
             found.append(replace(cause, label=f"{cause.name} again"))
     shown = {cause.point.id for cause in found if cause.point}
-    others = sorted((other for id, other in points.items() if id not in shown), key=_rank)
+    others = sorted((other for id, other in points.items() if id not in shown), key=_cause_sort_key)
     names = {verdict.collection for verdict in report.verdicts}
     refuted = (
         verdict
@@ -136,19 +138,19 @@ def causes(report: Report) -> list[Cause]:
     )
     return [
         *found,
-        *(Cause(point) for point in others if point.counterexample),
-        *(Cause(verdict=verdict) for verdict in refuted),
+        *(ReportedCause(point) for point in others if point.counterexample),
+        *(ReportedCause(verdict=verdict) for verdict in refuted),
         *(
-            Cause(verdict=report.verdict(counterexample.collection), race=counterexample)
+            ReportedCause(verdict=report.verdict(counterexample.collection), race=counterexample)
             for counterexample in report.convergent_races
         ),
-        *(Cause(point) for point in others if not point.counterexample),
+        *(ReportedCause(point) for point in others if not point.counterexample),
     ]
 
 
-def without_twins(found: Iterable[Cause]) -> list[Cause]:
+def without_duplicate_causes(found: Iterable[ReportedCause]) -> list[ReportedCause]:
     """Return the causes, with only one for all points without a proof that would read the same."""
-    twins: dict[object, list[Cause]] = {}
+    twins: dict[object, list[ReportedCause]] = {}
     for place, cause in enumerate(found):
         point = None if cause.evidence else cause.point
         key = (point.span, point.rule, point.kind, point.reason) if point else place
@@ -161,7 +163,7 @@ def without_twins(found: Iterable[Cause]) -> list[Cause]:
     ]
 
 
-def _rank(point: Point) -> tuple[bool, bool]:
+def _cause_sort_key(point: Point) -> tuple[bool, bool]:
     """Rank a lost row before a change of order, and last the races of two requests with one id."""
     return bool(
         point.counterexample and point.counterexample.shares_an_id
@@ -174,11 +176,11 @@ def has_race_in(verdict: Verdict, collections: Container[str]) -> bool:
     return any(race and race.collection in collections for race in races)
 
 
-def summary(report: Report) -> str:
+def summary_line(report: Report) -> str:
     """Return the result of a check in one line."""
     flagged = sum(verdict.word == FLAGGED for verdict in report.verdicts)
     need = f"{flagged} need{'s' if flagged == 1 else ''}" if flagged else "none needs"
-    found = causes(report)
+    found = ranked_causes(report)
     failing = [cause for cause in found if cause.harm and cause.harm.kind in FAILURES]
     broken = [cause for cause in found if cause.harm and cause.harm.kind == "broken invariant"]
     shown = {cause.name for cause in found if cause.evidence and (cause.point or cause.verdict)}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from bloomish.analysis.report.colours import MODE_COLOURS, RED
-from bloomish.analysis.report.picture import Box, Picture
+from bloomish.analysis.report.dataflow_diagram import Box, Picture
 
 SHAPES = {
     "table": "cylinder",
@@ -20,25 +20,25 @@ SHAPES = {
 
 def render(picture: Picture) -> str:
     """Return the picture as one digraph, ending with a newline."""
-    return "\n".join(_lines(picture)) + "\n"
+    return "\n".join(_digraph_lines(picture)) + "\n"
 
 
-def quoted(text: str) -> str:
+def quote_string(text: str) -> str:
     """Return a DOT string, in which line breaks keep the text left-justified."""
     escaped = text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\l")
     return f'"{escaped}"'
 
 
-def _lines(picture: Picture) -> Iterator[str]:
-    yield f"digraph {quoted(picture.name)} {{"
+def _digraph_lines(picture: Picture) -> Iterator[str]:
+    yield f"digraph {quote_string(picture.name)} {{"
     yield '  rankdir=LR; node [fontname="sans-serif", fontsize=11]; edge [fontsize=9];'
     for number, lane in enumerate(picture.lanes):
         inside = [box for box in picture.boxes if box.lane == lane]
         many = len(picture.lanes) > 1
         if many:
-            yield f"  subgraph cluster_{number} {{ label={quoted(lane)}; color=grey;"
+            yield f"  subgraph cluster_{number} {{ label={quote_string(lane)}; color=grey;"
         for box in inside:
-            yield f"    {_node(box)}"
+            yield f"    {_node_statement(box)}"
         if many:
             yield "  }"
     for line in picture.lines:
@@ -47,11 +47,11 @@ def _lines(picture: Picture) -> Iterator[str]:
             style.append("arrowhead=tee")
         if line.later:
             style.append("style=dashed")
-        yield f"  {quoted(line.source)} -> {quoted(line.target)} [{', '.join(style)}];"
+        yield f"  {quote_string(line.source)} -> {quote_string(line.target)} [{', '.join(style)}];"
     yield "}"
 
 
-def _node(box: Box) -> str:
+def _node_statement(box: Box) -> str:
     fill = MODE_COLOURS[box.mode]
     border = f', color="{RED}", penwidth=3' if box.flagged else ""
     if box.is_rule:
@@ -64,8 +64,8 @@ def _node(box: Box) -> str:
         extra = ""
         if box.verdict:
             label += f"\n{box.verdict}"
-    tip = quoted(box.text)
+    tip = quote_string(box.text)
     return (
-        f"{quoted(box.id)} [label={quoted(label)}, shape={shape}, style=filled, "
+        f"{quote_string(box.id)} [label={quote_string(label)}, shape={shape}, style=filled, "
         f'fillcolor="{fill}"{border}{extra}, tooltip={tip}];'
     )

@@ -15,8 +15,8 @@ from typing import Any
 
 from bloomish.analysis.modes import mode_label
 from bloomish.analysis.report.colours import MODE_COLOURS, MODE_MEANING, MODE_NAMES, RED
-from bloomish.analysis.report.fields import fix_text, gate, judged
-from bloomish.analysis.report.picture import Picture
+from bloomish.analysis.report.dataflow_diagram import Picture
+from bloomish.analysis.report.text_formatting import fix_text, gate, verdict_word_text
 from bloomish.analysis.result import Flag, Hop, Verdict
 from bloomish.ir.errors import where
 
@@ -26,26 +26,26 @@ orient="auto-start-reverse"><path d="M0 0L8 4L0 8z" fill="{}"/></marker>"""
 
 def render(picture: Picture) -> str:
     """Return the page, ending with a newline."""
-    return "\n".join(_page(picture)) + "\n"
+    return "\n".join(_page_lines(picture)) + "\n"
 
 
-def _asset(name: str) -> str:
+def _read_asset(name: str) -> str:
     return files("bloomish.analysis.report").joinpath(name).read_text(encoding="utf-8")
 
 
-def embedded(data: Any) -> str:
+def script_safe_json(data: Any) -> str:
     """Return JSON that is safe in a script element: without `<` and JavaScript line separators."""
     text = json.dumps(data, ensure_ascii=False)
     return text.replace("<", "\\u003c").replace("\u2028", "\\u2028").replace("\u2029", "\\u2029")
 
 
-def _page(picture: Picture) -> Iterator[str]:
+def _page_lines(picture: Picture) -> Iterator[str]:
     title = escape(picture.name)
     yield "<!doctype html>"
     yield '<html lang="en"><head><meta charset="utf-8">'
     yield '<meta name="viewport" content="width=device-width, initial-scale=1">'
     yield f"<title>{title}</title>"
-    yield f"<style>\n{_asset('picture.css')}</style></head><body>"
+    yield f"<style>\n{_read_asset('picture.css')}</style></head><body>"
     flagged = sum(verdict.word == "needs coordination" for verdict in picture.report.verdicts)
     summary = f"{flagged} of {len(picture.report.verdicts)} verdicts need coordination"
     if picture.summary:
@@ -53,19 +53,20 @@ def _page(picture: Picture) -> Iterator[str]:
     yield f"<header><h1>{title}</h1><span>{summary}</span>"
     yield '<input id="find" type="search" placeholder="Find a name or text" aria-label="Find">'
     yield '<button id="fit">Show all</button><button id="groups">Close all groups</button>'
-    yield from _legend(picture)
+    yield from _legend_lines(picture)
     yield "</header><main>"
     yield '<svg id="sheet" xmlns="http://www.w3.org/2000/svg"><defs>'
     yield MARKER.format("to", "#8b93a3") + MARKER.format("not", "#7a3e9d")
     yield '</defs><g id="drawn"></g></svg>'
     yield "<aside></aside></main>"
-    yield f'<script type="application/json" id="data">{embedded(_data(picture))}</script>'
+    page_json = script_safe_json(_page_data(picture))
+    yield f'<script type="application/json" id="data">{page_json}</script>'
     for script in ("dagre.min.js", "graph.js", "picture.js"):
-        yield f"<script>\n{_asset(script)}</script>"
+        yield f"<script>\n{_read_asset(script)}</script>"
     yield "</body></html>"
 
 
-def _legend(picture: Picture) -> Iterator[str]:
+def _legend_lines(picture: Picture) -> Iterator[str]:
     yield '<div class="legend">'
     used = {box.mode for box in picture.boxes}
     for mode, colour in MODE_COLOURS.items():
@@ -81,7 +82,7 @@ def _legend(picture: Picture) -> Iterator[str]:
     yield '<span style="color:#7a3e9d">violet: negation</span></div>'
 
 
-def _data(picture: Picture) -> dict[str, Any]:
+def _page_data(picture: Picture) -> dict[str, Any]:
     report = picture.report
     rules = {(box.lane, box.title): box.id for box in picture.boxes if box.is_rule}
     steps = {
@@ -119,7 +120,7 @@ def _data(picture: Picture) -> dict[str, Any]:
         "verdicts": [
             {
                 "id": verdict.collection,
-                "word": judged(verdict),
+                "word": verdict_word_text(verdict),
                 "bad": verdict.word == "needs coordination",
             }
             for verdict in report.verdicts
@@ -140,20 +141,22 @@ def _data(picture: Picture) -> dict[str, Any]:
             for point in report.points
         ],
         "flags": [
-            _flag(verdict, flag, rules) for verdict in report.verdicts for flag in verdict.flags
+            _flag_data(verdict, flag, rules)
+            for verdict in report.verdicts
+            for flag in verdict.flags
         ],
     }
 
 
-def _flag(verdict: Verdict, flag: Flag, rules: dict[tuple[str, str], str]) -> dict[str, Any]:
+def _flag_data(verdict: Verdict, flag: Flag, rules: dict[tuple[str, str], str]) -> dict[str, Any]:
     return {
         "verdict": verdict.collection,
         "rule": rules.get((flag.point.role, flag.point.rule), ""),
-        "path": _through_rules(flag.path, rules),
+        "path": _box_ids_on_path(flag.path, rules),
     }
 
 
-def _through_rules(path: tuple[Hop, ...], rules: dict[tuple[str, str], str]) -> list[str]:
+def _box_ids_on_path(path: tuple[Hop, ...], rules: dict[tuple[str, str], str]) -> list[str]:
     """Return the ids of the boxes on a path: collections, and the rules between them."""
     named: dict[str, list[str]] = {}
     for (_, name), id in rules.items():

@@ -28,9 +28,9 @@ def as_data(report: Report) -> dict[str, Any]:
         "roles": list(report.roles),
         "replicas": report.replicas,
         "needs_coordination": report.needs_coordination,
-        "verdicts": [_verdict(verdict) for verdict in report.verdicts],
-        "points": [_point(point) for point in report.points],
-        "notes": [_point(note) for note in report.notes],
+        "verdicts": [_verdict_data(verdict) for verdict in report.verdicts],
+        "points": [_point_data(point) for point in report.points],
+        "notes": [_point_data(note) for note in report.notes],
         "harms": [as_json(harm) for harm in report.harms],
         "invariants": [as_json(invariance) for invariance in report.invariants],
         "modes": report.modes,
@@ -49,7 +49,7 @@ def as_json(value: Any) -> dict[str, Any]:
     )
 
 
-def _verdict(verdict: Verdict) -> dict[str, Any]:
+def _verdict_data(verdict: Verdict) -> dict[str, Any]:
     return {
         "collection": verdict.collection,
         "role": verdict.role,
@@ -60,7 +60,7 @@ def _verdict(verdict: Verdict) -> dict[str, Any]:
         "own": verdict.own,
         "span": as_json(verdict.span),
         "advice": verdict.advice,
-        "flags": [_flag(flag) for flag in verdict.flags],
+        "flags": [_flag_data(flag) for flag in verdict.flags],
         "evidence": verdict.evidence,
         "facts": list(verdict.facts),
         "assumes": [as_json(assumption) for assumption in verdict.assumes],
@@ -70,7 +70,7 @@ def _verdict(verdict: Verdict) -> dict[str, Any]:
     }
 
 
-def _point(point: Point) -> dict[str, Any]:
+def _point_data(point: Point) -> dict[str, Any]:
     fixes = [
         as_json(replace(fix, edits=())) | {"edits": list(map(str, fix.edits))}
         for fix in point.fixes
@@ -78,5 +78,5 @@ def _point(point: Point) -> dict[str, Any]:
     return as_json(replace(point, fixes=())) | {"fixes": fixes}
 
 
-def _flag(flag: Flag) -> dict[str, Any]:
+def _flag_data(flag: Flag) -> dict[str, Any]:
     return {"point": flag.point.id, "path": [as_json(hop) for hop in flag.path]}

@@ -17,9 +17,15 @@ from bloomish import ir
 from bloomish.analysis.cost_note import CostNote
 from bloomish.analysis.findings import PointKind
 from bloomish.analysis.report.causes import harm_title
-from bloomish.analysis.report.fields import fix_text, gate, judged, runs, way
-from bloomish.analysis.report.full import render_verdict
-from bloomish.analysis.report.sarif_log import log, uri
+from bloomish.analysis.report.full_report import render_verdict
+from bloomish.analysis.report.sarif_log import make_sarif_log, uri
+from bloomish.analysis.report.text_formatting import (
+    fix_text,
+    gate,
+    path_text,
+    runs,
+    verdict_word_text,
+)
 from bloomish.analysis.result import Harm, Point, Report, Verdict
 from bloomish.analysis.verdicts.blame import SHIPPED
 from bloomish.ir.diagnostics import Diagnostic
@@ -74,25 +80,25 @@ def as_data(report: Report) -> dict[str, Any]:
     """Return the data of the log."""
     kinds = list(KINDS)
     results = [
-        _result(report, point, kinds.index(PointKind(point.kind)))
+        _point_result(report, point, kinds.index(PointKind(point.kind)))
         for point in (*report.points, *report.notes)
-        if not (_is_ours(point.span) and (point.guards or point in report.notes))
+        if not (_is_library_span(point.span) and (point.guards or point in report.notes))
     ]
     refuted = (
         verdict for verdict in report.verdicts if verdict.counterexample and not verdict.flags
     )
-    results += [_refuted(verdict, len(kinds)) for verdict in refuted]
-    results += [_harmful(harm, len(kinds) + 1) for harm in report.harms if not harm.points]
-    costs = [_costly(note, len(kinds) + 2) for note in report.costs if note.is_likely]
-    rules = [*map(_rule, kinds), COUNTEREXAMPLE, HARM, *[COST] * bool(costs)]
+    results += [_counterexample_result(verdict, len(kinds)) for verdict in refuted]
+    results += [_harm_result(harm, len(kinds) + 1) for harm in report.harms if not harm.points]
+    costs = [_cost_result(note, len(kinds) + 2) for note in report.costs if note.is_likely]
+    rules = [*map(_rule_descriptor, kinds), COUNTEREXAMPLE, HARM, *[COST] * bool(costs)]
     diagnostics = [warning for warning in report.warnings if isinstance(warning, Diagnostic)]
     for code in dict.fromkeys(warning.code for warning in diagnostics):
         results += [_warned(warning, len(rules)) for warning in diagnostics if warning.code == code]
         rules.append({**WARNING, "id": code})
-    return log(
+    return make_sarif_log(
         rules,
         [*results, *costs],
-        {verdict.collection: judged(verdict) for verdict in report.verdicts},
+        {verdict.collection: verdict_word_text(verdict) for verdict in report.verdicts},
     )
 
 
@@ -101,7 +107,7 @@ def rule_id(kind: PointKind) -> str:
     return kind.value.replace(" ", "-")
 
 
-def _rule(kind: PointKind) -> dict[str, Any]:
+def _rule_descriptor(kind: PointKind) -> dict[str, Any]:
     return {
         "id": rule_id(kind),
         "shortDescription": {"text": KINDS[kind]},
@@ -109,7 +115,7 @@ def _rule(kind: PointKind) -> dict[str, Any]:
     }
 
 
-def _result(report: Report, point: Point, index: int) -> dict[str, Any]:
+def _point_result(report: Report, point: Point, index: int) -> dict[str, Any]:
     reached = [verdict.collection for verdict in report.verdicts if point in verdict.points]
     lines = [f"{point.kind}: {point.reason}."]
     for harm in report.harms:
@@ -120,40 +126,40 @@ def _result(report: Report, point: Point, index: int) -> dict[str, Any]:
         lines.append(f"Order matters {gate(point)}.")
     if reached:
         lines.append(f"It affects {', '.join(reached)}.")
-    lines.append(f"Path: {way(point.entry)}.")
+    lines.append(f"Path: {path_text(point.entry)}.")
     lines += [f"Fix ({fix.cost}): {fix_text(fix)}." for fix in point.fixes]
     result: dict[str, Any] = {
         "ruleId": rule_id(PointKind(point.kind)),
         "ruleIndex": index,
         "level": "note" if point.guards or point in report.notes else "warning",
         "message": {"text": "\n".join(lines)},
-        "locations": [location(_place(report, point), point.rule)],
+        "locations": [location(_reported_span(report, point), point.rule)],
         "partialFingerprints": {"bloomish/v1": f"{point.role}/{point.rule}/{point.kind}"},
         "properties": {"gate": list(point.gate), "role": point.role},
     }
-    flows = [_flow(report, flag.path) for verdict in report.verdicts
+    flows = [_code_flow(report, flag.path) for verdict in report.verdicts
              for flag in verdict.flags if flag.point == point]  # fmt: skip
-    flows = flows or [_flow(report, point.entry)]
+    flows = flows or [_code_flow(report, point.entry)]
     result["codeFlows"] = [{"threadFlows": [{"locations": flow}]} for flow in flows]
     return result
 
 
-def _is_ours(span: ir.Span) -> bool:
+def _is_library_span(span: ir.Span) -> bool:
     """Return whether a place is in a module of bloomish, which a user's review cannot change."""
     return bool(span.file) and Path(span.file).resolve().is_relative_to(SHIPPED)
 
 
-def _place(report: Report, point: Point) -> ir.Span:
+def _reported_span(report: Report, point: Point) -> ir.Span:
     """Return the source location to report for a point of order.
 
     If the point is in a module of bloomish, use the location of an affected user's collection.
     """
     affected = (verdict.span for verdict in report.verdicts if point in verdict.points)
-    spans = (span for span in (point.span, *affected) if span.file and not _is_ours(span))
-    return next(spans, point.span) if _is_ours(point.span) else point.span
+    spans = (span for span in (point.span, *affected) if span.file and not _is_library_span(span))
+    return next(spans, point.span) if _is_library_span(point.span) else point.span
 
 
-def _refuted(verdict: Verdict, index: int) -> dict[str, Any]:
+def _counterexample_result(verdict: Verdict, index: int) -> dict[str, Any]:
     return {
         "ruleId": COUNTEREXAMPLE["id"],
         "ruleIndex": index,
@@ -165,7 +171,7 @@ def _refuted(verdict: Verdict, index: int) -> dict[str, Any]:
     }
 
 
-def _harmful(harm: Harm, index: int) -> dict[str, Any]:
+def _harm_result(harm: Harm, index: int) -> dict[str, Any]:
     return {
         "ruleId": HARM["id"],
         "ruleIndex": index,
@@ -187,7 +193,7 @@ def _warned(warning: Diagnostic, index: int) -> dict[str, Any]:
     }
 
 
-def _costly(note: CostNote, index: int) -> dict[str, Any]:
+def _cost_result(note: CostNote, index: int) -> dict[str, Any]:
     return {
         "ruleId": COST["id"],
         "ruleIndex": index,
@@ -198,7 +204,7 @@ def _costly(note: CostNote, index: int) -> dict[str, Any]:
     }
 
 
-def _flow(report: Report, path: tuple[Any, ...]) -> list[dict[str, Any]]:
+def _code_flow(report: Report, path: tuple[Any, ...]) -> list[dict[str, Any]]:
     spans = {
         (derivation.rule, derivation.head): derivation.span for derivation in report.derivations
     }

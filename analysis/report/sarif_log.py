@@ -14,7 +14,7 @@ from bloomish.version import __version__
 SCHEMA = "https://json.schemastore.org/sarif-2.1.0.json"
 
 
-def log(
+def make_sarif_log(
     rules: list[dict[str, Any]], results: list[dict[str, Any]], verdicts: dict[str, str]
 ) -> dict[str, Any]:
     """Return a log with one run, whose properties are the verdicts by name."""

@@ -6,7 +6,7 @@ import json
 from dataclasses import asdict
 from typing import Any
 
-from bloomish.analysis.report.sarif_log import log, uri
+from bloomish.analysis.report.sarif_log import make_sarif_log, uri
 from bloomish.analysis.sql.reasons import DEPENDS, TAKES_BACK
 from bloomish.analysis.sql.text import said
 from bloomish.analysis.sql.verdicts import SqlReport, SqlVerdict
@@ -50,7 +50,9 @@ def sql_sarif(report: SqlReport) -> str:
         for clause in (*verdict.gaps, *verdict.reasons)
     ]
     rules = [{"id": _id(kind), "shortDescription": {"text": text}} for kind, text in KINDS.items()]
-    whole = log(rules, results, {verdict.name: verdict.verdict for verdict in report.verdicts})
+    whole = make_sarif_log(
+        rules, results, {verdict.name: verdict.verdict for verdict in report.verdicts}
+    )
     return json.dumps(whole, indent=2, ensure_ascii=False) + "\n"
 
 

@@ -11,7 +11,7 @@ from bloomish.analysis.mode_inference import infer_modes
 from bloomish.analysis.questions.ask import Answers
 from bloomish.analysis.questions.ask import ask as answers_to
 from bloomish.analysis.questions.catalog import RELATIONS, Catalog
-from bloomish.analysis.report.service import with_verdicts
+from bloomish.analysis.report.service_report import with_verdicts
 from bloomish.cli.options import TARGET, Seconds
 from bloomish.cli.printing import print_lines
 from bloomish.ir.text import aligned

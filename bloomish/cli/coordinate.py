@@ -13,7 +13,7 @@ from bloomish.analysis.checking import as_deployment
 from bloomish.analysis.compiled_services import target_for_cluster, with_compiled_services
 from bloomish.analysis.coordinate import coordinate as insert
 from bloomish.analysis.load import missing_coordination_warning
-from bloomish.analysis.report.plan import as_data, render
+from bloomish.analysis.report.plan_report import as_data, render
 from bloomish.cli.options import FORMAT, MECHANISM, SHARDS, TARGET, Number
 from bloomish.cli.printing import print_json, write_file
 from bloomish.cli.progress import showing_progress

@@ -9,8 +9,8 @@ from bloomish import ir
 from bloomish.analysis.checking import analyse
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.report import html as page
-from bloomish.analysis.report import plan, service
-from bloomish.analysis.report.picture import Picture, draw
+from bloomish.analysis.report import plan_report, service_report
+from bloomish.analysis.report.dataflow_diagram import Picture, build_picture
 from bloomish.analysis.report.text import render, render_verdict, render_why
 from bloomish.analysis.result import Report, Verdict
 from bloomish.cli.picture import picture
@@ -24,7 +24,9 @@ def text(result: Report | Verdict | Coordinated) -> str:
     """Return a result as `bloomish check` or `bloomish coordinate --plan` prints it."""
     if isinstance(result, Verdict):
         return render_verdict(result)
-    return (render(result) if isinstance(result, Report) else plan.render(result)).rstrip("\n")
+    return (render(result) if isinstance(result, Report) else plan_report.render(result)).rstrip(
+        "\n"
+    )
 
 
 def why(report: Report, cause: str) -> str:
@@ -48,11 +50,11 @@ def html(result: Report | Verdict | Coordinated | Cluster) -> str:
 
 def _page(report: Report, source: ir.Program | ir.Deployment | None) -> str:
     """Return the picture of a report.  `source` has its roles that are no services."""
-    others = service.without_services(report)
+    others = service_report.without_services(report)
     drawn = Picture(report.name, (), (), (), others)
     if source is not None:
         inference, explained = analyse(source, report.replicas, explain=True)
-        drawn = draw(inference, replace(others, derivations=explained.derivations))
+        drawn = build_picture(inference, replace(others, derivations=explained.derivations))
     if report.services:
-        drawn = service.add_to_picture(drawn, report.services)
+        drawn = service_report.add_to_picture(drawn, report.services)
     return page.render(drawn) if drawn.boxes else ""

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from bloomish.analysis.checking import Checkable, analyse
 from bloomish.analysis.report import dot, html
-from bloomish.analysis.report.picture import Picture, draw
-from bloomish.analysis.report.service import add_to_picture
+from bloomish.analysis.report.dataflow_diagram import Picture, build_picture
+from bloomish.analysis.report.service_report import add_to_picture
 from bloomish.analysis.result import Report
 from bloomish.runtime.simulation.explain.targets import parts_of
 from bloomish.runtime.simulation.explore.checking import without_refuted
@@ -30,4 +30,4 @@ def picture(
 
 def _drawn(target: Checkable, replicas: int, explore: bool) -> Picture:
     inference, report = analyse(target, replicas, explain=True)
-    return draw(inference, without_refuted(report, target) if explore else report)
+    return build_picture(inference, without_refuted(report, target) if explore else report)

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish.analysis.fixes.fix_verification import with_verified_fixes
-from bloomish.analysis.report import full, json, sarif, service, text
-from bloomish.analysis.report.commands import Commands
+from bloomish.analysis.report import full_report, json, sarif, service_report, text
+from bloomish.analysis.report.next_step_hints import CommandHints
 from bloomish.analysis.result import Report
 from bloomish.analysis.services.explanation import Explained
 from bloomish.analysis.target_loading import Checkable, load_for_analysis
@@ -29,7 +29,7 @@ def printed_report(program: Checkable, asked: Asked) -> tuple[str, int]:
     else:
         services = _services(parts, asked)
         report = _verdicts(parts.others, asked) if parts.others else parts.empty
-    status = exit_status(service.with_verdicts(report, services), asked.strict)
+    status = exit_status(service_report.with_verdicts(report, services), asked.strict)
     return _text(report, services, asked), status
 
 
@@ -45,7 +45,9 @@ def _verdicts(program: Checkable, asked: Asked) -> Report:
     if asked.is_whole:
         return with_verified_fixes(report, load_for_analysis(program).data)
     if asked.why:
-        ids = {cause.point.id for cause in full.selected(report, asked.why) if cause.point}
+        ids = {
+            cause.point.id for cause in full_report.select_causes(report, asked.why) if cause.point
+        }
         return with_verified_fixes(report, load_for_analysis(program).data, ids)
     return report
 
@@ -56,23 +58,23 @@ def _services(parts: Parts, asked: Asked) -> list[Explained]:
         found = explainer.classes()
         if asked.is_whole:
             found = explainer.whole()
-        elif asked.why and (chosen := service.selected(found, asked.why)):
+        elif asked.why and (chosen := service_report.select_operations(found, asked.why)):
             found = explainer.whole({explanation.operation.name for explanation in chosen})
         services.append(found)
     return services
 
 
 def _text(report: Report, services: list[Explained], asked: Asked) -> str:
-    whole = service.with_verdicts(report, services)
+    whole = service_report.with_verdicts(report, services)
     if asked.form == "text":
-        commands = Commands(asked.target, asked.replicas, asked.coordination)
+        commands = CommandHints(asked.target, asked.replicas, asked.coordination)
         why = asked.why or (text.EVERYTHING if asked.is_whole else "")
         return text.render_why(whole, why, commands) if why else text.render(whole, commands)
     if not services:
         return json.render(report) if asked.form == "json" else sarif.render(report)
     if asked.form == "json":
-        data = json.as_data(whole) | {"services": [*map(service.as_data, services)]}
+        data = json.as_data(whole) | {"services": [*map(service_report.as_data, services)]}
     else:
         data = sarif.as_data(replace(report, costs=whole.costs, warnings=whole.warnings))
-        service.add_to_sarif(data, services)
+        service_report.add_to_sarif(data, services)
     return json_text(data)

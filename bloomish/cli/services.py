@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from bloomish.analysis.report import service as reports
+from bloomish.analysis.report import service_report as reports
 from bloomish.analysis.services.lock_file import save
 from bloomish.analysis.services.plan import proved_plan
 from bloomish.cli.printing import print_json
@@ -19,7 +19,7 @@ def print_plan(parts: Parts, form: str) -> None:
     if form == "json":
         print_json({"name": parts.name, "services": [*map(reports.as_data, services)]})
     else:
-        click.echo("\n".join(map(reports.text, services)), nl=False)
+        click.echo("\n".join(map(reports.render_text, services)), nl=False)
 
 
 def save_plans(parts: Parts, to_errors: bool) -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from bloomish.analysis.report.commands import Commands
+from bloomish.analysis.report.next_step_hints import CommandHints
 from bloomish.analysis.report.text import render
 from bloomish.cli.asked import Asked
 from bloomish.cli.printing import print_json, print_lines, write_page
@@ -26,7 +26,7 @@ def check_with_witness(loaded: Target, asked: Asked, states: int, page: Path | N
     if asked.form == "json":
         print_json([_data(evidence) for evidence in found])
     else:
-        click.echo(render(report, Commands(asked.target, asked.replicas)), nl=False)
+        click.echo(render(report, CommandHints(asked.target, asked.replicas)), nl=False)
         for evidence in found:
             _print(evidence)
     if page is not None:
@@ -44,7 +44,7 @@ def check_with_witness(loaded: Target, asked: Asked, states: int, page: Path | N
 def check_with_page(loaded: Target, asked: Asked, page: Path) -> int:
     """Print the report, and draw its races."""
     report, races = check_with_races(loaded, asked.replicas, asked.explain)
-    click.echo(render(report, Commands(asked.target, asked.replicas)), nl=False)
+    click.echo(render(report, CommandHints(asked.target, asked.replicas)), nl=False)
     drawn = {race.title: race.witness for race in races}
     flagged = (verdict for verdict in report.verdicts if verdict.word == FLAGGED)
     unproved = {

@@ -9,7 +9,7 @@ from functools import cache
 from pathlib import Path
 
 from bloomish.analysis.coordinate import Coordinated, coordinate
-from bloomish.analysis.report.plan import render
+from bloomish.analysis.report.plan_report import render
 
 GOLDEN = Path(__file__).parent.parent / "golden" / "coordinate"
 

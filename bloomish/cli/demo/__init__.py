@@ -23,7 +23,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 
 from bloomish.analysis.checking import check
 from bloomish.analysis.coordinate import coordinate
-from bloomish.analysis.report import service as services
+from bloomish.analysis.report import service_report as services
 from bloomish.cli.demo import report, shop
 from bloomish.cli.demo.carts import (
     COORDINATED,
@@ -127,7 +127,7 @@ def _shop(evaluator: str, form: str, web: str | None) -> int:
     parts = parts_of(shop.TARGET)
     assert parts is not None
     (explained,) = parts.explained()
-    say(textwrap.indent(services.text(explained), "  ").rstrip())
+    say(textwrap.indent(services.render_text(explained), "  ").rstrip())
     story = asyncio.run(shop.play_shop(evaluator, say, then))
     if form == "json":
         click.echo(json.dumps({"plan": services.as_data(explained), **asdict(story)}, indent=1))

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import assert_never
 
 from bloomish import ir
-from bloomish.analysis.report.fields import is_line_of, on_one_line
+from bloomish.analysis.report.text_formatting import is_line_of, on_one_line
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.text import value_text
 from bloomish.notation.elaborate import Compiled

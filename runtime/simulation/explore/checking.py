@@ -15,7 +15,7 @@ from bloomish import ir
 from bloomish.analysis.checking import Checkable, as_deployment, load_for_analysis
 from bloomish.analysis.checking import check as infer
 from bloomish.analysis.fixes.fix_verification import with_verified_fixes
-from bloomish.analysis.report.service import with_verdicts
+from bloomish.analysis.report.service_report import with_verdicts
 from bloomish.analysis.result import (
     HARMS,
     Counterexample,

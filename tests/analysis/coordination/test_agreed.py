@@ -8,7 +8,7 @@ import pytest
 
 from bloomish import coordinate
 from bloomish.analysis.coordinate import Coordinated
-from bloomish.analysis.report.plan import render
+from bloomish.analysis.report.plan_report import render
 from bloomish.cli.show import printed
 from bloomish.programs.protocols.draws import agreed_draw
 from bloomish.runtime.simulation.random.fault_rates import FaultRates

@@ -7,7 +7,7 @@ import random
 import pytest
 
 from bloomish import check, coordinate
-from bloomish.analysis.report.plan import render
+from bloomish.analysis.report.plan_report import render
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World

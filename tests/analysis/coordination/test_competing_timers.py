@@ -6,7 +6,7 @@ from bloomish import coordinate, simulate
 from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.checking import as_deployment
 from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
-from bloomish.analysis.report.plan import render
+from bloomish.analysis.report.plan_report import render
 from bloomish.targets.load import load
 
 DISPATCHERS = """

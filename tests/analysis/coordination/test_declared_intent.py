@@ -10,7 +10,7 @@ from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.checking import as_deployment
 from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.commit.transaction_detection import TransactionAnalysis
-from bloomish.analysis.report.plan import render
+from bloomish.analysis.report.plan_report import render
 from bloomish.cli.coordinate import coordinate as command
 from bloomish.cli.show import printed
 from bloomish.runtime.node.replica.versions import version_of

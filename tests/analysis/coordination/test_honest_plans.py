@@ -10,7 +10,7 @@ from bloomish import Cluster, coordinate
 from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.convergence.local_inputs import local_input_warnings
 from bloomish.analysis.coordinate import as_deployment
-from bloomish.analysis.report.plan import as_data, render
+from bloomish.analysis.report.plan_report import as_data, render
 from bloomish.analysis.result import Counterexample
 from bloomish.cli.main import run
 from bloomish.runtime.simulation.world.agreement import replicated, with_converged

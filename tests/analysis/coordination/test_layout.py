@@ -6,7 +6,7 @@ import pytest
 
 from bloomish import coordinate, simulate
 from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
-from bloomish.analysis.report.plan import render
+from bloomish.analysis.report.plan_report import render
 from bloomish.programs import backups, chain, sharded_names
 from bloomish.targets.load import load
 

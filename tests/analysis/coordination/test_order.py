@@ -49,7 +49,7 @@ from bloomish.analysis.coordination.log.sharding_analysis import key_columns
 from bloomish.analysis.coordination.log_placement import minimum_cut
 from bloomish.analysis.coordination.program_editing import role_of, unused_module_path
 from bloomish.analysis.mode_inference import infer_modes
-from bloomish.analysis.report.plan import render as rendered
+from bloomish.analysis.report.plan_report import render as rendered
 from bloomish.analysis.report.text import render
 from bloomish.cli.main import run
 from bloomish.cli.show import printed

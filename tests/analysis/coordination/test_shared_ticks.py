@@ -32,7 +32,7 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.checking import Checkable
-from bloomish.analysis.report.plan import render as rendered
+from bloomish.analysis.report.plan_report import render as rendered
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import Writer
 from bloomish.runtime.node.step.rejected_rows import UnrecoverableTick

@@ -24,7 +24,7 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.coordination.log.log_insertion import _LogInserter
-from bloomish.analysis.report.plan import render
+from bloomish.analysis.report.plan_report import render
 from bloomish.cli.show import printed
 from bloomish.runtime.simulation.coordinated.load import judged, verdicts_of
 from bloomish.runtime.simulation.coordinated.world import JudgedWorld

@@ -7,8 +7,8 @@ import pytest
 
 from bloomish import check, compile, coordinate
 from bloomish.analysis.report import json as json_report
-from bloomish.analysis.report import plan, text
-from bloomish.analysis.report.fields import judged
+from bloomish.analysis.report import plan_report, text
+from bloomish.analysis.report.text_formatting import verdict_word_text
 from bloomish.analysis.services.plan import proved_plan
 from bloomish.ir.json import from_json, stored_text, to_json
 from bloomish.notation.printer import program_text
@@ -28,7 +28,7 @@ def built(source, *edits):
 
 
 def word(target, collection):
-    return judged(check(target, explore=False).verdict(collection))
+    return verdict_word_text(check(target, explore=False).verdict(collection))
 
 
 PROTOCOL = """
@@ -444,7 +444,7 @@ def test_the_wait_is_proved_from_each_of_its_rules():
 def test_the_plan_names_what_stays_per_node_and_a_printed_program_keeps_its_verdicts():
     rules = 'left(k, v) <+- Wire.put(_, k, v) & (here != "server-1") & (now() > 0.0)'
     made = coordinate(built(COORDINATED.format(rules)))
-    assert "server.left: per node" in plan.render(made)
+    assert "server.left: per node" in plan_report.render(made)
     printed = program_text(made.deployed.deployment.roles[0].program)
     assert 'path="order"' in printed
     again = built(printed).ir

@@ -14,9 +14,9 @@ import sarif_om
 from bloomish import check
 from bloomish.analysis.report import dot, sarif, text
 from bloomish.analysis.report import json as json_report
-from bloomish.analysis.report.commands import Commands
-from bloomish.analysis.report.fields import height
-from bloomish.analysis.report.picture import picture_of
+from bloomish.analysis.report.dataflow_diagram import picture_of
+from bloomish.analysis.report.next_step_hints import CommandHints
+from bloomish.analysis.report.text_formatting import screen_height
 from bloomish.cli import reports
 from bloomish.cli.main import run
 from bloomish.runtime.simulation.explore.checking import quick_check
@@ -44,7 +44,7 @@ def test_the_whole_text_says_verdict_point_path_and_fixes() -> None:
 
 
 def test_text_is_quiet_where_all_is_well() -> None:
-    said = text.render(check(growing.M1), Commands("m1.py"))
+    said = text.render(check(growing.M1), CommandHints("m1.py"))
     assert said.splitlines() == [
         "1 verdict, none needs coordination",
         "log  monotone            only grows, and ends the same in every order of arrival",
@@ -113,7 +113,7 @@ def test_a_large_program_has_a_short_report(tmp_path: Path) -> None:
     file.write_text("\n".join(lines) + "\n")
     report = quick_check(str(file), 1, explain=True)[0]
     said = text.render(replace(report, derivations=()))
-    assert height(said.splitlines()) <= 40 and " more causes: see --why all" in said
+    assert screen_height(said.splitlines()) <= 40 and " more causes: see --why all" in said
     assert said.startswith("60 verdicts, 30 need coordination: ")
     explained = text.render(report)
     assert all(f"\n{name} " in explained for name in names)
@@ -298,4 +298,4 @@ def test_dot_has_every_box_and_marks_the_points_of_order() -> None:
 
 
 def test_dot_escapes_what_it_quotes() -> None:
-    assert dot.quoted('a "b"\\\nc') == '"a \\"b\\"\\\\\\lc"'
+    assert dot.quote_string('a "b"\\\nc') == '"a \\"b\\"\\\\\\lc"'

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 
 from bloomish import compile, coordinate
-from bloomish.analysis.report.service import text
+from bloomish.analysis.report.service_report import render_text
 from bloomish.analysis.services.plan import free_operations, shipped_plans
 from bloomish.cli.main import run as main
 from bloomish.ir.errors import BloomishError
@@ -93,7 +93,7 @@ def test_a_counterexample_is_found_without_one_from_the_solver(monkeypatch):
 
 def test_what_no_replay_confirms_is_called_not_proved(monkeypatch):
     monkeypatch.setattr("bloomish.runtime.simulation.explain.replay.Replay.story", lambda *a: "")
-    report = text(explain(compile(classified.Drops)))
+    report = render_text(explain(compile(classified.Drops)))
     assert "forget_if  ordered  not proved" in report and "with " not in report
 
 

@@ -14,7 +14,7 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.analysis.report.service import as_data, text, with_verdicts
+from bloomish.analysis.report.service_report import as_data, render_text, with_verdicts
 from bloomish.analysis.result import Report
 from bloomish.analysis.services.footprints import Footprints
 from bloomish.analysis.services.stale import revocation_warnings
@@ -30,7 +30,7 @@ a, b, i, m, n, p, t = variables("a b i m n p t")
 def reported(cls):
     """Return the JSON of each ordered operation, once the text and the page agree with it."""
     found = explain(compile(cls))
-    printed = " ".join(text(found).split())
+    printed = " ".join(render_text(found).split())
     page = {one.id: one for one in with_verdicts(Report("", (), (), (), {}), [found]).points}
     ordered = {
         one["name"]: one

@@ -3,7 +3,7 @@
 import pytest
 
 from bloomish import coordinate
-from bloomish.analysis.report.plan import render
+from bloomish.analysis.report.plan_report import render
 from tests.analysis.streams.test_windows import written
 
 NEAR = "rows(i, k, t) & rows(_, k, u) & (t < u) & (u <= t + 9)"

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from bloomish import check, coordinate, simulate
-from bloomish.analysis.report.plan import render
+from bloomish.analysis.report.plan_report import render
 from bloomish.cli.show import printed
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.store.windows import changed_windows

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from bloomish import Program, check, coordinate, input, output, simulate, table, variables
-from bloomish.analysis.report.plan import render
+from bloomish.analysis.report.plan_report import render
 from bloomish.cli.show import printed
 from bloomish.runtime.store.windows import changed_windows
 from tests.analysis.streams.test_guards import played

@@ -9,7 +9,7 @@ from random import Random
 import pytest
 
 from bloomish import ProgramError, check, coordinate, simulate
-from bloomish.analysis.report.plan import render
+from bloomish.analysis.report.plan_report import render
 from bloomish.cli.main import run
 from bloomish.cli.show import printed
 from tests.programs.worlds import streams

@@ -21,7 +21,7 @@ from bloomish import (
     query,
     variables,
 )
-from bloomish.analysis.report.service import text
+from bloomish.analysis.report.service_report import render_text
 from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.analysis.services.plan import plan_of
 from bloomish.cli.main import run as command
@@ -60,7 +60,7 @@ def explained(service):
 
 
 def test_the_plan_has_the_class_and_its_cost():
-    report = text(explain(compile(shop())))
+    report = render_text(explain(compile(shop())))
     assert "buy        escrow   answered at once while its replica has rights to stock" in report
     assert "if a replica dies" in report and "3 operations, 1 free, 1 escrow, 1 ordered" in report
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from bloomish import Key, ProgramError, compile, partition
-from bloomish.analysis.report.service import text
+from bloomish.analysis.report.service_report import render_text
 from bloomish.analysis.services.partitioned import explained
 from bloomish.cli.main import run
 from bloomish.ir.service import Written, moved_rows
@@ -127,7 +127,7 @@ def test_the_history_of_tpcc_from_release_0_2_is_migrated(tmp_path):
 
 
 def test_the_plan_warns_of_the_common_key_and_of_rows_without_a_bound():
-    report = " ".join(text(explained(Written(compile(Library).program))).split())
+    report = " ".join(render_text(explained(Written(compile(Library).program))).split())
     assert "which each call takes for banned, moved; such calls run one after the other" in report
     assert "a commit may carry all rows of books under `each(moves)[1]`" in report
     assert report.startswith("Library: 8 operations, 0 free, 3 ordered, 5 commit")

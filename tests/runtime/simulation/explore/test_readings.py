@@ -29,8 +29,8 @@ from bloomish import (
 )
 from bloomish.analysis.report import json as json_report
 from bloomish.analysis.report import text
-from bloomish.analysis.report.commands import Commands
-from bloomish.analysis.report.fields import height
+from bloomish.analysis.report.next_step_hints import CommandHints
+from bloomish.analysis.report.text_formatting import screen_height
 from bloomish.runtime.simulation.explore.checking import quick_check
 from tests.pages import ROOT
 from tests.runtime.simulation.explore.test_harms import Backup, Beating, Names, Primary, Standby
@@ -321,7 +321,7 @@ SIGNS = {
 def test_a_report_fits_a_screen_and_its_steps_bear_out_each_reason(file, monkeypatch):
     monkeypatch.chdir(file.parent)
     report, _ = quick_check(file.name, 1, explain=False)
-    assert height(text.render(report, Commands(file.name)).splitlines()) <= 40
+    assert screen_height(text.render(report, CommandHints(file.name)).splitlines()) <= 40
     for found in filter(None, (one.counterexample for one in (*report.points, *report.harms))):
         steps = [tick for run in found.schedules for tick in run.ticks]
         for said, sign in SIGNS.items():

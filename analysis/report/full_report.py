@@ -12,28 +12,28 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import groupby
 
 from bloomish.analysis.modes import mode_label
-from bloomish.analysis.report import table
+from bloomish.analysis.report import verdict_table
 from bloomish.analysis.report.causes import (
-    Cause,
-    causes,
+    ReportedCause,
     harm_title,
     has_race_in,
-    left_by_order,
-    summary,
+    races_left_after_ordering,
+    ranked_causes,
+    summary_line,
 )
-from bloomish.analysis.report.fields import (
+from bloomish.analysis.report.text_formatting import (
     WIDTH,
-    field,
-    fields,
     fix_text,
     gate,
     invariance_line,
     is_line_of,
-    left_open,
+    labelled_lines,
+    labelled_list_lines,
     note_line,
+    path_text,
     runs,
+    search_limit_lines,
     warning_lines,
-    way,
 )
 from bloomish.analysis.result import Derivation, Fix, Flag, Harm, Hop, Point, Report, Verdict
 from bloomish.analysis.rules.head import REJECTING
@@ -46,90 +46,90 @@ HIDDEN = "no point of order is known to cause these runs; one point can hide ano
 def render_verdict(verdict: Verdict) -> str:
     """Return one verdict with its points of order."""
     lines = [
-        table.verdict_line(verdict, len(verdict.collection)),
+        verdict_table.verdict_line(verdict, len(verdict.collection)),
         *runs(None if has_race_in(verdict, {verdict.collection}) else verdict.counterexample),
     ]
-    lines += (line for flag in verdict.flags for line in ("", *_point([flag], (), {}, False)))
+    lines += (line for flag in verdict.flags for line in ("", *_point_lines([flag], (), {}, False)))
     return "\n".join(lines)
 
 
-def lines(report: Report) -> Iterator[str]:
+def full_report_lines(report: Report) -> Iterator[str]:
     """Yield all lines about a report without services."""
     explained = bool(report.derivations)
-    yield summary(report)
+    yield summary_line(report)
     yield from warning_lines(report.warnings)
-    yield from table.rows(report, every=True, explained=explained)
-    yield from _statements(report)
-    found = causes(report)
+    yield from verdict_table.verdict_lines(report, every=True, explained=explained)
+    yield from _proof_rule_lines(report)
+    found = ranked_causes(report)
     if explained:
-        found += (Cause(point) for point in report.points if point.guards)
-    yield from _causes(report, found, explained)
+        found += (ReportedCause(point) for point in report.points if point.guards)
+    yield from _cause_lines(report, found, explained)
     yield from [""] * bool(found)
     for invariance in report.invariants:
         yield invariance_line(invariance)
         if not invariance.confluent:
-            yield from field("why", invariance.why)
-            yield from _fixes(invariance.fixes)
+            yield from labelled_lines("why", invariance.why)
+            yield from _fix_lines(invariance.fixes)
     for note in report.notes:
-        yield from _note(note)
+        yield from _note_lines(note)
     for derivation in report.derivations:
-        yield from _derivation(derivation)
-    yield from left_open(report)
+        yield from _derivation_lines(derivation)
+    yield from search_limit_lines(report)
 
 
-def selected(report: Report, name: str) -> list[Cause]:
+def select_causes(report: Report, name: str) -> list[ReportedCause]:
     """Return the causes with a name, in a line, or behind the collection with a name."""
-    verdicts = _named(report, name)
+    verdicts = _verdicts_named(report, name)
     ids = {point.id for verdict in verdicts for point in verdict.points}
     return [
         cause
-        for cause in causes(report)
+        for cause in ranked_causes(report)
         if name.lower() == cause.name.lower()
         or is_line_of(cause.span, name)
         or (cause.point is not None and cause.point.id in ids)
-        or (cause.point is not None and name == _short(cause.point.entry[-1].collection))
-        or (cause.harm is not None and cause.harm.subject == _short(name))
+        or (cause.point is not None and name == _unqualified_name(cause.point.entry[-1].collection))
+        or (cause.harm is not None and cause.harm.subject == _unqualified_name(name))
         or cause.verdict in verdicts
     ]
 
 
 def why_lines(report: Report, name: str) -> Iterator[str]:
     """Yield the lines about what a name selects, or none if it selects nothing."""
-    found = selected(report, name)
+    found = select_causes(report, name)
     ids = {cause.point.id for cause in found if cause.point}
-    verdicts = _named(report, name) or [
+    verdicts = _verdicts_named(report, name) or [
         verdict for verdict in report.verdicts if ids & {point.id for point in verdict.points}
     ]
     wide = max((len(verdict.collection) for verdict in verdicts), default=0)
-    yield from (table.verdict_line(verdict, wide) for verdict in verdicts)
+    yield from (verdict_table.verdict_line(verdict, wide) for verdict in verdicts)
     for verdict in verdicts:
-        yield from table.evidence(verdict) if verdict.word != FLAGGED else ()
-    yield from [*_causes(report, found, explained=False), ""][not verdicts :] if found else ()
+        yield from verdict_table.evidence_lines(verdict) if verdict.word != FLAGGED else ()
+    yield from [*_cause_lines(report, found, explained=False), ""][not verdicts :] if found else ()
     for note in report.notes:
-        if is_line_of(Cause(note).span, name):
-            yield from _note(note)
+        if is_line_of(ReportedCause(note).span, name):
+            yield from _note_lines(note)
 
 
-def _named(report: Report, name: str) -> list[Verdict]:
+def _verdicts_named(report: Report, name: str) -> list[Verdict]:
     return [
         verdict
         for verdict in report.verdicts
-        if name in (verdict.collection, _short(verdict.collection))
+        if name in (verdict.collection, _unqualified_name(verdict.collection))
     ]
 
 
-def _short(collection: str) -> str:
+def _unqualified_name(collection: str) -> str:
     return collection.rpartition(".")[2]
 
 
-def _statements(report: Report) -> Iterator[str]:
+def _proof_rule_lines(report: Report) -> Iterator[str]:
     """Yield what each kind of step in the proofs says."""
     used = {step.name: step.statement for verdict in report.verdicts for step in verdict.steps}
     for name in sorted(used):
         yield from textwrap.wrap(f"step `{name}`: {used[name]}", WIDTH, subsequent_indent="    ")
 
 
-def _causes(report: Report, found: Iterable[Cause], explained: bool) -> Iterator[str]:
+def _cause_lines(report: Report, found: Iterable[ReportedCause], explained: bool) -> Iterator[str]:
     """Yield each cause once.  A point of order comes with all its harms."""
     inner = {verdict.collection for verdict in report.verdicts if verdict.protocol}
     told: dict[object, str] = {}
@@ -143,21 +143,21 @@ def _causes(report: Report, found: Iterable[Cause], explained: bool) -> Iterator
             ]
             flags.sort(key=lambda flag: any(hop.collection in inner for hop in flag.path[-1:]))
             harms = [harm for harm in report.harms if point.id in harm.points]
-            left = "; ".join(left_by_order(report, point, cause.evidence))
-            yield from ("", *_point(flags, harms, told, explained, left)) if flags else ()
+            left = "; ".join(races_left_after_ordering(report, point, cause.evidence))
+            yield from ("", *_point_lines(flags, harms, told, explained, left)) if flags else ()
         elif cause.harm:
-            yield from ("", cause.title, *_source(cause.span.text), *runs(cause.evidence))
-            yield from field("fix", cause.harm.fix.text) if cause.harm.fix else ()
+            yield from ("", cause.title, *_source_lines(cause.span.text), *runs(cause.evidence))
+            yield from labelled_lines("fix", cause.harm.fix.text) if cause.harm.fix else ()
         elif cause.verdict:
             yield from ("", cause.title, *runs(cause.evidence))
-            yield from field("why", HIDDEN if cause.verdict.flags else cause.why)
+            yield from labelled_lines("why", HIDDEN if cause.verdict.flags else cause.why)
 
 
-def _source(text: str) -> Iterator[str]:
+def _source_lines(text: str) -> Iterator[str]:
     return (f"    {line}" for line in text.splitlines())
 
 
-def _point(
+def _point_lines(
     flags: Sequence[Flag],
     harms: Collection[Harm],
     told: dict[object, str],
@@ -171,40 +171,40 @@ def _point(
     """
     point = flags[0].point
     is_open = point.rule and not (point.counterexample or point.guards or harms)
-    yield Cause(point).title + " (not proved)" * bool(is_open)
-    yield from _source(point.text)
+    yield ReportedCause(point).title + " (not proved)" * bool(is_open)
+    yield from _source_lines(point.text)
     shown = (
         counterexample.reading.why
         for counterexample in (point.counterexample, *(harm.counterexample for harm in harms))
         if counterexample
     )
     why = next(filter(None, shown), "") if point.counterexample or harms else point.reason
-    yield from field("why", why) if why else ()
+    yield from labelled_lines("why", why) if why else ()
     if point.guards:
-        yield from field("guarded", "by " + ", ".join(point.guards))
+        yield from labelled_lines("guarded", "by " + ", ".join(point.guards))
         return
     if not why.startswith(point.why.removesuffix(REJECTING)):
-        yield from field("risk", point.why)
+        yield from labelled_lines("risk", point.why)
     for harm in harms:
-        yield from field("harm", harm_title(harm))
+        yield from labelled_lines("harm", harm_title(harm))
         yield from runs(harm.counterexample)
-        yield from field("fix", harm.fix.text) if harm.fix else ()
+        yield from labelled_lines("fix", harm.fix.text) if harm.fix else ()
     if (race := point.counterexample) is not None:
         first = told.setdefault(race, point.id)
-        yield from runs(race) if first == point.id else field("runs", f"as for {first}")
-    paths = (flag.path if explained else _folded(flag.path) for flag in flags)
-    for path in dict.fromkeys(map(way, paths)):
-        yield from field("path", path)
+        yield from runs(race) if first == point.id else labelled_lines("runs", f"as for {first}")
+    paths = (flag.path if explained else _collapse_protocol_hops(flag.path) for flag in flags)
+    for path in dict.fromkeys(map(path_text, paths)):
+        yield from labelled_lines("path", path)
     if point.rule:
-        yield from field("scope", gate(point))
-    if lines := tuple(_fixes(point.fixes)):
+        yield from labelled_lines("scope", gate(point))
+    if lines := tuple(_fix_lines(point.fixes)):
         first = told.setdefault(lines, point.id)
-        yield from lines if first == point.id else field("fix", f"as for {first}")
+        yield from lines if first == point.id else labelled_lines("fix", f"as for {first}")
     if left and any(fix.cost == "consensus" for fix in point.fixes):
-        yield from field("leaves", left)
+        yield from labelled_lines("leaves", left)
 
 
-def _folded(path: tuple[Hop, ...]) -> tuple[Hop, ...]:
+def _collapse_protocol_hops(path: tuple[Hop, ...]) -> tuple[Hop, ...]:
     """Return a path in which the rules of a shipped protocol are one step."""
     hops: list[Hop] = []
     for is_shipped, group in groupby(path, key=lambda hop: bool(hop.protocol)):
@@ -213,19 +213,21 @@ def _folded(path: tuple[Hop, ...]) -> tuple[Hop, ...]:
     return tuple(hops)
 
 
-def _note(note: Point) -> Iterator[str]:
+def _note_lines(note: Point) -> Iterator[str]:
     yield note_line(note)
-    yield from field("why", note.why)
-    yield from _fixes(note.fixes)
+    yield from labelled_lines("why", note.why)
+    yield from _fix_lines(note.fixes)
 
 
-def _fixes(fixes: Sequence[Fix]) -> Iterator[str]:
+def _fix_lines(fixes: Sequence[Fix]) -> Iterator[str]:
     """Yield fixes, the confirmed ones first."""
     shown = enumerate(sorted(fixes, key=lambda fix: not fix.confirmed), 1)
-    return fields("fix", [f"{number}. {fix.cost}: {fix_text(fix)}" for number, fix in shown])
+    return labelled_list_lines(
+        "fix", [f"{number}. {fix.cost}: {fix_text(fix)}" for number, fix in shown]
+    )
 
 
-def _derivation(derivation: Derivation) -> Iterator[str]:
+def _derivation_lines(derivation: Derivation) -> Iterator[str]:
     place = where(derivation.span) or derivation.role
     yield f"{derivation.rule}  {mode_label(derivation.mode)}  ({place})"
     for line in derivation.text.splitlines():

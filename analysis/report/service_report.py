@@ -11,17 +11,17 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.analysis.cost_note import likely_first
-from bloomish.analysis.report.fields import (
+from bloomish.analysis.report.dataflow_diagram import Box, Connector, Picture
+from bloomish.analysis.report.json import as_json
+from bloomish.analysis.report.sarif import location
+from bloomish.analysis.report.text_formatting import (
     WIDTH,
-    height,
     on_one_line,
     overflow,
+    screen_height,
     warning_lines,
-    wrapped,
+    wrap_after_label,
 )
-from bloomish.analysis.report.json import as_json
-from bloomish.analysis.report.picture import Box, Line, Picture
-from bloomish.analysis.report.sarif import location
 from bloomish.analysis.result import Evidence, Fix, Flag, Point, Report, Verdict
 from bloomish.analysis.services.explanation import Explained, Explanation
 from bloomish.analysis.services.footprints import Footprints
@@ -45,24 +45,24 @@ ORDERED = {
 """The SARIF rule for an ordered operation."""
 
 
-def text(service: Explained) -> str:
+def render_text(service: Explained) -> str:
     """Return the result, one line per operation, and then all details."""
-    lines = [_result(service), *warning_lines(service.warnings)]
+    lines = [_result_line(service), *warning_lines(service.warnings)]
     lines += _class_lines(service.operations)
     for explanation in service.operations:
-        lines += _block(explanation, explanation.span, [*_details(explanation)])
+        lines += _operation_lines(explanation, explanation.span, [*_detail_fields(explanation)])
     return "".join(f"{line}\n" for line in lines)
 
 
 def why_lines(service: Explained, name: str) -> Iterator[str]:
     """Yield all details of the operations that a name or a line number selects."""
-    for explanation in selected(service, name):
+    for explanation in select_operations(service, name):
         yield from _class_lines([explanation])
-        yield from _block(explanation, explanation.span, [*_details(explanation)])
+        yield from _operation_lines(explanation, explanation.span, [*_detail_fields(explanation)])
         yield ""
 
 
-def selected(service: Explained, name: str) -> list[Explanation]:
+def select_operations(service: Explained, name: str) -> list[Explanation]:
     """Return the operation with a name, or those that have their cause in a line."""
     line = name.rpartition(":")[2]
     return [
@@ -70,15 +70,15 @@ def selected(service: Explained, name: str) -> list[Explanation]:
         for explanation in service.operations
         if name
         in (explanation.operation.name, f"{service.program.name}.{explanation.operation.name}")
-        or line in (str(explanation.span.line), str(_cause(explanation).line))
+        or line in (str(explanation.span.line), str(_cause_span(explanation).line))
     ]
 
 
 def short_lines(service: Explained, room: int) -> list[str]:
     """Return the result, the classes, and as many counterexamples as fit into `room` lines."""
     operations = service.operations
-    top = [_result(service)]
-    top += _class_lines(operations) if len(operations) <= ROWS else _folded(operations)
+    top = [_result_line(service)]
+    top += _class_lines(operations) if len(operations) <= ROWS else _grouped_class_lines(operations)
     notes = [
         f"note  {explanation.operation.name}: {note}"
         for explanation in operations
@@ -89,18 +89,22 @@ def short_lines(service: Explained, room: int) -> list[str]:
         notes[NOTES:] = [f"and {counted(len(notes) - NOTES, 'more note')}: see --why all"]
     bottom = [*warning_lines(service.warnings), *notes]
     room += overflow(service.warnings)
-    if len(top) > (most := max(2, room - height(bottom) - 1)):
+    if len(top) > (most := max(2, room - screen_height(bottom) - 1)):
         top[most:] = [f"and {len(top) - most} more lines: see --why all"]
     blocks: dict[str, list[str]] = {}
     shown_first = sorted(operations, key=lambda explanation: explanation.witness is None)
     for labels in (("why",), ("why", "keeps", "rule")):
         for explanation in shown_first:
-            if explanation.other or labels[1:] and _is_stamped(explanation):
-                details = [detail for detail in _details(explanation) if detail[0] in labels][:3]
+            if explanation.other or labels[1:] and _is_ordered_for_time(explanation):
+                details = [detail for detail in _detail_fields(explanation) if detail[0] in labels][
+                    :3
+                ]
                 larger = blocks | {
-                    explanation.operation.name: _block(explanation, _cause(explanation), details)
+                    explanation.operation.name: _operation_lines(
+                        explanation, _cause_span(explanation), details
+                    )
                 }
-                if height([*top, *bottom, *chain(*larger.values())]) < room:
+                if screen_height([*top, *bottom, *chain(*larger.values())]) < room:
                     blocks = larger
     body = [
         line for explanation in operations for line in blocks.get(explanation.operation.name, ())
@@ -108,12 +112,12 @@ def short_lines(service: Explained, room: int) -> list[str]:
     return [*top, *body, *[""] * bool(body), *bottom]
 
 
-def _is_stamped(explanation: Explanation) -> bool:
+def _is_ordered_for_time(explanation: Explanation) -> bool:
     """Return whether an operation is ordered because a rule needs the time."""
     return explanation.rule is not None and mentions(explanation.rule, ir.Now)
 
 
-def _cause(explanation: Explanation) -> ir.Span:
+def _cause_span(explanation: Explanation) -> ir.Span:
     """Return the first rule that makes an operation ordered, or else its declaration."""
     spans = (
         rule.span
@@ -123,9 +127,9 @@ def _cause(explanation: Explanation) -> ir.Span:
     return next(spans, explanation.span)
 
 
-def _result(service: Explained) -> str:
+def _result_line(service: Explained) -> str:
     locked = f"; the classes are those of {service.lock_file}" if service.lock_file else ""
-    return f"{service.program.name}: {_summary([service])}{locked}"
+    return f"{service.program.name}: {_summary_line([service])}{locked}"
 
 
 def _class_lines(operations: Sequence[Explanation]) -> Iterator[str]:
@@ -134,7 +138,7 @@ def _class_lines(operations: Sequence[Explanation]) -> Iterator[str]:
         yield f"{explanation.operation.name:<{wide}}  {explanation.word:<7}  {explanation.reason}"
 
 
-def _folded(operations: Sequence[Explanation]) -> Iterator[str]:
+def _grouped_class_lines(operations: Sequence[Explanation]) -> Iterator[str]:
     """Yield a line for each class and reason, with the place of the cause."""
     alike: dict[tuple[str, str], list[Explanation]] = {}
     for explanation in sorted(operations, key=lambda explanation: CLASSES.index(explanation.word)):
@@ -142,7 +146,7 @@ def _folded(operations: Sequence[Explanation]) -> Iterator[str]:
     for (word, reason), explanations in alike.items():
         names = ", ".join(explanation.operation.name for explanation in explanations)
         line = (
-            _cause(explanations[0]).line
+            _cause_span(explanations[0]).line
             if word == "ordered" and (explanations[0].rule or explanations[0].rules)
             else 0
         )
@@ -152,17 +156,17 @@ def _folded(operations: Sequence[Explanation]) -> Iterator[str]:
         )
 
 
-def _block(
+def _operation_lines(
     explanation: Explanation, span: ir.Span, details: Sequence[tuple[str, str]]
 ) -> list[str]:
     """Return the details of an operation below its name, or no line without any."""
     lines = ["", f"{explanation.operation.name}  {where(span)}".rstrip()] if details else []
     for label, detail in details:
-        lines += wrapped(detail, f"    {label:<6}")
+        lines += wrap_after_label(detail, f"    {label:<6}")
     return lines
 
 
-def _details(explanation: Explanation) -> Iterator[tuple[str, str]]:
+def _detail_fields(explanation: Explanation) -> Iterator[tuple[str, str]]:
     if explanation.witness is not None:
         yield "why", str(explanation.witness)
     elif explanation.other:
@@ -182,7 +186,7 @@ def _details(explanation: Explanation) -> Iterator[tuple[str, str]]:
     yield from (("note", note) for note in explanation.notes)
 
 
-def _summary(services: Sequence[Explained]) -> str:
+def _summary_line(services: Sequence[Explained]) -> str:
     words = [
         explanation.word
         for service in services
@@ -213,19 +217,19 @@ def as_data(service: Explained) -> dict[str, Any]:
             "invariants": list(explanation.invariants),
             "why": [
                 text
-                for label, text in _details(explanation)
+                for label, text in _detail_fields(explanation)
                 if label not in ("fix", "help", "note")
             ],
             "fixes": list(explanation.fixes),
             "help": explanation.advice or None,
-            "notes": [*explanation.notes, *_costs_of(service, explanation.operation.name)],
+            "notes": [*explanation.notes, *_cost_lines(service, explanation.operation.name)],
         }
         for explanation in service.operations
     ]
     return {"name": service.program.name, "lock_file": service.lock_file, "operations": operations}
 
 
-def _costs_of(service: Explained, operation: str) -> Iterator[str]:
+def _cost_lines(service: Explained, operation: str) -> Iterator[str]:
     notes = (note for note in service.costs if operation in note.operations)
     return (f"line {note.span.line}: {note.text}; {note.fix}" for note in notes)
 
@@ -235,11 +239,11 @@ def add_to_sarif(log: dict[str, Any], services: Sequence[Explained]) -> None:
     (run,) = log["runs"]
     rules = run["tool"]["driver"]["rules"]
     rules.append(ORDERED)
-    for id, explanation in _named(services):
+    for id, explanation in _operations_by_id(services):
         run["properties"]["verdicts"][id] = explanation.word
         if explanation.word in ("ordered", "commit"):
             details = (
-                f"{label.capitalize()}: {detail}." for label, detail in _details(explanation)
+                f"{label.capitalize()}: {detail}." for label, detail in _detail_fields(explanation)
             )
             result = {
                 "ruleId": ORDERED["id"],
@@ -256,13 +260,13 @@ def add_to_sarif(log: dict[str, Any], services: Sequence[Explained]) -> None:
             run["results"].append(result)
 
 
-def _named(services: Sequence[Explained]) -> Iterator[tuple[str, Explanation]]:
+def _operations_by_id(services: Sequence[Explained]) -> Iterator[tuple[str, Explanation]]:
     for service in services:
         for explanation in service.operations:
-            yield _id(services, service, explanation.operation.name), explanation
+            yield _operation_id(services, service, explanation.operation.name), explanation
 
 
-def _id(services: Sequence[Explained], service: Explained, name: str) -> str:
+def _operation_id(services: Sequence[Explained], service: Explained, name: str) -> str:
     return name if len(services) == 1 else f"{service.program.name}.{name}"
 
 
@@ -271,9 +275,11 @@ def with_verdicts(report: Report, services: Sequence[Explained]) -> Report:
     verdicts = []
     for service in services:
         for explanation in service.operations:
-            id = _id(services, service, explanation.operation.name)
+            id = _operation_id(services, service, explanation.operation.name)
             role = service.program.name
-            why = "; ".join([detail for label, detail in _details(explanation) if label != "fix"])
+            why = "; ".join(
+                [detail for label, detail in _detail_fields(explanation) if label != "fix"]
+            )
             fixes = tuple(Fix("rewrite", fix) for fix in explanation.fixes)
             point = Point(
                 id, IS_ORDERED, role, "", "", explanation.span, why, "", (), "", (), fixes
@@ -282,7 +288,7 @@ def with_verdicts(report: Report, services: Sequence[Explained]) -> Report:
             verdict = Verdict(
                 id, role, "input", explanation.word, "", explanation.span, explanation.reason, flags
             )
-            verdicts.append(replace(verdict, evidence=_evidence(explanation)))
+            verdicts.append(replace(verdict, evidence=_evidence_kind(explanation)))
     points = (point for verdict in verdicts for point in verdict.points)
     return replace(
         report,
@@ -313,7 +319,7 @@ def without_services(report: Report) -> Report:
     )
 
 
-def _evidence(explanation: Explanation) -> Evidence:
+def _evidence_kind(explanation: Explanation) -> Evidence:
     if explanation.witness:
         return "witness"
     return "not proved" if explanation.reason.startswith("not proved") else "proved"
@@ -329,7 +335,7 @@ def add_to_picture(picture: Picture, services: Sequence[Explained]) -> Picture:
         footprints = Footprints(written)
         classes = {explanation.operation.name: explanation for explanation in service.operations}
         for name in (*classes, *written.tables, *written.invariants):
-            id = _id(services, service, name)
+            id = _operation_id(services, service, name)
             declared = written.collections[name]
             explanation = classes.get(name)
             rules = written.rules_of(name) if explanation else footprints.rules[name]
@@ -344,9 +350,14 @@ def add_to_picture(picture: Picture, services: Sequence[Explained]) -> Picture:
             boxes.append(Box(id, name, shape, False, lane, lane, mode, shown, declared.span, word))
             running = footprints.rules_of(name) if explanation else rules
             read = footprints.tables(atom.collection for rule in running for atom in atoms_of(rule))
-            lines += (Line(_id(services, service, table), id) for table in sorted(read))
+            lines += (
+                Connector(_operation_id(services, service, table), id) for table in sorted(read)
+            )
             changed = footprints.of(name).changes if explanation else ()
-            lines += (Line(id, _id(services, service, table), later=True) for table in changed)
+            lines += (
+                Connector(id, _operation_id(services, service, table), later=True)
+                for table in changed
+            )
     lanes = (*picture.lanes, *(service.program.name for service in services))
     report = with_verdicts(picture.report, services)
-    return Picture(picture.name, lanes, tuple(boxes), tuple(lines), report, _summary(services))
+    return Picture(picture.name, lanes, tuple(boxes), tuple(lines), report, _summary_line(services))

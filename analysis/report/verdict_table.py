@@ -8,7 +8,7 @@ from itertools import islice
 from pathlib import Path
 
 from bloomish.analysis.findings import PointKind
-from bloomish.analysis.report.fields import WIDTH, field, judged
+from bloomish.analysis.report.text_formatting import WIDTH, labelled_lines, verdict_word_text
 from bloomish.analysis.result import ProofStep, Report, Verdict
 from bloomish.analysis.verdicts.evidence import FLAGGED
 from bloomish.ir.errors import counted, where
@@ -25,7 +25,7 @@ DISAGREEMENT = {
 """Maps each label to the words that a report prints for a collection with a race."""
 
 
-def rows(report: Report, every: bool, explained: bool) -> Iterator[str]:
+def verdict_lines(report: Report, every: bool, explained: bool) -> Iterator[str]:
     """Yield a line for each verdict.  Unless `explained`, a protocol takes one line.
 
     With `every`, a line names all points of order, and not only the first few.
@@ -34,20 +34,20 @@ def rows(report: Report, every: bool, explained: bool) -> Iterator[str]:
         protocols: dict[str, list[Verdict]] = {}
         single = list(report.verdicts)
     else:
-        protocols = _protocols(report)
+        protocols = _verdicts_by_protocol(report)
         single = [
             verdict for verdict in report.verdicts if not (_is_folded(verdict) or verdict.protocol)
         ]
-    inner = {} if explained else _inner(report)
+    inner = {} if explained else _protocol_internal_verdicts(report)
     names = (*protocols, *inner, *(verdict.collection for verdict in single))
     wide = max(map(len, names), default=0)
     for verdict in single:
         yield verdict_line(verdict, wide, every, explained)
-        yield from evidence(verdict) if explained else ()
+        yield from evidence_lines(verdict) if explained else ()
     for name, inside in inner.items():
         found = "race" if any(verdict.counterexample for verdict in inside) else "not proved"
         text = f"{found}: {counted(len(inside), 'inner collection')} of a shipped protocol"
-        yield f"{name:<{wide}}  {FLAGGED:<18}  {text}{_ids(inside, every)}"
+        yield f"{name:<{wide}}  {FLAGGED:<18}  {text}{_point_ids_text(inside, every)}"
     for name, inside in protocols.items():
         guards = ", ".join(
             dict.fromkeys(
@@ -59,13 +59,15 @@ def rows(report: Report, every: bool, explained: bool) -> Iterator[str]:
         yield f"{name:<{wide}}  {'protocol':<18}  {text}"
 
 
-def by_word(report: Report) -> Iterator[str]:
+def lines_by_verdict(report: Report) -> Iterator[str]:
     """Yield a line for each word, with the collections that have it."""
     names: dict[str, list[str]] = {}
     for verdict in sorted(report.verdicts, key=lambda verdict: verdict.word != FLAGGED):
         is_inner = verdict.word == "protocol" or verdict.protocol
         module = verdict.collection.rpartition(".")[0] or report.name
-        names.setdefault(judged(verdict), []).append(module if is_inner else verdict.collection)
+        names.setdefault(verdict_word_text(verdict), []).append(
+            module if is_inner else verdict.collection
+        )
     for word, some in names.items():
         some = [*dict.fromkeys(some)]
         shown = max(
@@ -83,7 +85,7 @@ def _is_folded(verdict: Verdict) -> bool:
     return verdict.word == "protocol" or (is_voice and verdict.word == "ordered")
 
 
-def _protocols(report: Report) -> dict[str, list[Verdict]]:
+def _verdicts_by_protocol(report: Report) -> dict[str, list[Verdict]]:
     """Return the collections of each protocol, by the role or the embedded module that runs it."""
     protocols: dict[str, list[Verdict]] = {}
     for verdict in report.verdicts:
@@ -93,7 +95,7 @@ def _protocols(report: Report) -> dict[str, list[Verdict]]:
     return protocols
 
 
-def _inner(report: Report) -> dict[str, list[Verdict]]:
+def _protocol_internal_verdicts(report: Report) -> dict[str, list[Verdict]]:
     """Return the flagged inner collections of shipped protocols, by role or embedded module."""
     inner: dict[str, list[Verdict]] = {}
     for verdict in report.verdicts:
@@ -104,7 +106,7 @@ def _inner(report: Report) -> dict[str, list[Verdict]]:
     return inner
 
 
-def _ids(verdicts: Sequence[Verdict], every: bool) -> str:
+def _point_ids_text(verdicts: Sequence[Verdict], every: bool) -> str:
     """Return the points of order of verdicts, for the end of a line."""
     ids = dict.fromkeys(
         point.id for verdict in verdicts for point in verdict.points if not point.guards
@@ -125,30 +127,32 @@ def verdict_line(verdict: Verdict, wide: int, every: bool = True, explained: boo
         if shown == {PointKind.CLOCK.value} and advice == verdict.advice:
             advice = "depends on the time at which a rule runs"
         advice = f"race: {advice}" if verdict.counterexample else verdict.proof
-        advice += _ids([verdict], every)
+        advice += _point_ids_text([verdict], every)
     if verdict.assumes and not explained and verdict.word not in ("protocol", "ordered"):
         advice += " (assumed)"
     if explained and verdict.label:
         advice = f"[{verdict.label}]  {advice}"
-    return f"{verdict.collection:<{wide}}  {judged(verdict):<18}  {advice}".rstrip()
+    return f"{verdict.collection:<{wide}}  {verdict_word_text(verdict):<18}  {advice}".rstrip()
 
 
-def evidence(verdict: Verdict) -> Iterator[str]:
+def evidence_lines(verdict: Verdict) -> Iterator[str]:
     """Yield what is proved about a verdict, how, and on which promises it rests."""
     if verdict.facts:
-        yield from field("proved", f"{', '.join(verdict.facts)}, by {verdict.proof}")
+        yield from labelled_lines("proved", f"{', '.join(verdict.facts)}, by {verdict.proof}")
     for assumption in verdict.assumes:
-        yield from field(
+        yield from labelled_lines(
             "assumes",
             f"{assumption.text}  ({where(assumption.span)})"
             if assumption.span.file
             else assumption.text,
         )
     for number, step in enumerate(verdict.steps, 1):
-        yield from field("steps" if number == 1 else "", f"{number}. {_step(step)}")
+        yield from labelled_lines(
+            "steps" if number == 1 else "", f"{number}. {_proof_step_text(step)}"
+        )
 
 
-def _step(step: ProofStep) -> str:
+def _proof_step_text(step: ProofStep) -> str:
     """Return the text of a proof step: its conclusion and its premises."""
     grounds = [*map(str, step.premises)]
     grounds += [f"{counted(step.questions, 'question')} to the solver"] * bool(step.questions)

@@ -13,7 +13,7 @@ from bloomish.analysis.analysis_graph import MONITORS, AnalysisGraph, RuleNode
 from bloomish.analysis.checking import analyse
 from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.modes import NONDET, Mode
-from bloomish.analysis.report.fields import judged
+from bloomish.analysis.report.text_formatting import verdict_word_text
 from bloomish.analysis.result import Report
 from bloomish.ir.text import collection_text, rule_text
 
@@ -40,7 +40,7 @@ class Box:
 
 
 @dataclass(frozen=True, slots=True)
-class Line:
+class Connector:
     """A line from a collection in a body to its rule, or from a rule to its head."""
 
     source: str
@@ -56,7 +56,7 @@ class Picture:
     name: str
     lanes: tuple[str, ...]
     boxes: tuple[Box, ...]
-    lines: tuple[Line, ...]
+    lines: tuple[Connector, ...]
     report: Report
     summary: str = ""
     """How many operations of each class the services have."""
@@ -64,15 +64,15 @@ class Picture:
 
 def picture_of(target: object, replicas: int = 1) -> Picture:
     """Return the picture of a target of any kind."""
-    return draw(*analyse(target, replicas, explain=True))
+    return build_picture(*analyse(target, replicas, explain=True))
 
 
-def draw(inference: Inference, report: Report) -> Picture:
+def build_picture(inference: Inference, report: Report) -> Picture:
     """Return the picture of an analysed system."""
     system = inference.system
-    words = {verdict.collection: judged(verdict) for verdict in report.verdicts}
+    words = {verdict.collection: verdict_word_text(verdict) for verdict in report.verdicts}
     flagged = {(point.role, point.rule) for point in report.points if not point.guards}
-    classes = _classes(system)
+    classes = _class_positions(system)
     boxes = []
     for id, node in system.nodes.items():
         if not system.producers[id] and not system.readers[id] and node.kind not in MONITORS:
@@ -85,14 +85,14 @@ def draw(inference: Inference, report: Report) -> Picture:
                 node.kind,
                 False,
                 lane,
-                _group(node.collection.span, classes),
-                _mode(report, id, inference.modes[id]),
+                _enclosing_class_name(node.collection.span, classes),
+                _displayed_mode(report, id, inference.modes[id]),
                 collection_text(node.collection),
                 node.collection.span,
                 words.get(id, ""),
             )
         )
-    lines: list[Line] = []
+    lines: list[Connector] = []
     seen: set[str] = set()
     for conclusion in inference.conclusions:
         unit = conclusion.unit
@@ -107,20 +107,20 @@ def draw(inference: Inference, report: Report) -> Picture:
                 unit.rule.op,
                 True,
                 unit.role,
-                _group(unit.rule.span, classes),
-                _mode(report, unit.head, conclusion.mode),
+                _enclosing_class_name(unit.rule.span, classes),
+                _displayed_mode(report, unit.head, conclusion.mode),
                 unit.rule.span.text or rule_text(unit.rule),
                 unit.rule.span,
                 "",
                 (unit.role, unit.rule.name) in flagged,
             )
         )
-        lines += _lines(system, unit)
-    boxes = list(_split(boxes, lines))
+        lines += _rule_connectors(system, unit)
+    boxes = list(_split_large_groups(boxes, lines))
     return Picture(report.name, tuple(system.roles), tuple(boxes), tuple(lines), report)
 
 
-def _split(boxes: Sequence[Box], lines: Sequence[Line]) -> Iterator[Box]:
+def _split_large_groups(boxes: Sequence[Box], lines: Sequence[Connector]) -> Iterator[Box]:
     """Split each group of more than `READABLE` boxes into closely connected parts."""
     groups: dict[tuple[str, str], dict[str, Box]] = {}
     for box in boxes:
@@ -149,7 +149,7 @@ Classes = Mapping[str, list[tuple[int, str]]]
 """For each file, without its folder and ending, the classes with the lines where they begin."""
 
 
-def _classes(system: AnalysisGraph) -> Classes:
+def _class_positions(system: AnalysisGraph) -> Classes:
     found: dict[str, set[tuple[int, str]]] = {}
     for role in system.roles.values():
         for class_ in role.program.classes:
@@ -161,14 +161,14 @@ def _classes(system: AnalysisGraph) -> Classes:
     return {file: sorted(classes) for file, classes in found.items()}
 
 
-def _group(span: ir.Span, classes: Classes) -> str:
+def _enclosing_class_name(span: ir.Span, classes: Classes) -> str:
     """Return the class in which something is written, or its file."""
     file = PurePath(span.file).stem
     above = [name for line, name in classes.get(file, ()) if line <= span.line]
     return above[-1] if above else file
 
 
-def _mode(report: Report, collection: str, mode: Mode) -> str:
+def _displayed_mode(report: Report, collection: str, mode: Mode) -> str:
     """Return the mode to show for a collection, or for a rule that fills it."""
     return "Agreed" if mode is NONDET and collection in report.agreed else mode.word
 
@@ -177,13 +177,13 @@ def rule_id(unit: RuleNode) -> str:
     return f"rule {unit.role} {unit.rule.name}"
 
 
-def _lines(system: AnalysisGraph, unit: RuleNode) -> list[Line]:
+def _rule_connectors(system: AnalysisGraph, unit: RuleNode) -> list[Connector]:
     id = rule_id(unit)
-    lines: dict[Line, None] = {}
+    lines: dict[Connector, None] = {}
     for part in unit.rule.body:
         if isinstance(part, ir.Atom):
-            lines[Line(system.id(unit.role, part.collection), id, part.negated)] = None
-    lines[Line(id, unit.head, False, unit.rule.op != "<=")] = None
+            lines[Connector(system.id(unit.role, part.collection), id, part.negated)] = None
+    lines[Connector(id, unit.head, False, unit.rule.op != "<=")] = None
     return list(lines)
 
 

@@ -12,19 +12,25 @@ from dataclasses import replace
 from itertools import chain
 
 from bloomish import ir
-from bloomish.analysis.report import table
-from bloomish.analysis.report.causes import Cause, causes, left_by_order, summary, without_twins
-from bloomish.analysis.report.fields import (
+from bloomish.analysis.report import verdict_table
+from bloomish.analysis.report.causes import (
+    ReportedCause,
+    races_left_after_ordering,
+    ranked_causes,
+    summary_line,
+    without_duplicate_causes,
+)
+from bloomish.analysis.report.text_formatting import (
     WIDTH,
-    field,
     fix_text,
     gate,
-    height,
     invariance_line,
-    left_open,
+    labelled_lines,
     note_line,
     overflow,
     runs,
+    screen_height,
+    search_limit_lines,
     source_line,
     warning_lines,
 )
@@ -50,23 +56,23 @@ REPEATS = (
 )
 
 
-def lines(report: Report, room: int) -> list[str]:
+def short_report_lines(report: Report, room: int) -> list[str]:
     """Return at most `room` lines about a report without services, and all its warnings."""
     room += overflow(report.warnings)
-    found = without_twins(causes(report))
-    top = [summary(report)]
+    found = without_duplicate_causes(ranked_causes(report))
+    top = [summary_line(report)]
     if not report.verdicts:
         top.append(f"{report.name}: nothing to judge: no output, and no unread collection")
-    bottom = [*_remarks(report)]
-    rows = [*table.rows(report, every=False, explained=False)]
+    bottom = [*_remark_lines(report)]
+    rows = [*verdict_table.verdict_lines(report, every=False, explained=False)]
     is_mixed = any(verdict.word != FLAGGED for verdict in report.verdicts)
-    most = (ROWS if is_mixed else ROWS // 2 + 1) if found else room - height([*top, *bottom])
-    top += rows if height(rows) <= most else table.by_word(report)
-    body = _fitted(report, found, room - height([*top, *bottom]) - 1) if found else []
+    most = (ROWS if is_mixed else ROWS // 2 + 1) if found else room - screen_height([*top, *bottom])
+    top += rows if screen_height(rows) <= most else verdict_table.lines_by_verdict(report)
+    body = _fit_causes(report, found, room - screen_height([*top, *bottom]) - 1) if found else []
     return [*top, *body, *[""] * bool(body), *bottom]
 
 
-def _remarks(report: Report) -> Iterator[str]:
+def _remark_lines(report: Report) -> Iterator[str]:
     yield from warning_lines(report.warnings)
     broken = {harm.subject for harm in report.harms if harm.kind == "broken invariant"}
     others = (
@@ -77,9 +83,11 @@ def _remarks(report: Report) -> Iterator[str]:
     invariants = sorted(others, key=lambda invariant: invariant.confluent)
     for invariance in invariants[:REMARKS]:
         yield invariance_line(invariance)
-        yield from () if invariance.confluent else field("why", invariance.why)
+        yield from () if invariance.confluent else labelled_lines("why", invariance.why)
     if report.searched is not None and not all(invariant.confluent for invariant in invariants):
-        yield from field("search", "runs of a few requests broke none; `sim` tries longer ones")
+        yield from labelled_lines(
+            "search", "runs of a few requests broke none; `sim` tries longer ones"
+        )
     notes = report.notes if len(report.notes) <= REMARKS else report.notes[:1]
     yield from map(note_line, notes)
     left = (
@@ -88,16 +96,23 @@ def _remarks(report: Report) -> Iterator[str]:
     )
     if more := " and ".join(f"{number} more {noun}" for number, noun in left if number > 0):
         yield f"and {more}: see --why all"
-    yield from left_open(report)
+    yield from search_limit_lines(report)
 
 
-def _fitted(report: Report, found: Sequence[Cause], room: int) -> list[str]:
+def _fit_causes(report: Report, found: Sequence[ReportedCause], room: int) -> list[str]:
     """Return the lines for the causes.  They grow in their order, while there is room."""
-    sizes = [[_line(cause), ["", *_brief(cause)], ["", *_whole(report, cause)]] for cause in found]
+    sizes = [
+        [
+            _one_line_cause(cause),
+            ["", *_brief_cause_lines(cause)],
+            ["", *_full_cause_lines(report, cause)],
+        ]
+        for cause in found
+    ]
     chosen = [sizes[0][2], *(size[0] for size in sizes[1:])]
 
     def used() -> int:
-        return height(_joined(chosen))
+        return screen_height(_join_blocks(chosen))
 
     # Causes of which no line fits are counted.  The first few still show their evidence.
     for place in range(1, min(3, len(found))):
@@ -114,10 +129,10 @@ def _fitted(report: Report, found: Sequence[Cause], room: int) -> list[str]:
                 chosen[place] = sizes[place][size]
                 if used() > room - len(rest):
                     chosen[place] = before
-    return [*_joined(chosen), *rest]
+    return [*_join_blocks(chosen), *rest]
 
 
-def _joined(blocks: Iterable[list[str]]) -> list[str]:
+def _join_blocks(blocks: Iterable[list[str]]) -> list[str]:
     """Return blocks as lines.  A single line after a larger block gets an empty line before it."""
     lines: list[str] = []
     is_after_a_block = False
@@ -127,44 +142,46 @@ def _joined(blocks: Iterable[list[str]]) -> list[str]:
     return lines
 
 
-def _line(cause: Cause) -> list[str]:
+def _one_line_cause(cause: ReportedCause) -> list[str]:
     if cause.evidence or cause.point is None:
         return [cause.title]
     return textwrap.wrap(f"{cause.title}: {cause.point.reason}", WIDTH, subsequent_indent="    ")
 
 
-def _brief(cause: Cause) -> Iterator[str]:
+def _brief_cause_lines(cause: ReportedCause) -> Iterator[str]:
     yield cause.title + (" (not proved)" if not cause.evidence else "")
     yield from source_line(cause.span.text or (cause.point.text if cause.point else ""))
     if evidence := cause.evidence:
-        yield from field("given", _few(evidence.inputs)) if evidence.inputs else ()
-        yield from field(
+        yield from (
+            labelled_lines("given", _abbreviate_rows(evidence.inputs)) if evidence.inputs else ()
+        )
+        yield from labelled_lines(
             "then", "; in another run, ".join(schedule.end for schedule in evidence.schedules)
         )
     elif cause.point:
-        yield from field("why", cause.point.reason)
+        yield from labelled_lines("why", cause.point.reason)
 
 
-def _few(rows: Sequence[str]) -> str:
+def _abbreviate_rows(rows: Sequence[str]) -> str:
     return ", ".join(
         rows if len(rows) <= 4 else (rows[0], f"... ({len(rows) - 3} more)", *rows[-2:])
     )
 
 
-def _whole(report: Report, cause: Cause) -> Iterator[str]:
+def _full_cause_lines(report: Report, cause: ReportedCause) -> Iterator[str]:
     if (evidence := cause.evidence) is None:
-        yield from _brief(cause)
+        yield from _brief_cause_lines(cause)
     else:
         yield cause.title
         yield from source_line(cause.span.text or (cause.point.text if cause.point else ""))
         if cause.why and not (cause.harm and cause.harm.kind == "lost message"):
-            yield from field("why", cause.why)
-        yield from _runs(evidence)
-    if fix := _fix(report, cause):
-        yield from field("fix", fix)
+            yield from labelled_lines("why", cause.why)
+        yield from _run_lines(evidence)
+    if fix := _best_fix_text(report, cause):
+        yield from labelled_lines("fix", fix)
 
 
-def _runs(evidence: Counterexample) -> list[str]:
+def _run_lines(evidence: Counterexample) -> list[str]:
     """Return the runs.  A long one keeps only its last steps."""
     for steps in (None, 6, 4, 3, 2):
         if len(lines := [*runs(evidence, steps)]) <= STEPS:
@@ -172,11 +189,11 @@ def _runs(evidence: Counterexample) -> list[str]:
     return lines
 
 
-def _fix(report: Report, cause: Cause) -> str:
+def _best_fix_text(report: Report, cause: ReportedCause) -> str:
     """Return the one fix that is known to help without a trial, or "" if there is none."""
     if cause.harm and cause.harm.fix:
         return cause.harm.fix.text
-    if cause.point is None or (fix := _sure_fix(cause.point, cause)) is None:
+    if cause.point is None or (fix := _unconditional_fix(cause.point, cause)) is None:
         return ""
     if fix.is_coordination and not fix.edits:
         if fix.cost == "watermark":
@@ -186,13 +203,13 @@ def _fix(report: Report, cause: Cause) -> str:
         # Only the plan knows which mechanism is the cheapest for the whole program.
         per = f" {gate(cause.point)}" if cause.point.gate else ""
         text = f"add coordination{per}, of the kind that `coordinate` picks"
-        return "; ".join((text, *left_by_order(report, cause.point, cause.evidence)))
+        return "; ".join((text, *races_left_after_ordering(report, cause.point, cause.evidence)))
     others = (rival.id for rival in report.rivals(cause.point) if rival.kind != cause.point.kind)
     leaves = fix.leaves if fix.confirmed else tuple(others) if fix.edits else ()
     return f"{fix.cost}: {fix_text(replace(fix, confirmed=True, leaves=leaves))}"
 
 
-def _sure_fix(point: Point, cause: Cause) -> Fix | None:
+def _unconditional_fix(point: Point, cause: ReportedCause) -> Fix | None:
     """Return a fix that keeps the meaning of the program, and that relies on no promise."""
     plain = [fix for fix in point.fixes if not fix.changes and not fix.promises]
     sure = (fix for fix in plain if fix.confirmed or fix.cost == "watermark")

@@ -39,7 +39,7 @@ PRICED_BY = {
 
 def render(coordinated: Coordinated) -> str:
     """Return the plan as readable text."""
-    return "\n".join(_lines(coordinated)) + "\n"
+    return "\n".join(_plan_lines(coordinated)) + "\n"
 
 
 def as_data(coordinated: Coordinated) -> dict[str, Any]:
@@ -54,11 +54,11 @@ def as_data(coordinated: Coordinated) -> dict[str, Any]:
         "before": {verdict.collection: verdict.word for verdict in coordinated.before.verdicts},
         "after": {verdict.collection: verdict.word for verdict in coordinated.after.verdicts},
         "status": coordinated.status,
-        "warnings": _warnings(coordinated),
+        "warnings": _plan_warnings(coordinated),
     }
 
 
-def _warnings(coordinated: Coordinated) -> list[str]:
+def _plan_warnings(coordinated: Coordinated) -> list[str]:
     system = AnalysisGraph(coordinated.deployed.deployment)
     doubted = (
         f"the invariant {invariant.collection} may break, and nothing is inserted for it: "
@@ -71,11 +71,11 @@ def _warnings(coordinated: Coordinated) -> list[str]:
     return [*local_input_warnings(system, system.sizes), *doubted, *coordinated.plan.warnings]
 
 
-def _lines(coordinated: Coordinated) -> Iterator[str]:
+def _plan_lines(coordinated: Coordinated) -> Iterator[str]:
     plan = coordinated.plan
     for guess in plan.guesses:
-        yield from (*_guess(guess), "")
-    yield from (f"warning: {warning}" for warning in _warnings(coordinated))
+        yield from (*_guess_lines(guess), "")
+    yield from (f"warning: {warning}" for warning in _plan_warnings(coordinated))
     gaps = {gap.collection for gap in plan.not_proved}
     gaps |= _incomplete_finals(coordinated)
     free = [
@@ -85,7 +85,7 @@ def _lines(coordinated: Coordinated) -> Iterator[str]:
     ]
     for word in dict.fromkeys(verdict.word for verdict in free):
         names = ", ".join(verdict.collection for verdict in free if verdict.word == word)
-        yield from _wrapped(f"needs nothing ({word}): {names}", "  ")
+        yield from _wrap_text(f"needs nothing ({word}): {names}", "  ")
     if not (plan.insertions or plan.refusals or plan.proposals or plan.breaks_a_guarantee):
         yield f"{plan.name}: nothing to coordinate"
         return
@@ -93,29 +93,29 @@ def _lines(coordinated: Coordinated) -> Iterator[str]:
         yield ""
     for number, insertion in enumerate(plan.insertions, 1):
         yield f"{number}. {insertion.mechanism} at {insertion.role}: {insertion.what}"
-        yield from _insertion(insertion, coordinated.before)
+        yield from _insertion_lines(insertion, coordinated.before)
         yield ""
     for refusal in plan.refusals:
         yield f"refused  {where(refusal.span) or refusal.rule}: {refusal.rule}"
-        yield from _field("why", refusal.why)
+        yield from _labelled_lines("why", refusal.why)
         yield ""
     if any(refusal.point for refusal in plan.refusals):
         yield "If the program settles this itself, as a protocol does, say so: `protocol(by=...)`."
         yield ""
     for gap in coordinated.not_proved:
-        yield from _wrapped(f"{gap.collection}: {gap.why}", "  ")
+        yield from _wrap_text(f"{gap.collection}: {gap.why}", "  ")
     if plan.not_proved:
         yield from ("`run --coordinate` runs these with a warning. Test them with `sim`.", "")
-    yield from _per_node(coordinated)
+    yield from _per_node_lines(coordinated)
     if plan.proposals:
         yield "Cheaper, if the program may change:"
         by_text: dict[str, dict[str, None]] = {}
         for proposal in plan.proposals:
             by_text.setdefault(proposal.text, {})[proposal.rule] = None
         for text, rules in by_text.items():
-            yield from _field("-", f"{', '.join(rules)}: {text}", 1)
+            yield from _labelled_lines("-", f"{', '.join(rules)}: {text}", 1)
         yield ""
-    yield _summary(coordinated)
+    yield _summary_line(coordinated)
 
 
 def _incomplete_finals(coordinated: Coordinated) -> set[str]:
@@ -134,15 +134,17 @@ def _incomplete_finals(coordinated: Coordinated) -> set[str]:
     }
 
 
-def _guess(guess: Guess) -> Iterator[str]:
-    yield from _wrapped(f"guess: {guess.question} Write one line into class {guess.program}.", "  ")
+def _guess_lines(guess: Guess) -> Iterator[str]:
+    yield from _wrap_text(
+        f"guess: {guess.question} Write one line into class {guess.program}.", "  "
+    )
     for answer in filter(None, (guess.taken, guess.between, guess.other)):
         yield f"   {'taken' if answer is guess.taken else 'or':<8} {answer.line}"
-        yield from _field("", answer.price)
-    yield from _field("because", guess.why)
+        yield from _labelled_lines("", answer.price)
+    yield from _labelled_lines("because", guess.why)
 
 
-def _per_node(coordinated: Coordinated) -> Iterator[str]:
+def _per_node_lines(coordinated: Coordinated) -> Iterator[str]:
     """Yield the collections in which the replicas of an inserted log may still differ."""
     roles = {
         insertion.role
@@ -156,7 +158,7 @@ def _per_node(coordinated: Coordinated) -> Iterator[str]:
                 verdict.collection
             )
     for reason, names in by_reason.items():
-        yield from (*_wrapped(f"{', '.join(names)}: per node: {reason}", "  "), "")
+        yield from (*_wrap_text(f"{', '.join(names)}: per node: {reason}", "  "), "")
 
 
 def _is_only_unproved(insertion: Insertion, before: Report) -> bool:
@@ -172,12 +174,12 @@ def _is_only_unproved(insertion: Insertion, before: Report) -> bool:
     return bool(insertion.rules) and before.searched is not None and not has_race
 
 
-def _insertion(insertion: Insertion, before: Report) -> Iterator[str]:
+def _insertion_lines(insertion: Insertion, before: Report) -> Iterator[str]:
     is_unproved = _is_only_unproved(insertion, before)
     if is_unproved:
-        yield from _field("evidence", ONLY_UNPROVED)
+        yield from _labelled_lines("evidence", ONLY_UNPROVED)
     if insertion.why_layout:
-        yield from _field("nodes", f"{insertion.layout}: {insertion.why_layout}")
+        yield from _labelled_lines("nodes", f"{insertion.layout}: {insertion.why_layout}")
     own_role_last = sorted(before.points, key=lambda point: point.role == insertion.role)
     reasons = {
         point.rule: f": {point.reason if is_unproved else point.why}" for point in own_role_last
@@ -185,78 +187,90 @@ def _insertion(insertion: Insertion, before: Report) -> Iterator[str]:
     other = WAITS_TOO if insertion.mechanism in ("watermark", "rounds", "rest") else ""
     for reason in dict.fromkeys(reasons.get(rule, other) for rule in insertion.rules):
         rules = [rule for rule in insertion.rules if reasons.get(rule, other) == reason]
-        yield from _field("rules", ", ".join(rules) + (reason or FOLLOWS))
-    yield from _field("channels", ", ".join(insertion.entries)) if insertion.entries else ()
+        yield from _labelled_lines("rules", ", ".join(rules) + (reason or FOLLOWS))
+    yield from (
+        _labelled_lines("channels", ", ".join(insertion.entries)) if insertion.entries else ()
+    )
     for entry, reason in zip(insertion.entries, insertion.reasons, strict=False):
-        yield from _field("because", f"{entry}: {reason}")
+        yield from _labelled_lines("because", f"{entry}: {reason}")
     if insertion.bundled:
         names = ", ".join(insertion.bundled)
-        yield from _field("whole", f"{names}: the rows of one message take effect in one tick")
+        yield from _labelled_lines(
+            "whole", f"{names}: the rows of one message take effect in one tick"
+        )
     if insertion.unordered:
         names = ", ".join(insertion.unordered)
-        yield from _field("order", f"{names}: {UNORDERED}")
+        yield from _labelled_lines("order", f"{names}: {UNORDERED}")
     if insertion.gate:
         shards = f", in {insertion.shards} shards" if insertion.shards > 1 else ""
-        yield from _field("scope", f"per ({', '.join(insertion.gate)}){shards}")
+        yield from _labelled_lines("scope", f"per ({', '.join(insertion.gate)}){shards}")
     if insertion.whole:
-        yield from _field("shards", f"none: {insertion.why_whole}")
+        yield from _labelled_lines("shards", f"none: {insertion.why_whole}")
     if insertion.agreed:
         names = ", ".join(insertion.agreed)
-        yield from _field("agreed", f"{names}: now() and random() come from the log's commands")
+        yield from _labelled_lines(
+            "agreed", f"{names}: now() and random() come from the log's commands"
+        )
     if insertion.timers:
         names = ", ".join(insertion.timers)
-        yield from _field("timers", f"{names}: one firing for all replicas, while a majority is up")
+        yield from _labelled_lines(
+            "timers", f"{names}: one firing for all replicas, while a majority is up"
+        )
     if insertion.waits:
-        yield from _field("waits", "after each command, until a tick changes nothing")
+        yield from _labelled_lines("waits", "after each command, until a tick changes nothing")
     if insertion.together:
         names = ", ".join(
             dict.fromkeys(entry.removesuffix(FOR_SOME) for entry in insertion.together)
         )
-        yield from _field("ticks", f"one for all waiting commands with different keys, for {names}")
+        yield from _labelled_lines(
+            "ticks", f"one for all waiting commands with different keys, for {names}"
+        )
     if insertion.apart:
         names = ", ".join(insertion.apart)
-        yield from _field(
+        yield from _labelled_lines(
             "warning",
             f"{names}: rows for some of the nodes change only these; send them to all nodes if "
             "all have to hold the same",
         )
-    yield from _field("windows", "; ".join(insertion.windows)) if insertion.windows else ()
+    yield from _labelled_lines("windows", "; ".join(insertion.windows)) if insertion.windows else ()
     for name, tables in (("reclaims", insertion.reclaimed), ("grows", insertion.growing)):
-        yield from _field(name, ", ".join(tables)) if tables else ()
+        yield from _labelled_lines(name, ", ".join(tables)) if tables else ()
     if insertion.checked_keys:
         names = ", ".join(insertion.checked_keys)
-        yield from _field("keys", f"{names}: two rows with one key now break an invariant")
+        yield from _labelled_lines("keys", f"{names}: two rows with one key now break an invariant")
     if insertion.warning:
-        yield from _field("warning", insertion.warning)
+        yield from _labelled_lines("warning", insertion.warning)
     price = insertion.price
     trips = "1 round trip" if price.round_trips == 1 else f"{price.round_trips:g} round trips"
     unit = PRICED_BY.get(insertion.mechanism, "operation")
     cost = f"{price.messages:g} messages per {unit} ({price.formula}), {trips}"
-    yield from _field("price", cost if price.messages else "no message; a write to the node's disk")
-    yield from _field("stops", price.stops)
+    yield from _labelled_lines(
+        "price", cost if price.messages else "no message; a write to the node's disk"
+    )
+    yield from _labelled_lines("stops", price.stops)
     if insertion.to_replicate:
         roles = ", ".join(insertion.to_replicate)
-        yield from _field("groups", f"to go on while one machine is down, write `{roles}`")
+        yield from _labelled_lines("groups", f"to go on while one machine is down, write `{roles}`")
     if insertion.only_sender:
         gain = "lets each node follow its order" if insertion.apart else "keeps the replicas equal"
-        yield from _field(
+        yield from _labelled_lines(
             "cheaper",
             f"{insertion.only_sender} sends all writes, so `--with fifo` {gain} without a log. "
             "Then there is no failover, and no cure for a lost disk",
         )
     if insertion.inserted:
-        yield from _field("inserts", f"{len(insertion.inserted)} rules")
+        yield from _labelled_lines("inserts", f"{len(insertion.inserted)} rules")
 
 
-def _field(name: str, text: str, width: int = 8) -> Iterator[str]:
-    yield from _wrapped(f"   {name:<{width}} {text}", " " * (width + 4))
+def _labelled_lines(name: str, text: str, width: int = 8) -> Iterator[str]:
+    yield from _wrap_text(f"   {name:<{width}} {text}", " " * (width + 4))
 
 
-def _wrapped(text: str, after: str) -> Iterator[str]:
+def _wrap_text(text: str, after: str) -> Iterator[str]:
     yield from textwrap.wrap(text, WIDTH, subsequent_indent=after, break_on_hyphens=False)
 
 
-def _summary(coordinated: Coordinated) -> str:
+def _summary_line(coordinated: Coordinated) -> str:
     before = sum(verdict.word == "needs coordination" for verdict in coordinated.before.verdicts)
     after = sum(verdict.word == "needs coordination" for verdict in coordinated.after.verdicts)
     needed = f"{counted(before, 'collection')} needed coordination"

@@ -19,7 +19,7 @@ _GLUE = "\x00"
 CHANGES = "this changes the program"
 
 
-def height(lines: Iterable[str]) -> int:
+def screen_height(lines: Iterable[str]) -> int:
     """Count the lines that a screen of WIDTH columns needs."""
     parts = (part for line in lines for part in line.split("\n"))
     return sum(max(1, -(-len(part) // WIDTH)) for part in parts)
@@ -56,10 +56,10 @@ def overflow(warnings: Sequence[str]) -> int:
 
     The report has all warnings, and they must not crowd out its verdicts.
     """
-    return height(warning_lines(warnings[2:]))
+    return screen_height(warning_lines(warnings[2:]))
 
 
-def judged(verdict: Verdict) -> str:
+def verdict_word_text(verdict: Verdict) -> str:
     """Return the word of a verdict, with `per node` if each node also shows inputs of its own."""
     return f"{verdict.word}, per node" if verdict.own else verdict.word
 
@@ -85,12 +85,12 @@ def runs(found: Counterexample | None, last: int | None = None) -> Iterator[str]
     shared = 0
     while len(ticks) > 1 and shared < min(map(len, ticks)) and ticks[0][shared] == ticks[1][shared]:
         shared += 1
-    yield from fields("both", cut(ticks[0][:shared]))
+    yield from labelled_list_lines("both", cut(ticks[0][:shared]))
     for name, own, schedule in zip(names, ticks, found.schedules, strict=True):
-        yield from fields(name, [*cut(own[shared:]), f"then {schedule.end}"])
+        yield from labelled_list_lines(name, [*cut(own[shared:]), f"then {schedule.end}"])
 
 
-def left_open(report: Report) -> Iterator[str]:
+def search_limit_lines(report: Report) -> Iterator[str]:
     """Yield the lines that say how far the search went, if that leaves a verdict open."""
     if report.too_large:
         count = f"{len(report.too_large)} of the verdicts"
@@ -111,7 +111,7 @@ def gate(point: Point) -> str:
     return f"per ({', '.join(point.gate)})" if point.gate else "the whole collection"
 
 
-def way(hops: tuple[Hop, ...]) -> str:
+def path_text(hops: tuple[Hop, ...]) -> str:
     """Return a path as `put -[store_1]-> store`: collections, and the rules between them."""
     text = ""
     for hop in hops:
@@ -122,12 +122,12 @@ def way(hops: tuple[Hop, ...]) -> str:
     return text
 
 
-def field(name: str, text: str) -> Iterator[str]:
+def labelled_lines(name: str, text: str) -> Iterator[str]:
     """Yield a text with a label before it."""
-    yield from wrapped(text, f"    {name:<9}")
+    yield from wrap_after_label(text, f"    {name:<9}")
 
 
-def wrapped(text: str, label: str) -> list[str]:
+def wrap_after_label(text: str, label: str) -> list[str]:
     """Return the lines of a text after a label.  A line does not end inside a short row."""
 
     def glued(found: re.Match[str]) -> str:
@@ -138,10 +138,10 @@ def wrapped(text: str, label: str) -> list[str]:
     return [line.replace(_GLUE, " ") for line in lines] or [label.rstrip()]
 
 
-def fields(name: str, texts: Sequence[str]) -> Iterator[str]:
+def labelled_list_lines(name: str, texts: Sequence[str]) -> Iterator[str]:
     """Yield some texts, with a label before the first one."""
     for number, text in enumerate(texts):
-        yield from field("" if number else name, text)
+        yield from labelled_lines("" if number else name, text)
 
 
 def fix_text(fix: Fix) -> str:

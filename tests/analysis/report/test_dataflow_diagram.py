@@ -13,7 +13,7 @@ import pytest
 from benchmarks.analysis import modules
 from bloomish import Program, _, input, output, table, variables
 from bloomish.analysis.report import html
-from bloomish.analysis.report.picture import READABLE, Picture, picture_of
+from bloomish.analysis.report.dataflow_diagram import READABLE, Picture, picture_of
 from bloomish.cli.main import run
 from tests.programs.micro import growing, racing, unsettled
 

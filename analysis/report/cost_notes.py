@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from bloomish.analysis.cost_note import CostNote
-from bloomish.analysis.report.fields import height, is_line_of, wrapped
+from bloomish.analysis.report.text_formatting import is_line_of, screen_height, wrap_after_label
 from bloomish.ir.errors import counted, where
 
 COST = "cost"
@@ -18,7 +18,10 @@ NONE = "no note on cost: `check` knows no rule here that reads many more rows th
 def note_lines(note: CostNote) -> list[str]:
     """Return a note with its place and its fix."""
     place = f"{where(note.span)}: " * bool(note.span.file)
-    return [*wrapped(place + note.text, "note  "), *wrapped(note.fix, "      help: ")]
+    return [
+        *wrap_after_label(place + note.text, "note  "),
+        *wrap_after_label(note.fix, "      help: "),
+    ]
 
 
 def short_lines(notes: Sequence[CostNote], room: int) -> list[str]:
@@ -31,7 +34,7 @@ def short_lines(notes: Sequence[CostNote], room: int) -> list[str]:
         if left := len(notes) - count:
             more = f"and {counted(left, 'more note')}" if count else counted(left, "note")
             lines.append(f"{more} on cost: see --why {COST}")
-        if height(lines) <= room:
+        if screen_height(lines) <= room:
             return lines
     return []
 

@@ -6,12 +6,12 @@ import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from bloomish.analysis.report.causes import causes
+from bloomish.analysis.report.causes import ranked_causes
 from bloomish.analysis.result import Report
 
 
 @dataclass(frozen=True, slots=True)
-class Commands:
+class CommandHints:
     """Writes commands for the command line.  Without a `target`, it writes calls of Python."""
 
     target: str = ""
@@ -19,9 +19,9 @@ class Commands:
     coordination: tuple[str, ...] = ()
     """The options with which the target was coordinated."""
 
-    def ending(self, report: Report) -> Iterator[str]:
+    def closing_lines(self, report: Report) -> Iterator[str]:
         """Yield the lines with which a short report ends."""
-        found = causes(report)
+        found = ranked_causes(report)
         ordered = (
             explanation.operation.name
             for service in report.services
@@ -30,12 +30,17 @@ class Commands:
             and (explanation.other or explanation.rule and not explanation.operation.ordered)
         )
         if found:
-            yield f"more: {self._why(found[0].name)}    (all runs, paths and fixes; or `all`)"
+            yield (
+                f"more: {self._why_command(found[0].name)}    (all runs, paths and fixes; or `all`)"
+            )
         elif report.services:
-            yield f"more: {self._why(next(ordered, 'all'))}    (fixes, and rules that get slow)"
-        yield self.next(report)
+            yield (
+                f"more: {self._why_command(next(ordered, 'all'))}    (fixes, and rules that get "
+                "slow)"
+            )
+        yield self.next_command_line(report)
 
-    def next(self, report: Report) -> str:
+    def next_command_line(self, report: Report) -> str:
         """Return the line with the next command."""
         if not self.target:
             return f"next: {'coordinate' if report.status else 'simulate'}(...)"
@@ -46,7 +51,7 @@ class Commands:
             return f"next: {self._command('coordinate', '--plan', *options)}"
         return f"next: {self._command('sim', *self.coordination)}"
 
-    def _why(self, name: str) -> str:
+    def _why_command(self, name: str) -> str:
         if not self.target:
             return f'print(report.why("{name}"))'
         replicas = ("--replicas", str(self.replicas)) if self.replicas > 1 else ()
