@@ -13,11 +13,15 @@ from dataclasses import dataclass
 
 from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
 from bloomish.analysis.findings import DerivationStep, OrderFinding, RetractionOrigin
+from bloomish.analysis.inference_rules import REFINEMENTS, TRANSFER
+from bloomish.analysis.inference_rules.rule_context import (
+    ProvedProperties,
+    RuleContext,
+    StaticProperties,
+)
 from bloomish.analysis.mode_read_tracking import ModesRead, ReadTrackingModes
 from bloomish.analysis.modes import CONST, DET, EVENT, FLUX, GROW, NONDET, SEQ, Mode, worst_mode
 from bloomish.analysis.progress import iterate_with_progress
-from bloomish.analysis.rules import REFINEMENTS, TRANSFER
-from bloomish.analysis.rules.case import Case, Known, Proved
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +44,7 @@ class Inference:
     """The modes of all collections, and the conclusions that led to them."""
 
     system: AnalysisGraph
-    known: Known
+    known: StaticProperties
     modes: dict[str, Mode]
     conclusions: tuple[Conclusion, ...]
 
@@ -48,8 +52,8 @@ class Inference:
 def infer_modes(
     system: AnalysisGraph,
     verbose: bool = False,
-    whole: Known | None = None,
-    prove: Callable[[str], Proved | None] | None = None,
+    whole: StaticProperties | None = None,
+    prove: Callable[[str], ProvedProperties | None] | None = None,
     doubted: Container[str] = (),
 ) -> Inference:
     """Infer the mode of every collection; `verbose` records each step of the derivation.
@@ -60,10 +64,10 @@ def infer_modes(
     take rows back.  The rules that read a collection are evaluated afterwards, so they can use its
     proof.
     """
-    known = Known(system, whole)
+    known = StaticProperties(system, whole)
     modes = ReadTrackingModes({id: initial_mode(known, id) for id in system.nodes})
     evaluation = ModeSolver(known, modes)
-    first_case: dict[int, Case] = {}
+    first_case: dict[int, RuleContext] = {}
     logs = known.lineage.logs
     position = {id: number for number, id in enumerate(system.nodes)}
     for component in system.components:
@@ -142,13 +146,13 @@ class ModeSolver:
     A rule is evaluated again only if a mode that it has read has changed.
     """
 
-    def __init__(self, known: Known, modes: ReadTrackingModes) -> None:
+    def __init__(self, known: StaticProperties, modes: ReadTrackingModes) -> None:
         self._known = known
         self._modes = modes
         self._watched = (modes, known.cell_modes)
-        self._done: dict[int, tuple[Case, list[ModesRead]]] = {}
+        self._done: dict[int, tuple[RuleContext, list[ModesRead]]] = {}
 
-    def __call__(self, unit: RuleNode, verbose: bool = False) -> Case:
+    def __call__(self, unit: RuleNode, verbose: bool = False) -> RuleContext:
         """Return the evaluation of a rule; a verbose one has all steps."""
         if not verbose and unit.id in self._done:
             case, read = self._done[unit.id]
@@ -160,7 +164,7 @@ class ModeSolver:
         self._done[unit.id] = case, [modes.take_reads() for modes in self._watched]
         return case
 
-    def run_to_fixpoint(self, units: Sequence[RuleNode]) -> dict[int, Case]:
+    def run_to_fixpoint(self, units: Sequence[RuleNode]) -> dict[int, RuleContext]:
         """Evaluate the rules of one component until no mode gets worse.
 
         Return the first evaluation of each rule that had a point of order.
@@ -170,7 +174,7 @@ class ModeSolver:
         cell_modes = self._known.cell_modes
         heads = {unit.head for unit in units}
         is_cycle = any(use.node in heads for unit in units for use in unit.uses)
-        flagged: dict[int, Case] = {}
+        flagged: dict[int, RuleContext] = {}
         again = True
         while again:
             again = False
@@ -195,13 +199,13 @@ class ModeSolver:
 
 
 def apply_inference_rules(
-    known: Known, unit: RuleNode, modes: ReadTrackingModes, verbose: bool
-) -> Case:
+    known: StaticProperties, unit: RuleNode, modes: ReadTrackingModes, verbose: bool
+) -> RuleContext:
     """Apply all inference rules to one rule of the program."""
-    case = Case(known, unit, modes, verbose)
+    case = RuleContext(known, unit, modes, verbose)
     promised = known.contracts.promised_mode(unit, modes)
     if promised is not None:
-        case.become(promised, "R14", "promised by the module that the rule belongs to")
+        case.set_mode(promised, "R14", "promised by the module that the rule belongs to")
         return case
     for refinement in REFINEMENTS:
         refinement(case)
@@ -210,7 +214,7 @@ def apply_inference_rules(
     return case
 
 
-def initial_mode(known: Known, id: str) -> Mode:
+def initial_mode(known: StaticProperties, id: str) -> Mode:
     """Return the mode of a collection before any rule: it follows from its kind and its facts."""
     system = known.system
     node = system.nodes[id]

@@ -13,8 +13,8 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+from bloomish.analysis.inference_rules import REFINEMENTS, TRANSFER
 from bloomish.analysis.modes import MEANING, mode_label
-from bloomish.analysis.rules import REFINEMENTS, TRANSFER
 
 PAGE = Path(__file__).parent.parent / "docs" / "reference" / "inference.md"
 PROPOSED = {
@@ -67,7 +67,7 @@ class Shop(Program):
 HEAD = """\
 # Inference rules
 
-<!-- made by `python -m tests.inference_page` from the docstrings in analysis/rules/ -->
+<!-- made by `python -m tests.inference_page` from the docstrings in analysis/inference_rules/ -->
 
 `bloomish check` says which collections of a program need coordination ([verdicts](verdicts.md)).
 A green verdict comes from a [proof](../explanation/proofs.md), never from the rules on this page.

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from bloomish.analysis.rules import REFINEMENTS, TRANSFER
+from bloomish.analysis.inference_rules import REFINEMENTS, TRANSFER
 
 ROOT = Path(__file__).parent.parent
 FOLDERS = ("analysis", "benchmarks", "bloomish", "docs", "programs", "runtime", "tests", "website")

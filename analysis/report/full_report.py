@@ -11,6 +11,7 @@ import textwrap
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import groupby
 
+from bloomish.analysis.inference_rules.head import REJECTING
 from bloomish.analysis.modes import mode_label
 from bloomish.analysis.report import verdict_table
 from bloomish.analysis.report.causes import (
@@ -36,7 +37,6 @@ from bloomish.analysis.report.text_formatting import (
     warning_lines,
 )
 from bloomish.analysis.result import Derivation, Fix, Flag, Harm, Hop, Point, Report, Verdict
-from bloomish.analysis.rules.head import REJECTING
 from bloomish.analysis.verdicts.evidence import FLAGGED
 from bloomish.ir.errors import where
 

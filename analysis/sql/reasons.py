@@ -10,10 +10,10 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
+from bloomish.analysis.inference_rules.rule_context import ProvedProperties, RuleContext
 from bloomish.analysis.mode_inference import apply_inference_rules, infer_modes
 from bloomish.analysis.mode_read_tracking import ReadTrackingModes
 from bloomish.analysis.modes import CONST, GROW, Mode
-from bloomish.analysis.rules.case import Case, Proved
 from bloomish.analysis.sql.project import Item, Project
 from bloomish.analysis.sql.writes import Write
 from bloomish.analysis.verdicts.evidence import Evidence
@@ -78,7 +78,7 @@ class Reasons:
         proved = self._for_all()
         self.inference = infer_modes(self.system, prove=proved.get, doubted=proved)
         self._ids = {node.collection.name: id for id, node in self.system.nodes.items()}
-        self._cases: dict[int, Case] = {}
+        self._cases: dict[int, RuleContext] = {}
         self._fillers: dict[str, list[Item]] = {}
         """Maps the collection of a table to the statements that fill it."""
         for item in project.items:
@@ -92,7 +92,7 @@ class Reasons:
             for item in project.items:
                 self.found[id(item)] = self._reasons(item)
 
-    def _for_all(self) -> dict[str, Proved]:
+    def _for_all(self) -> dict[str, ProvedProperties]:
         """Return the views with a double negation that are proved to keep their rows."""
         system = self.system
         denying = system.downstream(unit.head for unit in system.units if unit.negatives)

@@ -13,6 +13,7 @@ from functools import cached_property
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.convergence.quiescence import QuiescenceAnalysis
+from bloomish.analysis.inference_rules.rule_context import ProvedProperties
 from bloomish.analysis.modes import EVENT, FLUX, GROW, NONDET
 from bloomish.analysis.proofs import seal_steps, syntactic_monotonicity, verdict_search
 from bloomish.analysis.proofs.command_sequences import is_ordered
@@ -23,7 +24,6 @@ from bloomish.analysis.proofs.prover import Prover
 from bloomish.analysis.proofs.refutations import LATE_CONFLICT
 from bloomish.analysis.proofs.verdict_search import Judgement
 from bloomish.analysis.result import Assumption, Word, assumption_text
-from bloomish.analysis.rules.case import Proved
 from bloomish.ir.walk import atoms_of, mentions
 
 FLAGGED: Word = "needs coordination"
@@ -142,9 +142,9 @@ class Evidence:
         for attempt in attempts.values():
             yield attempt()
 
-    def proved(self, id: str) -> Proved | None:
+    def proved(self, id: str) -> ProvedProperties | None:
         """Return what is proved about the rules of a collection, if anything is."""
-        found = self.mode(id) or Proved()
+        found = self.mode(id) or ProvedProperties()
         places = self._own_rules(id)
         if places and self.system.nodes[id].plain_values:
             has_its_key = all(map(self.prover.prove_no_conflict, self.places(id)))
@@ -155,9 +155,9 @@ class Evidence:
         if found.mode is None and len(names) > 1:
             falling = {name for place, i, name in rules if not self.prover.never_retracts(place, i)}
             found = replace(found, rising=names - falling)
-        return None if found == Proved() else found
+        return None if found == ProvedProperties() else found
 
-    def mode(self, id: str) -> Proved | None:
+    def mode(self, id: str) -> ProvedProperties | None:
         """Return the mode of a collection, if its rules are proved to be harmless at each node."""
         found = self._mode(id)
         if found is not None or not self.fifo_senders(id):
@@ -174,7 +174,7 @@ class Evidence:
         # Rows that are handed to a seal cannot be taken back.
         return [] if any(map(self._is_handed_over, places)) else places
 
-    def _mode(self, id: str) -> Proved | None:
+    def _mode(self, id: str) -> ProvedProperties | None:
         prover = self.prover
         places = self._own_rules(id)
         if not places:
@@ -187,7 +187,7 @@ class Evidence:
             prover.prove_no_conflict(rows) for source in sources for rows in source.needs
         ):
             # The rows that the cursor passes may conflict.
-            return Proved(NONDET, frozenset(), "cursor")
+            return ProvedProperties(NONDET, frozenset(), "cursor")
         kept = proof and combine_proofs(map(prover.prove_no_retraction, places))
         passing = any(place.passing for place in places)
         if not (kept if passing or places[0].collection.final else proof):
@@ -195,7 +195,7 @@ class Evidence:
         needs = (source for place in sources for source in upstream(place) if source.arrives)
         read = frozenset(place.id for place in needs if place.promise or not place.needs)
         mode = EVENT if passing else GROW if kept else FLUX
-        return Proved(mode, read, ", ".join(sorted(proof.methods)))
+        return ProvedProperties(mode, read, ", ".join(sorted(proof.methods)))
 
     def _is_handed_over(self, place: Place) -> bool:
         """Return whether a place belongs to an embedded seal."""

@@ -13,16 +13,18 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import BodyAtom, RuleNode
+from bloomish.analysis.inference_rules.rule_context import StaticProperties
 from bloomish.analysis.properties.functional_dependencies import DependencyScope
 from bloomish.analysis.properties.view_unfolding import ViewUnfolder
-from bloomish.analysis.rules.case import Known
 from bloomish.ir.walk import mentions, variables_of, walk
 
 
 class Outboxes:
     """Finds rules that stop sending a row too early, because a table has lost it."""
 
-    def __init__(self, known: Known, reaches_several: Callable[[RuleNode], bool]) -> None:
+    def __init__(
+        self, known: StaticProperties, reaches_several: Callable[[RuleNode], bool]
+    ) -> None:
         self.system = known.system
         self.lineage = known.lineage
         self.dependencies = known.dependencies

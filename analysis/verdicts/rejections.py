@@ -16,9 +16,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
 from bloomish.analysis.findings import OrderFinding, PointKind
+from bloomish.analysis.inference_rules.refinements import have_disjoint_keys
 from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.properties.functional_dependencies import DependencyScope
-from bloomish.analysis.rules.refinements import disjoint
 from bloomish.analysis.verdicts.protocols import guards
 from bloomish.ir.walk import conjuncts
 
@@ -61,7 +61,7 @@ def _may_conflict(inference: Inference, unit: RuleNode) -> bool:
         unit, frozenset(head.keys), DependencyScope.TICK
     )
     return not determined.issuperset(head.plain_values) or not all(
-        disjoint(unit, rival, head.keys) for rival in rivals
+        have_disjoint_keys(unit, rival, head.keys) for rival in rivals
     )
 
 

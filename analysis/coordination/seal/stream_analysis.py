@@ -137,7 +137,7 @@ class StreamAnalysis:
             self.system,
             self.modes,
             self._is_leaf,
-            lambda unit, use: inference.known.reveals(unit, use, inference.modes),
+            lambda unit, use: inference.known.reveals_lattice_value(unit, use, inference.modes),
             inference.known.lineage.clock_expressions,
         )
 

@@ -12,9 +12,9 @@ from typing import Literal, NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.findings import CHOOSING, PointKind
+from bloomish.analysis.inference_rules.body import STAMPED
+from bloomish.analysis.inference_rules.head import LAST_WINS, REJECTING
 from bloomish.analysis.result import Point, RunDescription
-from bloomish.analysis.rules.body import STAMPED
-from bloomish.analysis.rules.head import LAST_WINS, REJECTING
 from bloomish.ir.order import Key, order_key
 from bloomish.ir.text import row_text
 from bloomish.runtime.evaluate.evaluator import Row

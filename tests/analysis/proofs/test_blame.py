@@ -4,11 +4,11 @@ from bloomish import check as with_runs
 from bloomish.analysis import check
 from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.findings import PointKind
+from bloomish.analysis.inference_rules.rule_context import ProvedProperties
 from bloomish.analysis.mode_inference import infer_modes
 from bloomish.analysis.modes import EVENT
 from bloomish.analysis.report import sarif
 from bloomish.analysis.report.text import render
-from bloomish.analysis.rules.case import Proved
 from bloomish.analysis.verdicts.evidence import Evidence
 from tests.analysis.nearmiss.shape import compiled
 from tests.analysis.proofs.test_evidence import near
@@ -62,7 +62,7 @@ def test_proofs_reach_through_any_number_of_collections_and_each_is_asked_for_on
 
     def prove(id):
         asked.append(id)
-        return Proved(EVENT, frozenset({"new0"})) if id.startswith("new") else None
+        return ProvedProperties(EVENT, frozenset({"new0"})) if id.startswith("new") else None
 
     found = infer_modes(AnalysisGraph(made.program), prove=prove)
     assert [one.unit.head for one in found.conclusions if one.findings] == ["left"]

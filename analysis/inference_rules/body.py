@@ -5,6 +5,7 @@ from __future__ import annotations
 from bloomish import ir
 from bloomish.analysis.analysis_graph import BodyAtom
 from bloomish.analysis.findings import PointKind, RetractionReason
+from bloomish.analysis.inference_rules.rule_context import RuleContext
 from bloomish.analysis.modes import (
     CONST,
     DET,
@@ -19,14 +20,13 @@ from bloomish.analysis.modes import (
     mode_label,
 )
 from bloomish.analysis.properties.lattice_variables import implicit_cells
-from bloomish.analysis.rules.case import Case
 from bloomish.ir.walk import variables_of
 
 CHOICES = ("argmax", "argmin", "choose", "index")
 STAMPED = "now() flows into data from a channel or input"
 
 
-def t4_threshold(case: Case) -> None:
+def t4_threshold(case: RuleContext) -> None:
     """Let a threshold test on a growing lattice value pass, and treat other tests as temporary.
 
     Once `n >= 10` holds for a value that only rises, it holds for good, so the rows stay `Grow`.
@@ -48,7 +48,7 @@ def t4_threshold(case: Case) -> None:
     for use in case.unit.positives:
         mode = case.effective[use.index]
         if use.atom.at is not None and not case.reads_constant(use):
-            _read_at_a_tick(case, use, mode)
+            _judge_numbered_tick_read(case, use, mode)
             continue
         if implicit_cells(case.system, use.node) is not None:
             _test_aggregates_of_a_view(case, use, mode)
@@ -61,12 +61,12 @@ def t4_threshold(case: Case) -> None:
         if revealing or case.is_revealed(use):
             why = revealing[0].blame if revealing else "its lattice column is compared for equality"
             tested = bool(revealing) and revealing[0].tested
-            _reveal(case, use, mode, f"{use.atom.collection}: {why}", tested)
+            _record_lattice_reveal(case, use, mode, f"{use.atom.collection}: {why}", tested)
         elif mode is EVENT and use.node in case.system.asynchronous:
             partial = [cell for cell in case.cells_of(use) if cell.is_whole]
             if partial:
                 case.effective[use.index] = NONDET
-                case.flag(
+                case.flag_point_of_order(
                     case.kind_at_head(),
                     "T4",
                     f"{use.atom.collection} holds the rows of one tick only: rows that pass the "
@@ -76,47 +76,49 @@ def t4_threshold(case: Case) -> None:
                 )
 
 
-def _test_aggregates_of_a_view(case: Case, use: BodyAtom, mode: Mode) -> None:
+def _test_aggregates_of_a_view(case: RuleContext, use: BodyAtom, mode: Mode) -> None:
     """Treat the aggregates of a view like lattice values that the user did not declare."""
-    if mode is FLUX and case.rises(use):
+    if mode is FLUX and case.tests_only_thresholds(use):
         case.effective[use.index] = case.cell_modes.get(use.node, FLUX)
-        case.note("T4", f"{use.atom.collection} is only tested against a threshold")
+        case.record_step("T4", f"{use.atom.collection} is only tested against a threshold")
 
 
-def _from_its_tick(use: BodyAtom) -> Mode:
+def _numbered_tick_mode(use: BodyAtom) -> Mode:
     """Return the mode of `p(x)@3` if no message reaches `p`.  Its rows appear in tick 3."""
     return CONST if use.atom.at == 1 else GROW
 
 
-def _read_at_a_tick(case: Case, use: BodyAtom, mode: Mode) -> None:
+def _judge_numbered_tick_read(case: RuleContext, use: BodyAtom, mode: Mode) -> None:
     """Judge `p(x)@3`, which reads the rows of one numbered tick."""
     if use.node not in case.system.asynchronous:
-        case.effective[use.index] = _from_its_tick(use)
+        case.effective[use.index] = _numbered_tick_mode(use)
         return
     case.effective[use.index] = NONDET
     if mode is not NONDET:
         why = f"{use.atom.collection} is read at tick {use.atom.at}, before or after rows arrive"
-        case.flag(PointKind.CLOCK, "T13", why, through=use.node)
+        case.flag_point_of_order(PointKind.CLOCK, "T13", why, through=use.node)
 
 
-def _reveal(case: Case, use: BodyAtom, mode: Mode, why: str, tested: bool) -> None:
+def _record_lattice_reveal(
+    case: RuleContext, use: BodyAtom, mode: Mode, why: str, tested: bool
+) -> None:
     """Record that the rule looks at the current value of a lattice column."""
-    if case.circular(use) and mode is not NONDET:
+    if case.is_in_message_cycle(use) and mode is not NONDET:
         case.effective[use.index] = NONDET
-        case.flag(case.kind_at_head(), "T4", why, case.gate_of(use), use.node)
+        case.flag_point_of_order(case.kind_at_head(), "T4", why, case.gate_of(use), use.node)
     elif mode in (GROW, FLUX):
         case.effective[use.index] = FLUX
         node = case.system.nodes[use.node]
         keys = tuple(node.columns[i].name for i in node.keys)
         reason: RetractionReason = "test" if tested else "reveal"
-        case.takes_back(reason, use.atom.collection, keys, use.node, why)
-        case.note("T4", f"{why}: Retract")
+        case.record_retraction(reason, use.atom.collection, keys, use.node, why)
+        case.record_step("T4", f"{why}: Retract")
     elif mode in (EVENT, PART):
         case.effective[use.index] = NONDET
-        case.flag(case.kind_at_head(), "T4", why, case.gate_of(use), use.node)
+        case.flag_point_of_order(case.kind_at_head(), "T4", why, case.gate_of(use), use.node)
 
 
-def t9_cell_sent(case: Case) -> None:
+def t9_cell_sent(case: RuleContext) -> None:
     """Let a growing lattice value be sent to a column that merges it in the same lattice.
 
     The receiver ends with the greatest value, whichever messages it got and in which order. If
@@ -133,10 +135,10 @@ def t9_cell_sent(case: Case) -> None:
     for use in case.unit.positives:
         for cell in case.cells_of(use):
             if not cell.blame and case.head.lattices:
-                case.note("T9", f"the receiver merges {cell.name}")
+                case.record_step("T9", f"the receiver merges {cell.name}")
 
 
-def t13_clock(case: Case) -> None:
+def t13_clock(case: RuleContext) -> None:
     """Flag clock readings that end up in data; let timers that only trigger a rule pass.
 
     `now()` and the firing number of a timer differ from run to run, so rows that contain them are
@@ -150,18 +152,18 @@ def t13_clock(case: Case) -> None:
     Source: Alvaro et al., "Dedalus: Datalog in Time and Space" (2010), section 3.3.
     """
     if "now()" in case.clock_terms and not case.local:
-        case.flag(PointKind.CLOCK, "T13", STAMPED)
+        case.flag_point_of_order(PointKind.CLOCK, "T13", STAMPED)
     timer = ""
     for use in case.unit.positives:
         pulse = case.known.lineage.source_timer(use.node)
-        shown = "" if pulse else _shown_by(case, use.node)
+        shown = "" if pulse else _listing_timer(case, use.node)
         if not pulse and not shown:
             continue
         if case.known.lineage.reads_timer_count(use):
             case.effective[use.index] = DET
             if not case.local:
                 why = f"the firing number of {use.atom.collection} flows into data"
-                case.flag(PointKind.CLOCK, "T13", why)
+                case.flag_point_of_order(PointKind.CLOCK, "T13", why)
         elif timer in ("", pulse or shown):
             timer = pulse or shown
             case.pulsed = True
@@ -170,7 +172,7 @@ def t13_clock(case: Case) -> None:
             case.effective[use.index] = EVENT
 
 
-def _shown_by(case: Case, node: str) -> str:
+def _listing_timer(case: RuleContext, node: str) -> str:
     """Return the timer if `node` is a view that lists table rows at each firing; else ""."""
     lineage = case.known.lineage
     units = case.system.producers[node]
@@ -182,7 +184,7 @@ def _shown_by(case: Case, node: str) -> str:
         return ""
     timers = [use for use in unit.positives if lineage.is_trigger_only(use)]
     others = [use for use in unit.positives if use not in timers]
-    if case.known.typing(unit, case.modes) or any(
+    if case.known.lattice_usage(unit, case.modes) or any(
         case.modes[use.node] not in LASTING for use in others
     ):
         return ""
@@ -190,7 +192,7 @@ def _shown_by(case: Case, node: str) -> str:
     return found.pop() if len(found) == 1 else ""
 
 
-def t1_join(case: Case) -> None:
+def t1_join(case: RuleContext) -> None:
     """Derive the mode of a join from the modes of the collections that it reads.
 
     Joining collections that keep their rows is safe: rows that belong together meet in the end.
@@ -218,7 +220,7 @@ def t1_join(case: Case) -> None:
     if case.mode is NONDET:
         return
     modes = _joined_modes(case)
-    mode = join(modes)
+    mode = join_mode(modes)
     if case.pulsed:
         mode = {CONST: EVENT, GROW: EVENT, EVENT: PART, FLUX: NONDET}.get(mode, mode)
     names = ", ".join(
@@ -226,18 +228,25 @@ def t1_join(case: Case) -> None:
         for use in case.unit.positives
     )
     if mode is NONDET and NONDET not in modes:
-        changing = _first(case, FLUX) or _first(case, SEQ)
+        changing = _first_name_with_mode(case, FLUX) or _first_name_with_mode(case, SEQ)
         moment = "a timer fires" if case.pulsed else "a message arrives"
         why = f"{changing} is read when {moment}, and may change later"
-        case.flag(case.kind_at_head(), "T1", why, through=_first_node(case, FLUX))
+        case.flag_point_of_order(
+            case.kind_at_head(), "T1", why, through=_first_id_with_mode(case, FLUX)
+        )
         return
-    case.become(mode, "T1", f"join of {names}" if names else "no positive atom")
-    if FLUX in modes and _carried_by_a_cycle(case):
-        why = f"{_first(case, FLUX)} may still change, and the rule carries it from tick to tick"
-        case.flag(case.kind_at_head(), "T5", why, through=_first_node(case, FLUX))
+    case.set_mode(mode, "T1", f"join of {names}" if names else "no positive atom")
+    if FLUX in modes and _is_in_temporal_cycle(case):
+        why = (
+            f"{_first_name_with_mode(case, FLUX)} may still change, and the rule carries it from "
+            "tick to tick"
+        )
+        case.flag_point_of_order(
+            case.kind_at_head(), "T5", why, through=_first_id_with_mode(case, FLUX)
+        )
 
 
-def _joined_modes(case: Case) -> list[Mode]:
+def _joined_modes(case: RuleContext) -> list[Mode]:
     """Return the modes that the join combines."""
     return [
         case.effective[use.index]
@@ -246,7 +255,7 @@ def _joined_modes(case: Case) -> list[Mode]:
     ]
 
 
-def _first(case: Case, mode: Mode) -> str:
+def _first_name_with_mode(case: RuleContext, mode: Mode) -> str:
     """Return the name of the first collection in the body that has this mode, or ""."""
     for use in case.unit.positives:
         if case.effective[use.index] is mode:
@@ -254,7 +263,7 @@ def _first(case: Case, mode: Mode) -> str:
     return ""
 
 
-def _first_node(case: Case, mode: Mode) -> str:
+def _first_id_with_mode(case: RuleContext, mode: Mode) -> str:
     """Return the id of the first collection in the body that has this mode, or ""."""
     for use in case.unit.positives:
         if case.effective[use.index] is mode:
@@ -262,7 +271,7 @@ def _first_node(case: Case, mode: Mode) -> str:
     return ""
 
 
-def _carried_by_a_cycle(case: Case) -> bool:
+def _is_in_temporal_cycle(case: RuleContext) -> bool:
     """Return whether the rule passes rows on to itself through later ticks."""
     system = case.system
     return system.component[case.unit.head] in system.temporal_cycle_components and any(
@@ -270,7 +279,7 @@ def _carried_by_a_cycle(case: Case) -> bool:
     )
 
 
-def join(modes: list[Mode]) -> Mode:
+def join_mode(modes: list[Mode]) -> Mode:
     """Return the mode of a join, by the table of `t1_join`; `t10_entanglement` handles `DET`."""
     moving = [mode for mode in modes if mode is not CONST]
     if NONDET in moving:
@@ -287,7 +296,7 @@ def join(modes: list[Mode]) -> Mode:
     return GROW if GROW in moving else CONST
 
 
-def t10_entanglement(case: Case) -> None:
+def t10_entanglement(case: RuleContext) -> None:
     """Flag rows that mix messages with a node's own ticks.
 
     A tick number, a random number or a local counter has one value when a message arrives early
@@ -302,20 +311,20 @@ def t10_entanglement(case: Case) -> None:
     ticking = [term for term in case.clock_terms if term != "now()"]
     if case.local:
         if changing or case.clock_terms:
-            case.become(DET, "T10", "depends only on the node's own ticks")
+            case.set_mode(DET, "T10", "depends only on the node's own ticks")
         return
     if case.mode is NONDET:
         return
     if ticking:
         why = f"{ticking[0]} is evaluated in the tick in which a message happens to arrive"
-        case.flag(PointKind.CLOCK, "T10", why)
+        case.flag_point_of_order(PointKind.CLOCK, "T10", why)
     elif changing:
         name = changing[0].atom.collection
         why = f"{name} changes from tick to tick, and is read when a message happens to arrive"
-        case.flag(PointKind.CLOCK, "T10", why, through=changing[0].node)
+        case.flag_point_of_order(PointKind.CLOCK, "T10", why, through=changing[0].node)
 
 
-def t2_negation(case: Case) -> None:
+def t2_negation(case: RuleContext) -> None:
     """Treat `notin(q)` as temporary while rows of `q` may still arrive.
 
     If `q` is `Const`, or no message reaches the rule, the negation changes nothing. If all
@@ -335,30 +344,30 @@ def t2_negation(case: Case) -> None:
     "Consistency Analysis in Bloom" (CIDR 2011), section 4.
     """
     for use in case.unit.negatives:
-        if memory := _forgetful(case, use):
+        if memory := _crash_losing_table(case, use):
             table = case.system.nodes[memory].collection.name
             why = (
                 f"{use.atom.collection} survives a crash, but {table} forgets what its node has "
                 "acknowledged"
             )
-            case.flag(PointKind.FORGOTTEN, "T2", why, through=memory)
+            case.flag_point_of_order(PointKind.FORGOTTEN, "T2", why, through=memory)
         if case.is_excused(("negation", use.index)):
             continue
         mode = case.modes[use.node]
         if use.atom.at is not None and not case.reads_constant(use):
-            mode = NONDET if use.node in case.system.asynchronous else _from_its_tick(use)
+            mode = NONDET if use.node in case.system.asynchronous else _numbered_tick_mode(use)
         if mode is CONST or case.mode is NONDET or case.local:
             continue
         gate = case.gate_of(use)
         name = use.atom.collection
-        circular = case.circular(use)
+        circular = case.is_in_message_cycle(use)
         if mode is NONDET:
-            case.become(NONDET, "T2", f"notin({name}): {name} depends on the schedule")
+            case.set_mode(NONDET, "T2", f"notin({name}): {name} depends on the schedule")
             continue
         why = f"notin({name}) may be true now and false later"
-        origin = case.takes_back("negation", name, gate, use.node, why)
+        origin = case.record_retraction("negation", name, gate, use.node, why)
         if case.mode in (CONST, GROW, FLUX) and mode in (GROW, FLUX) and not circular:
-            case.become(FLUX, "T2", why)
+            case.set_mode(FLUX, "T2", why)
             continue
         if circular:
             why = f"notin({name}) depends on what this rule itself derives"
@@ -368,12 +377,12 @@ def t2_negation(case: Case) -> None:
         else:
             why = f"{name} gains and loses rows, so notin({name}) depends on when it is evaluated"
         kind = case.kind_at_head()
-        if circular and not case.timed and _guards_own_key(case, use):
+        if circular and not case.is_timed and _guards_own_key(case, use):
             kind = PointKind.KEY_RACE
-        case.flag(kind, "T2", why, gate, use.node, origin)
+        case.flag_point_of_order(kind, "T2", why, gate, use.node, origin)
 
 
-def _forgetful(case: Case, use: BodyAtom) -> str:
+def _crash_losing_table(case: RuleContext, use: BodyAtom) -> str:
     """Return a table that forgets messages in a crash although their sender will not resend them.
 
     Return "" if there is none. The sender stops because it has a durable acknowledgement.
@@ -391,7 +400,7 @@ def _forgetful(case: Case, use: BodyAtom) -> str:
     return next((id for id in system.nodes if id in in_memory and system.nodes[id].persisted), "")
 
 
-def _guards_own_key(case: Case, use: BodyAtom) -> bool:
+def _guards_own_key(case: RuleContext, use: BodyAtom) -> bool:
     """Return whether the negation admits only the first row of a key.
 
     An example is `lock(k, who) <+ ask(k, who) & notin(lock(k, _))`. The negated collection may
@@ -408,7 +417,7 @@ def _guards_own_key(case: Case, use: BodyAtom) -> bool:
     )
 
 
-def t3_aggregate(case: Case) -> None:
+def t3_aggregate(case: RuleContext) -> None:
     """Treat an aggregate as temporary, unless its column is a lattice that rises with it.
 
     A count of rows that only grow may only rise. In a `Max` column it is `Grow`: a greater count
@@ -439,30 +448,50 @@ def t3_aggregate(case: Case) -> None:
     name = f"{aggregate.name}()"
     if case.is_excused("settled") or case.is_excused("aggregate"):
         return
-    if not rising and any(case.circular(use) for use in case.unit.positives):
+    if not rising and any(case.is_in_message_cycle(use) for use in case.unit.positives):
         why = f"{name} covers rows that depend on its own result"
-        origin = case.takes_back("aggregate", name, case.group(), _source(case), why)
-        case.flag(case.kind_at_head(), "T3", why, case.group(), _source(case), origin)
+        origin = case.record_retraction(
+            "aggregate", name, case.group_column_names(), _aggregated_collection(case), why
+        )
+        case.flag_point_of_order(
+            case.kind_at_head(),
+            "T3",
+            why,
+            case.group_column_names(),
+            _aggregated_collection(case),
+            origin,
+        )
     elif rising and case.mode is GROW:
-        case.note("T3", f"{name} only rises in {_type_name(columns[number].type)}")
+        case.record_step("T3", f"{name} only rises in {_type_name(columns[number].type)}")
     elif merging and case.mode is EVENT:
-        case.note("T3", f"{name} of each tick's rows is merged into a lattice column")
+        case.record_step("T3", f"{name} of each tick's rows is merged into a lattice column")
     elif merging and case.mode is PART and case.head.persisted:
         case.cell_of_parts = True
-        case.note("T3", f"{name} of some rows never exceeds that of all rows")
+        case.record_step("T3", f"{name} of some rows never exceeds that of all rows")
     elif case.mode in (GROW, FLUX):
         why = f"{name} may change with every row that arrives"
         if case.mode is GROW:
             case.as_cell = GROW
-        case.takes_back("aggregate", name, case.group(), _source(case), why)
-        case.become(FLUX, "T3", why)
+        case.record_retraction(
+            "aggregate", name, case.group_column_names(), _aggregated_collection(case), why
+        )
+        case.set_mode(FLUX, "T3", why)
     else:
         why = f"{name} covers only the rows that happen to share a tick"
-        origin = case.takes_back("aggregate", name, case.group(), _source(case), why)
-        case.flag(PointKind.PARTIAL_TOTAL, "T3", why, case.group(), _source(case), origin)
+        origin = case.record_retraction(
+            "aggregate", name, case.group_column_names(), _aggregated_collection(case), why
+        )
+        case.flag_point_of_order(
+            PointKind.PARTIAL_TOTAL,
+            "T3",
+            why,
+            case.group_column_names(),
+            _aggregated_collection(case),
+            origin,
+        )
 
 
-def t12_choice(case: Case) -> None:
+def t12_choice(case: RuleContext) -> None:
     """Flag `choose`, `argmax`, `argmin` and `index` over the rows that happen to share a tick.
 
     Over messages these pick a winner from whatever arrived together: `Nondet`. Over tables that
@@ -479,18 +508,29 @@ def t12_choice(case: Case) -> None:
     name = f"{choices[0].name}()"
     if case.is_excused("settled") or case.is_excused("aggregate"):
         return
-    circular = any(case.circular(use) for use in case.unit.positives)
+    circular = any(case.is_in_message_cycle(use) for use in case.unit.positives)
     if case.mode in (GROW, FLUX) and not circular:
         why = f"{name} may pick another row when more rows arrive"
-        case.takes_back("aggregate", name, case.group(), _source(case), why)
-        case.become(FLUX, "T12", why)
+        case.record_retraction(
+            "aggregate", name, case.group_column_names(), _aggregated_collection(case), why
+        )
+        case.set_mode(FLUX, "T12", why)
         return
     why = f"{name} picks from the rows that happen to share a tick"
-    origin = case.takes_back("aggregate", name, case.group(), _source(case), why)
-    case.flag(PointKind.CHOICE, "T12", why, case.group(), _source(case), origin)
+    origin = case.record_retraction(
+        "aggregate", name, case.group_column_names(), _aggregated_collection(case), why
+    )
+    case.flag_point_of_order(
+        PointKind.CHOICE,
+        "T12",
+        why,
+        case.group_column_names(),
+        _aggregated_collection(case),
+        origin,
+    )
 
 
-def _source(case: Case) -> str:
+def _aggregated_collection(case: RuleContext) -> str:
     """Return the first collection in the body that changes: the one that the aggregate covers."""
     for use in case.unit.positives:
         if case.effective[use.index] is not CONST:

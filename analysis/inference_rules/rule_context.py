@@ -1,7 +1,7 @@
 """One rule of the program during the inference of modes.
 
-A `Case` has the rule's inputs, the parts of it that refinements have excused, and the conclusions
-so far.
+A `RuleContext` has the rule's inputs, the parts of it that refinements have excused, and the
+conclusions so far.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from bloomish.analysis.properties.seal_contracts import SealContracts
 
 
 @dataclass(frozen=True, slots=True)
-class Proved:
+class ProvedProperties:
     """What is proved about the rules of a collection.
 
     The collection has this `mode` if its `sources` are the same in every run.  If `mode` is None,
@@ -56,16 +56,16 @@ class Proved:
     """The rules that never take back a row, although the views that they read may."""
 
 
-class Known:
+class StaticProperties:
     """Properties of a system that do not depend on modes, shared by the cases of all rules.
 
     If some collections count as given, `system` lacks the rules that fill them.  These rules still
     tell what the rows look like, so the properties are then taken from the `whole` system.
     """
 
-    def __init__(self, system: AnalysisGraph, whole: Known | None = None) -> None:
+    def __init__(self, system: AnalysisGraph, whole: StaticProperties | None = None) -> None:
         self.system = system
-        self.proved: dict[str, Proved] = dict(whole.proved) if whole else {}
+        self.proved: dict[str, ProvedProperties] = dict(whole.proved) if whole else {}
         self.dependencies: FunctionalDependencies = (
             whole.dependencies if whole else FunctionalDependencies(system)
         )
@@ -76,15 +76,17 @@ class Known:
         self._typings: dict[tuple[int, frozenset[str]], LatticeUsage | None] = {}
         self._with_cells: dict[int, tuple[str, ...] | None] = {}
 
-    def reveals(self, unit: RuleNode, use: BodyAtom, modes: Mapping[str, Mode]) -> bool:
+    def reveals_lattice_value(
+        self, unit: RuleNode, use: BodyAtom, modes: Mapping[str, Mode]
+    ) -> bool:
         """Return whether a rule looks at the current value of a lattice column of this atom."""
-        typing = self.typing(unit, modes)
+        typing = self.lattice_usage(unit, modes)
         return typing is not None and (
             use.index in typing.reveals
             or any(cell.use.index == use.index and cell.blame for cell in typing.cells)
         )
 
-    def typing(self, unit: RuleNode, modes: Mapping[str, Mode]) -> LatticeUsage | None:
+    def lattice_usage(self, unit: RuleNode, modes: Mapping[str, Mode]) -> LatticeUsage | None:
         """Return how a rule uses lattice values, or None if it has none."""
         sources = self._cell_sources(unit)
         if sources is None:
@@ -123,18 +125,22 @@ class Known:
 
 
 @dataclass(frozen=True, slots=True)
-class Excuse:
+class Exemption:
     """Why a refinement excuses a part of a rule."""
 
     rule: str
     reason: str
 
 
-class Case:
+class RuleContext:
     """One evaluation of one rule.  The inference rules read and change it in turn."""
 
     def __init__(
-        self, known: Known, unit: RuleNode, modes: Mapping[str, Mode], verbose: bool = False
+        self,
+        known: StaticProperties,
+        unit: RuleNode,
+        modes: Mapping[str, Mode],
+        verbose: bool = False,
     ) -> None:
         self.known = known
         self.system = known.system
@@ -144,11 +150,11 @@ class Case:
         self.head: CollectionNode = known.system.nodes[unit.head]
         self.local = not known.system.is_async(unit)
         """Whether no message reaches the rule."""
-        self.typing = known.typing(unit, modes)
+        self.typing = known.lattice_usage(unit, modes)
         self.cells: tuple[LatticeVariable, ...] = self.typing.cells if self.typing else ()
         self.effective: dict[int, Mode] = {use.index: modes[use.node] for use in unit.positives}
         """The modes of the positive atoms, by index, as this rule uses them."""
-        self.excuses: dict[Hashable, Excuse] = {}
+        self.excuses: dict[Hashable, Exemption] = {}
         self.pulsed = False
         """Whether a timer triggers the rule."""
         self.settled = False
@@ -162,38 +168,38 @@ class Case:
         self.origins: list[RetractionOrigin] = []
         self.steps: list[DerivationStep] = []
         self.verbose = verbose
-        self.proved = known.proved.get(unit.head, Proved())
+        self.proved = known.proved.get(unit.head, ProvedProperties())
 
     # -------------------------------------------------------------- excuses
 
     def excuse(self, part: Hashable, rule: str, reason: str) -> None:
         """Excuse a part of the rule, such as `("negation", 2)`, unless it is excused already."""
-        self.excuses.setdefault(part, Excuse(rule, reason))
+        self.excuses.setdefault(part, Exemption(rule, reason))
 
     def is_excused(self, part: Hashable) -> bool:
         """Return whether a part of the rule is excused, and record the reason as a step."""
         if part in self.excuses:
             if self.verbose:
                 excuse = self.excuses[part]
-                self.note(excuse.rule, excuse.reason)
+                self.record_step(excuse.rule, excuse.reason)
             return True
         return False
 
     # ---------------------------------------------------------- conclusions
 
-    def note(self, rule: str, text: str) -> None:
+    def record_step(self, rule: str, text: str) -> None:
         """Record one step of the derivation."""
         if self.verbose:
             step = DerivationStep(rule, text, self.mode.word)
             if step not in self.steps:
                 self.steps.append(step)
 
-    def become(self, mode: Mode, rule: str, text: str) -> None:
+    def set_mode(self, mode: Mode, rule: str, text: str) -> None:
         """Set the mode of the rule, and record why."""
         self.mode = mode
-        self.note(rule, text)
+        self.record_step(rule, text)
 
-    def flag(
+    def flag_point_of_order(
         self,
         kind: PointKind,
         rule: str,
@@ -208,9 +214,9 @@ class Case:
         self.findings.append(
             OrderFinding(self.unit.id, kind, rule, why, gate, through, origin, rejects)
         )
-        self.become(NONDET, rule, why)
+        self.set_mode(NONDET, rule, why)
 
-    def takes_back(
+    def record_retraction(
         self, reason: RetractionReason, subject: str, gate: tuple[str, ...], node: str, why: str
     ) -> RetractionOrigin:
         """Record that this rule may take back rows that it derived."""
@@ -235,16 +241,16 @@ class Case:
 
     def kind_at_head(self) -> PointKind:
         """Return the kind of a point of order whose result this head stores, sends or outputs."""
-        if self.timed:
+        if self.is_timed:
             return PointKind.CLOCK
-        if self.is_send or self.is_given:
+        if self.is_send or self.feeds_seal_module:
             return PointKind.EXPORT
         if self.head.kind == "output":
             return PointKind.FINAL_OUTPUT
         return PointKind.LATCH
 
     @property
-    def timed(self) -> bool:
+    def is_timed(self) -> bool:
         """Whether a timer or a clock decides when the rule fires."""
         return self.pulsed or bool(self.clock_terms)
 
@@ -254,7 +260,7 @@ class Case:
         return self.known.lineage.clock_expressions(self.unit)
 
     @property
-    def is_given(self) -> bool:
+    def feeds_seal_module(self) -> bool:
         """Whether the rule hands rows to a sealing module.  Like a send, this cannot be undone."""
         return self.known.contracts.feeds_module(self.unit)
 
@@ -270,15 +276,15 @@ class Case:
         """Return the variables that an atom binds to lattice values."""
         return [cell for cell in self.cells if cell.use.index == use.index]
 
-    def reveals(self, use: BodyAtom) -> bool:
+    def reveals_lattice_value(self, use: BodyAtom) -> bool:
         """Return whether the rule looks at the current value of a lattice column of this atom."""
-        return self.known.reveals(self.unit, use, self.modes)
+        return self.known.reveals_lattice_value(self.unit, use, self.modes)
 
     def is_revealed(self, use: BodyAtom) -> bool:
         """Return whether the rule compares a lattice column of this atom with a given value."""
         return self.typing is not None and use.index in self.typing.reveals
 
-    def rises(self, use: BodyAtom) -> bool:
+    def tests_only_thresholds(self, use: BodyAtom) -> bool:
         """Return whether the rule only tests thresholds on the aggregates of a view."""
         return (
             self.typing is not None
@@ -287,7 +293,7 @@ class Case:
             and all(not cell.blame for cell in self.cells_of(use))
         )
 
-    def circular(self, use: BodyAtom) -> bool:
+    def is_in_message_cycle(self, use: BodyAtom) -> bool:
         """Return whether messages reach the atom, and it depends on this rule's head in turn."""
         return use.node in self.system.asynchronous and self.system.is_recursive_use(self.unit, use)
 
@@ -300,10 +306,10 @@ class Case:
             if not isinstance(argument, ir.Wild)
         )
 
-    def group(self) -> tuple[str, ...]:
+    def group_column_names(self) -> tuple[str, ...]:
         """Return the columns of the head that name the group of its aggregates."""
         return tuple(self.head.columns[i].name for i in self.unit.group_by_columns)
 
-    def keys(self) -> tuple[str, ...]:
+    def key_column_names(self) -> tuple[str, ...]:
         """Return the names of the key columns of the head."""
         return tuple(self.head.columns[i].name for i in self.head.keys)

@@ -40,8 +40,8 @@ from bloomish import (
 from bloomish.analysis.checking import analyse
 from bloomish.programs.protocols.sealing import Keeper
 from bloomish.readers.dedalus import read_dedalus_text
-from tests.analysis.rules.test_contracts import Asking
-from tests.analysis.rules.test_rules import (
+from tests.analysis.inference_rules.test_contracts import Asking
+from tests.analysis.inference_rules.test_rules import (
     A,
     Arrivals,
     _,

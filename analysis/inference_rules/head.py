@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from bloomish.analysis.findings import CHOOSING, PointKind
+from bloomish.analysis.inference_rules.rule_context import RuleContext
 from bloomish.analysis.modes import (
     CERTAIN,
     CONST,
@@ -15,7 +16,6 @@ from bloomish.analysis.modes import (
     PART,
     SEQ,
 )
-from bloomish.analysis.rules.case import Case
 from bloomish.ir.walk import variables_of
 
 INSERTS = ("<=", "<+", "<~")
@@ -25,7 +25,7 @@ LAST_WINS = "the last one to arrive wins"
 """Part of the message about an overwrite whose new row does not depend on the old one."""
 
 
-def t5_irreversible(case: Case) -> None:
+def t5_irreversible(case: RuleContext) -> None:
     """Flag rules that store, send or output rows which may still be taken back.
 
     A view may show `Retract` rows, because a view is computed anew in every tick. That includes an
@@ -48,10 +48,10 @@ def t5_irreversible(case: Case) -> None:
         return
     if mode is FLUX and unit.rule.name in case.proved.rising:
         case.origins.clear()
-        case.become(GROW, "T15", "proved never to take back a row")
+        case.set_mode(GROW, "T15", "proved never to take back a row")
     elif mode is FLUX:
-        name = _changing(case)
-        if case.is_send or case.is_given:
+        name = _changing_part_text(case)
+        if case.is_send or case.feeds_seal_module:
             done = "sent"
         elif case.head.kind == "output" and not case.system.is_live(case.head.id):
             done = "handed out"
@@ -63,24 +63,28 @@ def t5_irreversible(case: Case) -> None:
         why = f"{name} may still change after it was {done}"
         if origin and origin.what == "negation":
             why = f"{name} may still get a row after a result of its absence was {done}"
-        case.flag(case.kind_at_head(), "T5", why, through=_through(case), origin=origin)
-    elif mode is PART and (case.head.persisted or case.is_given) and not case.cell_of_parts:
+        case.flag_point_of_order(
+            case.kind_at_head(), "T5", why, through=_changing_collection(case), origin=origin
+        )
+    elif (
+        mode is PART and (case.head.persisted or case.feeds_seal_module) and not case.cell_of_parts
+    ):
         why = "rows that arrive in different ticks miss each other, and only the others are kept"
-        through = _through_part(case)
+        through = _lossy_collection(case)
         if sum(case.effective[use.index] is not CONST for use in unit.positives) == 1 and through:
             name = case.system.nodes[through].collection.name
             why = f"{name} may lack rows: those that it joins miss each other in different ticks"
-        case.flag(PointKind.UNGUARDED_JOIN, "T5", why, through=through)
+        case.flag_point_of_order(PointKind.UNGUARDED_JOIN, "T5", why, through=through)
     elif mode is DET and case.known.lineage.depends_on_tick_timing(unit):
         if case.is_send:
             why = "what is sent depends on a clock, or on when this node ticks"
-            case.flag(PointKind.CLOCK, "T13", why)
+            case.flag_point_of_order(PointKind.CLOCK, "T13", why)
         elif case.head.id in case.system.asynchronous:
             why = "a clock, or when this node ticks, decides what joins data from messages"
-            case.flag(PointKind.CLOCK, "T13", why)
+            case.flag_point_of_order(PointKind.CLOCK, "T13", why)
 
 
-def _changing(case: Case) -> str:
+def _changing_part_text(case: RuleContext) -> str:
     """Name the part of the body that may still change, for the text of a finding."""
     if case.origins:
         return case.origins[-1].subject
@@ -90,7 +94,7 @@ def _changing(case: Case) -> str:
     return "the result"
 
 
-def _through(case: Case) -> str:
+def _changing_collection(case: RuleContext) -> str:
     """Return the collection in the body that may still change, or ""."""
     for use in case.unit.positives:
         if case.effective[use.index] is FLUX:
@@ -98,7 +102,7 @@ def _through(case: Case) -> str:
     return case.origins[-1].node if case.origins else ""
 
 
-def _through_part(case: Case) -> str:
+def _lossy_collection(case: RuleContext) -> str:
     """Return the collection in the body whose rows may be missed, or ""."""
     for wanted in (PART, EVENT):
         for use in case.unit.positives:
@@ -107,7 +111,7 @@ def _through_part(case: Case) -> str:
     return ""
 
 
-def t6_accumulate(case: Case) -> None:
+def t6_accumulate(case: RuleContext) -> None:
     """Turn passing rows into `Grow` where a table collects them, and into `Event` where sent.
 
     Messages arrive in different ticks in different schedules, but a table that collects all of
@@ -135,14 +139,14 @@ def t6_accumulate(case: Case) -> None:
     if mode is DET and head.id in case.system.asynchronous:
         mode = EVENT
     if mode is not case.mode:
-        case.become(mode, "T6", f"{_verb(case)} {head.collection.name}")
+        case.set_mode(mode, "T6", f"{_head_action_text(case)} {head.collection.name}")
 
 
-def _verb(case: Case) -> str:
+def _head_action_text(case: RuleContext) -> str:
     return "sent as" if case.is_send else "stored in" if case.head.persisted else "derived into"
 
 
-def t7_deletion(case: Case) -> None:
+def t7_deletion(case: RuleContext) -> None:
     """Flag deletions that a message triggers, because the row may arrive after its deletion.
 
     If the reason for the deletion stays in a table, the order does not matter: the rule deletes the
@@ -159,38 +163,40 @@ def t7_deletion(case: Case) -> None:
     if unit.op != "<-":
         return
     if head.id not in case.system.asynchronous:
-        case.become(DET, "T7", "deletes from a table that no message reaches")
+        case.set_mode(DET, "T7", "deletes from a table that no message reaches")
         return
     if case.mode is NONDET:
         return
-    rival = _also_inserts(case)
+    rival = _shared_insert_delete_trigger(case)
     kind = PointKind.OVERWRITE if rival else PointKind.DELETE_RACE
-    gate = case.keys() or _matched(case)
-    circular = [use for use in unit.uses if case.circular(use)]
+    gate = case.key_column_names() or _matched_columns(case)
+    circular = [use for use in unit.uses if case.is_in_message_cycle(use)]
     if circular:
         name = head.collection.name
         source = circular[0].atom.collection
         why = f"{source} decides what is deleted from {name}, and is itself derived from {name}"
-        case.flag(kind, "T7", why, gate, circular[0].node)
+        case.flag_point_of_order(kind, "T7", why, gate, circular[0].node)
     elif _matches_values(case):
         why = "the deletion names a lattice value, which depends on what was merged before"
-        case.flag(kind, "T7", why, gate)
+        case.flag_point_of_order(kind, "T7", why, gate)
     elif _has_a_tombstone(case):
-        case.takes_back("deletion", head.collection.name, gate, head.id, "rows are deleted")
-        case.become(FLUX, "T7", "ends as inserts minus deletions, in any order")
+        case.record_retraction("deletion", head.collection.name, gate, head.id, "rows are deleted")
+        case.set_mode(FLUX, "T7", "ends as inserts minus deletions, in any order")
     else:
         why = f"{rival or 'the deletion'} may come before or after the row that it deletes"
         if case.mode is FLUX:
             why = "the reason for the deletion may be taken back, but the row stays deleted"
-        case.flag(kind, "T7", why, gate, _through(case) or _through_part(case))
+        case.flag_point_of_order(
+            kind, "T7", why, gate, _changing_collection(case) or _lossy_collection(case)
+        )
 
 
-def _has_a_tombstone(case: Case) -> bool:
+def _has_a_tombstone(case: RuleContext) -> bool:
     """Return whether a deletion's trigger is stored, so that it also deletes late rows."""
     return not case.unit.negatives and (case.mode in LASTING or case.pulsed and case.mode is EVENT)
 
 
-def _also_inserts(case: Case) -> str:
+def _shared_insert_delete_trigger(case: RuleContext) -> str:
     """Return the collection that triggers both inserts and deletions, or "".
 
     Such a pair of rules has the same effect as an overwrite.
@@ -207,7 +213,7 @@ def _also_inserts(case: Case) -> str:
     return ""
 
 
-def _matched(case: Case) -> tuple[str, ...]:
+def _matched_columns(case: RuleContext) -> tuple[str, ...]:
     """Return the columns of the deleted row that the other atoms of the body name."""
     named = {
         argument
@@ -222,7 +228,7 @@ def _matched(case: Case) -> tuple[str, ...]:
     )
 
 
-def _matches_values(case: Case) -> bool:
+def _matches_values(case: RuleContext) -> bool:
     """Return whether a deletion looks at a lattice value instead of taking the row as it is.
 
     Even a threshold test is unsafe: after the deletion the value starts anew, and may not reach the
@@ -238,7 +244,7 @@ def _matches_values(case: Case) -> bool:
     return not own or any(not values.isdisjoint(variables_of(part)) for part in others)
 
 
-def t8_overwrite(case: Case) -> None:
+def t8_overwrite(case: RuleContext) -> None:
     """Flag `<+-` on data from messages, because the last row to arrive wins.
 
     Two replicas that receive two rows for one key in different orders end with different rows:
@@ -252,11 +258,11 @@ def t8_overwrite(case: Case) -> None:
     if case.unit.op != "<+-":
         return
     if case.head.id not in case.system.asynchronous:
-        case.become(DET, "T8", "overwrites a table that no message reaches")
+        case.set_mode(DET, "T8", "overwrites a table that no message reaches")
         return
     if case.mode in CERTAIN and case.is_excused("overwrite"):
         # A fact stays until the first row replaces it.
-        case.become(FLUX if case.has_facts else GROW, "R4", "all rows of a key are equal")
+        case.set_mode(FLUX if case.has_facts else GROW, "R4", "all rows of a key are equal")
         return
     name = case.head.collection.name
     why = f"if two rows have the same key in {name}, {LAST_WINS}"
@@ -269,17 +275,23 @@ def t8_overwrite(case: Case) -> None:
         choice = case.unit.aggregates[0][1].name
         why += f"; {choice}() only decides between rows that share a tick"
         case.findings.clear()
-    case.flag(PointKind.OVERWRITE, "T8", why, case.keys(), _through(case) or _through_part(case))
+    case.flag_point_of_order(
+        PointKind.OVERWRITE,
+        "T8",
+        why,
+        case.key_column_names(),
+        _changing_collection(case) or _lossy_collection(case),
+    )
 
 
-def _reads_its_head(case: Case) -> bool:
+def _reads_its_head(case: RuleContext) -> bool:
     """Return whether a rule reads the table that it fills, directly or through scratches."""
     system = case.system
     read = (use.node for use in case.unit.uses)
     return case.head.id in system.upstream(read, lambda id: system.nodes[id].kind == "scratch")
 
 
-def t11_key_race(case: Case) -> None:
+def t11_key_race(case: RuleContext) -> None:
     """Flag rows from messages that may compete for a key, because the first to arrive wins.
 
     A table with a `Key` holds one row per key. A second row with another value is a key conflict,
@@ -299,18 +311,20 @@ def t11_key_race(case: Case) -> None:
         return
     if case.mode is CONST and case.unit.op == "<=":
         return  # constant rows are there before any other row
-    if case.proved.has_its_key and not _keeps_out_rows(case):
-        case.note("T15", "the key is proved to reject the same rows in every run")
+    if case.proved.has_its_key and not _has_self_negation_guard(case):
+        case.record_step("T15", "the key is proved to reject the same rows in every run")
         return
     values = ", ".join(head.columns[i].name for i in head.plain_values)
     why = f"if two rows with the same key differ in {values}, the first one to arrive wins"
     rejects = not case.proved.has_its_key
-    through = _through(case) or _through_part(case)
+    through = _changing_collection(case) or _lossy_collection(case)
     why += REJECTING if rejects else ""
-    case.flag(PointKind.KEY_RACE, "T11", why, case.keys(), through, rejects=rejects)
+    case.flag_point_of_order(
+        PointKind.KEY_RACE, "T11", why, case.key_column_names(), through, rejects=rejects
+    )
 
 
-def _keeps_out_rows(case: Case) -> bool:
+def _has_self_negation_guard(case: RuleContext) -> bool:
     """Return whether a table depends on a `notin` of itself, which avoids the key conflict."""
     if not case.head.persisted:
         return False  # a view does not keep the row that came first
@@ -323,7 +337,7 @@ def _keeps_out_rows(case: Case) -> bool:
     return any(system.is_recursive_use(unit, use) for unit in units for use in unit.negatives)
 
 
-def _settles(case: Case) -> bool:
+def _derives_view_of_state(case: RuleContext) -> bool:
     """Return whether a rule derives a view of state, whose final rows do not depend on timing."""
     view = not case.head.persisted and (
         case.head.kind != "output" or case.system.is_live(case.head.id)
@@ -331,7 +345,7 @@ def _settles(case: Case) -> bool:
     return view and case.unit.op == "<=" and not case.known.lineage.is_event_triggered(case.unit)
 
 
-def t14_ordered(case: Case) -> None:
+def t14_ordered(case: RuleContext) -> None:
     """Accept every operation on a decided log that the node applies one slot per tick.
 
     Replicas with the same log then go through the same states, whatever the rules do: `Seq`. The
@@ -358,13 +372,13 @@ def t14_ordered(case: Case) -> None:
         return
     case.findings.clear()
     case.origins.clear()
-    case.become(EVENT if case.is_send else SEQ, "T14", reason)
-    if lineage.depends_on_several_logs(case.unit) and not _settles(case):
+    case.set_mode(EVENT if case.is_send else SEQ, "T14", reason)
+    if lineage.depends_on_several_logs(case.unit) and not _derives_view_of_state(case):
         why = "replicas may be at different entries of one log when they apply the same of another"
-        case.flag(case.kind_at_head(), "T14", why)
+        case.flag_point_of_order(case.kind_at_head(), "T14", why)
 
 
-def t15_proved(case: Case) -> None:
+def t15_proved(case: RuleContext) -> None:
     """Withdraw the points of order of a collection that is proved not to depend on the order.
 
     `check` asks the prover about each collection with a point of order, before it judges the rules
@@ -390,4 +404,4 @@ def t15_proved(case: Case) -> None:
         case.findings.clear()
         case.settled |= proved.mode in CERTAIN
         case.origins[:] = case.origins if proved.mode is FLUX else ()
-        case.become(proved.mode, "T15", f"proved by {proved.methods}")
+        case.set_mode(proved.mode, "T15", f"proved by {proved.methods}")

@@ -11,12 +11,12 @@ from collections.abc import Iterable, Set
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import BodyAtom, RuleNode
+from bloomish.analysis.inference_rules.rule_context import RuleContext
 from bloomish.analysis.modes import CONST, DET, EVENT, LASTING
 from bloomish.analysis.properties.functional_dependencies import DependencyScope
-from bloomish.analysis.rules.case import Case
 
 
-def r1_constant(case: Case) -> None:
+def r1_constant(case: RuleContext) -> None:
     """Excuse `notin(q)` if `q` is constant: no row can arrive that the question missed.
 
         view(item, n) <= orders(item, n) & notin(price(item, _))        # Grow
@@ -29,7 +29,7 @@ def r1_constant(case: Case) -> None:
             case.excuse(("negation", use.index), "R1", f"{use.atom.collection} is constant")
 
 
-def r2_local(case: Case) -> None:
+def r2_local(case: RuleContext) -> None:
     """Accept every operation in a rule that no message reaches.
 
     What such a rule derives depends only on the node's own ticks, which are the same in every
@@ -48,12 +48,12 @@ def r2_local(case: Case) -> None:
     case.findings.clear()
     case.origins.clear()
     if case.mode in LASTING or case.mode is EVENT:
-        if not _may_take_back(case):
+        if not _may_retract(case):
             return
-    case.become(DET, "R2", "no message reaches this rule")
+    case.set_mode(DET, "R2", "no message reaches this rule")
 
 
-def _may_take_back(case: Case) -> bool:
+def _may_retract(case: RuleContext) -> bool:
     """Return whether the rule negates, aggregates or compares something that changes."""
     if any(not case.reads_constant(use) for use in case.unit.negatives):
         return True
@@ -72,7 +72,7 @@ def _may_take_back(case: Case) -> bool:
     )
 
 
-def r4_once_per_key(case: Case) -> None:
+def r4_once_per_key(case: RuleContext) -> None:
     """Excuse rows that compete for a key if the key determines the whole row.
 
     Equal rows cannot conflict, and a guard such as `notin(stock(item, _))` only keeps out what is
@@ -93,19 +93,21 @@ def r4_once_per_key(case: Case) -> None:
         return
     reason = "all rows of a key are equal"
     for use in unit.negatives:
-        if _is_own_key(case, use) and (_names_the_row(case, use) or _keeps_out_equals(case, use)):
+        if _is_own_key(case, use) and (
+            _names_the_row(case, use) or _blocks_only_duplicates(case, use)
+        ):
             case.excuse(("negation", use.index), "R4", reason)
     if not head.plain_values:
         return
-    determined = _determined(case, frozenset(head.keys), False)
-    if determined >= frozenset(head.plain_values) and _is_alone(case, head.keys):
+    determined = _determined_head_columns(case, frozenset(head.keys), False)
+    if determined >= frozenset(head.plain_values) and _is_only_writer(case, head.keys):
         if not case.has_facts or _adds_to_facts(case):
             case.excuse("key", "R4", reason)
         if determined >= frozenset(head.lattices):
             case.excuse("overwrite", "R4", reason)
 
 
-def _adds_to_facts(case: Case) -> bool:
+def _adds_to_facts(case: RuleContext) -> bool:
     """Return whether rules only add rows to a table, so that its facts are always there first.
 
     A message that contradicts a fact is always rejected. But if two joined messages contradict the
@@ -116,7 +118,7 @@ def _adds_to_facts(case: Case) -> bool:
     return ops <= {"<=", "<+"} and [mode for mode in modes if mode is not CONST] == [EVENT]
 
 
-def _is_alone(case: Case, columns: Iterable[int]) -> bool:
+def _is_only_writer(case: RuleContext, columns: Iterable[int]) -> bool:
     """Return whether nothing else inserts different rows that agree in these columns."""
     if case.system.has_late_facts(case.head.id):
         return False
@@ -126,21 +128,23 @@ def _is_alone(case: Case, columns: Iterable[int]) -> bool:
     same = {node for node, mode in case.modes.items() if mode is CONST}
     passing = not case.head.persisted and not case.is_send
     whole = frozenset(range(len(case.head.columns)))
-    level = _level(case, for_good=any(rival.op != case.unit.op for rival in rivals))
+    level = _dependency_level(case, for_good=any(rival.op != case.unit.op for rival in rivals))
     return all(
-        disjoint(case.unit, rival, columns, None if passing and rival.op == case.unit.op else same)
+        have_disjoint_keys(
+            case.unit, rival, columns, None if passing and rival.op == case.unit.op else same
+        )
         or case.known.dependencies.agreeing_columns(case.unit, rival, columns, level) >= whole
         for rival in rivals
         if rival is not case.unit
     )
 
 
-def _names_the_row(case: Case, guard: BodyAtom) -> bool:
+def _names_the_row(case: RuleContext, guard: BodyAtom) -> bool:
     """Return whether a negated atom names the very row that the rule inserts."""
     return guard.node == case.unit.head and guard.atom.args == case.unit.rule.args
 
 
-def _keeps_out_equals(case: Case, guard: BodyAtom) -> bool:
+def _blocks_only_duplicates(case: RuleContext, guard: BodyAtom) -> bool:
     """Return whether the `notin` atom `guard` blocks only rows that the table already has."""
     traced = case.known.lineage.copied_columns(guard.node, case.unit.head) or {}
     args = case.unit.rule.args
@@ -148,16 +152,18 @@ def _keeps_out_equals(case: Case, guard: BodyAtom) -> bool:
         position for i in traced for position in traced[i] if args[position] == guard.atom.args[i]
     )
     whole = frozenset(range(len(case.head.columns)))
-    return _determined(case, columns, True) >= whole and _is_alone(case, columns)
+    return _determined_head_columns(case, columns, True) >= whole and _is_only_writer(case, columns)
 
 
-def _determined(case: Case, columns: frozenset[int], for_good: bool) -> frozenset[int]:
+def _determined_head_columns(
+    case: RuleContext, columns: frozenset[int], for_good: bool
+) -> frozenset[int]:
     """Return the columns of the head that these columns determine."""
-    level = _level(case, for_good)
+    level = _dependency_level(case, for_good)
     return case.known.dependencies.determined_head_columns(case.unit, columns, level)
 
 
-def _level(case: Case, for_good: bool) -> DependencyScope:
+def _dependency_level(case: RuleContext, for_good: bool) -> DependencyScope:
     """Return the level at which a dependency must hold among the rows of the head.
 
     It must hold among all rows that the rule ever derives if `for_good` is set, or if the rows are
@@ -169,7 +175,7 @@ def _level(case: Case, for_good: bool) -> DependencyScope:
     return DependencyScope.NODE if kept else DependencyScope.TICK
 
 
-def _is_own_key(case: Case, use: BodyAtom) -> bool:
+def _is_own_key(case: RuleContext, use: BodyAtom) -> bool:
     """Return whether a negated atom looks up the new row's values in the head or in its view.
 
     The head must keep its rows. Otherwise a row that the guard keeps out may be gone.
@@ -194,7 +200,7 @@ def _is_own_key(case: Case, use: BodyAtom) -> bool:
     )
 
 
-def disjoint(
+def have_disjoint_keys(
     first: RuleNode, second: RuleNode, keys: Iterable[int], same: Set[str] | None = None
 ) -> bool:
     """Return whether two rules never derive rows with the same key.
@@ -231,7 +237,7 @@ def _negates_an_atom_of(
     )
 
 
-def r6_threshold(case: Case) -> None:
+def r6_threshold(case: RuleContext) -> None:
     """Excuse uses of a lattice value that hold for good once they hold.
 
     Examples are `n >= 10` for a `Max`, `s.contains(x)` for a set, and `each(x, s)`. See
@@ -250,7 +256,7 @@ def r6_threshold(case: Case) -> None:
             case.excuse(("cell", cell.name), "R6", reason)
 
 
-def r9_cell_export(case: Case) -> None:
+def r9_cell_export(case: RuleContext) -> None:
     """Excuse sending a lattice value to a column that merges it: its value is not revealed.
 
     This is `t9_cell_sent`, seen from the use of the value.

@@ -6,7 +6,7 @@ then derive the mode of the rule: first from its body, then from what its head d
 
 from __future__ import annotations
 
-from bloomish.analysis.rules.body import (
+from bloomish.analysis.inference_rules.body import (
     t1_join,
     t2_negation,
     t3_aggregate,
@@ -16,11 +16,11 @@ from bloomish.analysis.rules.body import (
     t12_choice,
     t13_clock,
 )
-from bloomish.analysis.rules.completeness import (
+from bloomish.analysis.inference_rules.completeness import (
     r13_assumed,
     r14_contract,
 )
-from bloomish.analysis.rules.head import (
+from bloomish.analysis.inference_rules.head import (
     t5_irreversible,
     t6_accumulate,
     t7_deletion,
@@ -29,7 +29,7 @@ from bloomish.analysis.rules.head import (
     t14_ordered,
     t15_proved,
 )
-from bloomish.analysis.rules.refinements import (
+from bloomish.analysis.inference_rules.refinements import (
     r1_constant,
     r2_local,
     r4_once_per_key,

@@ -6,32 +6,34 @@ from collections.abc import Container, Set
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import BodyAtom
+from bloomish.analysis.inference_rules.rule_context import RuleContext
 from bloomish.analysis.modes import CONST, GROW, LASTING, NONDET, Mode
 from bloomish.analysis.properties.functional_dependencies import DependencyScope
 from bloomish.analysis.properties.rule_support import SupportFinder, SupportLeaf
-from bloomish.analysis.rules.case import Case
 from bloomish.ir.walk import variables_of
 
 
-def _group(case: Case) -> frozenset[str]:
+def _group_variables(case: RuleContext) -> frozenset[str]:
     """Return the variables by which the rule's aggregates group."""
     group = (case.unit.rule.args[i] for i in case.unit.group_by_columns)
     return frozenset(argument.name for argument in group if isinstance(argument, ir.Var))
 
 
-def _all_closed(case: Case, complete: Container[int]) -> bool:
+def _are_groups_complete(case: RuleContext, complete: Container[int]) -> bool:
     """Return whether no group gains rows after the atoms with these indices are complete.
 
     The other atoms must be constant, or only test whether the group exists.
     """
-    known = case.known.dependencies.variable_closure(case.unit, _group(case), DependencyScope.NODE)
+    known = case.known.dependencies.variable_closure(
+        case.unit, _group_variables(case), DependencyScope.NODE
+    )
     return all(
-        use.index in complete or case.reads_constant(use) or _only_says_whether(case, use, known)
+        use.index in complete or case.reads_constant(use) or _is_existence_test(case, use, known)
         for use in case.unit.uses
     )
 
 
-def _only_says_whether(case: Case, use: BodyAtom, known: Set[str]) -> bool:
+def _is_existence_test(case: RuleContext, use: BodyAtom, known: Set[str]) -> bool:
     """Return whether an atom only tests whether the group with the variables `known` exists.
 
     A sum or a count of matches also changes with the number of rows that match the atom.
@@ -52,7 +54,7 @@ def _counts_matches(aggregate: ir.Aggregate) -> bool:
     return aggregate.name in ("sum", "avg") or aggregate == ir.Aggregate("count")
 
 
-def r13_assumed(case: Case) -> None:
+def r13_assumed(case: RuleContext) -> None:
     """Trust `assume("sealed", collection, key=...)`: the collection is complete for each key.
 
     The assumption covers rules that fix the key: by a negation that names it, or by an aggregate
@@ -82,14 +84,14 @@ def r13_assumed(case: Case) -> None:
             for use in case.unit.positives
             if use.node == node and _groups_by(case, use, assumption.key)
         }
-        if case.unit.aggregates and complete and _all_closed(case, complete):
+        if case.unit.aggregates and complete and _are_groups_complete(case, complete):
             case.excuse("aggregate", "R13", reason)
 
 
-def _groups_by(case: Case, use: BodyAtom, key: tuple[str, ...]) -> bool:
+def _groups_by(case: RuleContext, use: BodyAtom, key: tuple[str, ...]) -> bool:
     """Return whether the rule's aggregates group by these columns of an atom."""
     columns = case.system.nodes[use.node].columns
-    group = _group(case)
+    group = _group_variables(case)
     return all(
         isinstance(argument, ir.Var) and argument.name in group
         for column, argument in zip(columns, use.atom.args, strict=True)
@@ -97,7 +99,7 @@ def _groups_by(case: Case, use: BodyAtom, key: tuple[str, ...]) -> bool:
     )
 
 
-def r14_contract(case: Case) -> None:
+def r14_contract(case: RuleContext) -> None:
     """Trust a module that declares which of its rows are complete, and when.
 
     `protocol(sealed={rows: complete})` promises that all rows of a group are there once `complete`
@@ -128,18 +130,18 @@ def r14_contract(case: Case) -> None:
         elif mode is not None and not use.atom.negated:
             case.effective[use.index] = mode
             if mode is CONST:
-                case.note("R14", reason)
+                case.record_step("R14", reason)
         settled = settled and (mode is not None or case.modes[use.node] in LASTING)
         if mode is CONST:
             complete.add(use.index)
     case.settled = settled
     if all(use.index in complete or case.reads_constant(use) for use in unit.uses):
         case.excuse("settled", "R14", "the rule reads only complete collections")
-    if _answers_once(case, frozenset(complete)):
+    if _has_one_value_per_key(case, frozenset(complete)):
         case.excuse("key", "R14", "complete collections give one answer per key")
 
 
-def _mode_once_complete(case: Case, guards: list[BodyAtom], use: BodyAtom) -> Mode | None:
+def _mode_once_complete(case: RuleContext, guards: list[BodyAtom], use: BodyAtom) -> Mode | None:
     """Return the mode that an atom has while the guards hold.
 
     `CONST` if everything that it depends on is complete, `GROW` if later rows can only add to it,
@@ -157,7 +159,7 @@ def _mode_once_complete(case: Case, guards: list[BodyAtom], use: BodyAtom) -> Mo
         case.system,
         modes,
         is_leaf,
-        lambda unit, other: case.known.reveals(unit, other, modes),
+        lambda unit, other: case.known.reveals_lattice_value(unit, other, modes),
         case.known.lineage.clock_expressions,
     )
     support = walk.support_of(case.unit, (use,))
@@ -165,14 +167,14 @@ def _mode_once_complete(case: Case, guards: list[BodyAtom], use: BodyAtom) -> Mo
         return None
     mode = CONST
     for leaf in support.leaves:
-        if not any(_covers(case, guard, leaf) for guard in guards):
+        if not any(_guard_covers_leaf(case, guard, leaf) for guard in guards):
             if leaf.strict or modes[leaf.node] not in LASTING:
                 return None
             mode = GROW
     return mode
 
 
-def _answers_once(case: Case, complete: frozenset[int]) -> bool:
+def _has_one_value_per_key(case: RuleContext, complete: frozenset[int]) -> bool:
     """Return whether the rule gives each key one value, and no other rule fills the head."""
     keys = frozenset(case.head.keys)
     determined = case.known.dependencies.determined_head_columns(
@@ -182,7 +184,7 @@ def _answers_once(case: Case, complete: frozenset[int]) -> bool:
     return alone and bool(keys) and determined >= frozenset(case.head.plain_values)
 
 
-def _covers(case: Case, guard: BodyAtom, leaf: SupportLeaf) -> bool:
+def _guard_covers_leaf(case: RuleContext, guard: BodyAtom, leaf: SupportLeaf) -> bool:
     """Return whether the atom `guard` promises that all rows which `leaf` needs have arrived."""
     contract = case.known.contracts.by_complete[guard.node]
     fixed = dict(leaf.fixed)

@@ -42,8 +42,8 @@ from bloomish import (
 )
 from bloomish.analysis.checking import analyse, load_for_analysis, make_judge
 from bloomish.analysis.findings import PointKind
+from bloomish.analysis.inference_rules import REFINEMENTS, TRANSFER
 from bloomish.analysis.result import Report
-from bloomish.analysis.rules import REFINEMENTS, TRANSFER
 from bloomish.readers.dedalus import read_dedalus_text
 from tests.analysis.inferred import inferred
 from tests.analysis.judgements import is_worded
