@@ -71,7 +71,7 @@ def _programs_by_role(service: Compiled, role: str) -> dict[str, Compiled]:
     def compiled() -> dict[str, ir.Program]:
         # These imports build the rules of the protocol, which takes longer than compiling.
         if Written(service.program).service.partition is not None:
-            from bloomish.analysis.services.compiler.groups import compile_groups
+            from bloomish.analysis.services.compiler.partition_groups import compile_groups
 
             return {name: group.program for name, group in compile_groups(service, role).items()}
         from bloomish.analysis.services.compiler.service import compile_service

@@ -23,7 +23,7 @@ from bloomish.analysis.report.text_formatting import (
     wrap_after_label,
 )
 from bloomish.analysis.result import Evidence, Fix, Flag, Point, Report, Verdict
-from bloomish.analysis.services.explanation import Explained, Explanation
+from bloomish.analysis.services.explanation import Explained, OperationExplanation
 from bloomish.analysis.services.footprints import Footprints
 from bloomish.ir.errors import counted, where
 from bloomish.ir.service import Written
@@ -62,7 +62,7 @@ def why_lines(service: Explained, name: str) -> Iterator[str]:
         yield ""
 
 
-def select_operations(service: Explained, name: str) -> list[Explanation]:
+def select_operations(service: Explained, name: str) -> list[OperationExplanation]:
     """Return the operation with a name, or those that have their cause in a line."""
     line = name.rpartition(":")[2]
     return [
@@ -112,12 +112,12 @@ def short_lines(service: Explained, room: int) -> list[str]:
     return [*top, *body, *[""] * bool(body), *bottom]
 
 
-def _is_ordered_for_time(explanation: Explanation) -> bool:
+def _is_ordered_for_time(explanation: OperationExplanation) -> bool:
     """Return whether an operation is ordered because a rule needs the time."""
     return explanation.rule is not None and mentions(explanation.rule, ir.Now)
 
 
-def _cause_span(explanation: Explanation) -> ir.Span:
+def _cause_span(explanation: OperationExplanation) -> ir.Span:
     """Return the first rule that makes an operation ordered, or else its declaration."""
     spans = (
         rule.span
@@ -132,15 +132,15 @@ def _result_line(service: Explained) -> str:
     return f"{service.program.name}: {_summary_line([service])}{locked}"
 
 
-def _class_lines(operations: Sequence[Explanation]) -> Iterator[str]:
+def _class_lines(operations: Sequence[OperationExplanation]) -> Iterator[str]:
     wide = max((len(explanation.operation.name) for explanation in operations), default=0)
     for explanation in operations:
         yield f"{explanation.operation.name:<{wide}}  {explanation.word:<7}  {explanation.reason}"
 
 
-def _grouped_class_lines(operations: Sequence[Explanation]) -> Iterator[str]:
+def _grouped_class_lines(operations: Sequence[OperationExplanation]) -> Iterator[str]:
     """Yield a line for each class and reason, with the place of the cause."""
-    alike: dict[tuple[str, str], list[Explanation]] = {}
+    alike: dict[tuple[str, str], list[OperationExplanation]] = {}
     for explanation in sorted(operations, key=lambda explanation: CLASSES.index(explanation.word)):
         alike.setdefault((explanation.word, explanation.reason), []).append(explanation)
     for (word, reason), explanations in alike.items():
@@ -157,7 +157,7 @@ def _grouped_class_lines(operations: Sequence[Explanation]) -> Iterator[str]:
 
 
 def _operation_lines(
-    explanation: Explanation, span: ir.Span, details: Sequence[tuple[str, str]]
+    explanation: OperationExplanation, span: ir.Span, details: Sequence[tuple[str, str]]
 ) -> list[str]:
     """Return the details of an operation below its name, or no line without any."""
     lines = ["", f"{explanation.operation.name}  {where(span)}".rstrip()] if details else []
@@ -166,7 +166,7 @@ def _operation_lines(
     return lines
 
 
-def _detail_fields(explanation: Explanation) -> Iterator[tuple[str, str]]:
+def _detail_fields(explanation: OperationExplanation) -> Iterator[tuple[str, str]]:
     if explanation.witness is not None:
         yield "why", str(explanation.witness)
     elif explanation.other:
@@ -260,7 +260,7 @@ def add_to_sarif(log: dict[str, Any], services: Sequence[Explained]) -> None:
             run["results"].append(result)
 
 
-def _operations_by_id(services: Sequence[Explained]) -> Iterator[tuple[str, Explanation]]:
+def _operations_by_id(services: Sequence[Explained]) -> Iterator[tuple[str, OperationExplanation]]:
     for service in services:
         for explanation in service.operations:
             yield _operation_id(services, service, explanation.operation.name), explanation
@@ -319,7 +319,7 @@ def without_services(report: Report) -> Report:
     )
 
 
-def _evidence_kind(explanation: Explanation) -> Evidence:
+def _evidence_kind(explanation: OperationExplanation) -> Evidence:
     if explanation.witness:
         return "witness"
     return "not proved" if explanation.reason.startswith("not proved") else "proved"

@@ -14,7 +14,7 @@ SHOWN_ROWS = 6
 
 
 @dataclass(frozen=True, slots=True)
-class Witness:
+class ConflictWitness:
     """A legal state and two calls that break a condition.  The `story` is what a replay showed."""
 
     condition: str
@@ -33,7 +33,7 @@ class Witness:
 
 
 @dataclass(frozen=True, slots=True)
-class Explanation:
+class OperationExplanation:
     """The class of an operation, and the reason for it.
 
     `rule` is the rule that needs the time, if that is the reason.  Otherwise, the operation
@@ -46,7 +46,7 @@ class Explanation:
     word: OneOf["free", "escrow", "ordered", "commit", "query"]
     reason: str
     span: ir.Span
-    witness: Witness | None = None
+    witness: ConflictWitness | None = None
     rule: ir.Rule | None = None
     fixes: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
@@ -62,7 +62,7 @@ class Explained:
     """A service with the explanation of each operation.  `lock_file` may have fixed the classes."""
 
     program: ir.Program
-    operations: tuple[Explanation, ...]
+    operations: tuple[OperationExplanation, ...]
     lock_file: str = ""
     warnings: tuple[str, ...] = ()
     costs: tuple[CostNote, ...] = ()

@@ -7,15 +7,15 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.services.bounds import asked_for, bounds_of
-from bloomish.analysis.services.explanation import Explanation
-from bloomish.analysis.services.plan import decision
+from bloomish.analysis.services.escrow_bounds import escrow_counters, lower_bound_invariants
+from bloomish.analysis.services.explanation import OperationExplanation
+from bloomish.analysis.services.plan import classify_operation
 from bloomish.analysis.services.prover import Prover
-from bloomish.analysis.services.stale import (
+from bloomish.analysis.services.stale_reads import (
     stale_reads,
     stale_writes,
     unbounded_permissions,
-    writes,
+    writes_table,
 )
 from bloomish.checks.service import of_missing_row
 from bloomish.ir.binding import is_positive
@@ -30,7 +30,7 @@ COST = "if a replica dies, nobody can spend its share until it is back or remove
 """The drawback of escrow, as the text of a fix states it."""
 
 
-class Fixes:
+class OperationFixes:
     """Finds the fixes of a service.  `early` names the operations of the class free or escrow."""
 
     def __init__(self, prover: Prover, early: frozenset[str]) -> None:
@@ -38,47 +38,49 @@ class Fixes:
         self.written = prover.written
         self.early = early
 
-    def of(self, operation: ir.Operation) -> Iterator[str]:
+    def cheapest_fix(self, operation: ir.Operation) -> Iterator[str]:
         """Yield the cheapest fix of an ordered operation."""
         name = operation.name
         if stale_writes(self.written, name):
             return
-        for changes, prover in self._variants(name):
+        for changes, prover in self._service_variants(name):
             if (marks := self._late_marks(prover, operation)) is not None:
                 steps = ["remove `ordered=True`"] * operation.ordered
                 steps += dict.fromkeys(fix for _, _, fix in prover.stamps.faults(name))
                 steps += (*changes, *_late_text(name, marks))
                 has_clauses = any(";" in step for step in steps[:-1])
-                cost = self._cost(prover.with_late(marks)) if changes or marks else ""
-                cost += self._delayed_access(name) * (name in marks)
+                cost = self._side_effect_text(prover.with_late(marks)) if changes or marks else ""
+                cost += self._delayed_permission_warning(name) * (name in marks)
                 if steps:
                     yield (". Also " if has_clauses else ", and ").join(steps) + cost
                 return
 
-    def _delayed_access(self, name: str) -> str:
+    def _delayed_permission_warning(self, name: str) -> str:
         """Return the sentences that warn of `late=True` if an operation changes permissions."""
         granting = unbounded_permissions(self.written)
-        tables = ", ".join(granter for granter in granting if writes(self.written, name, granter))
+        tables = ", ".join(
+            granter for granter in granting if writes_table(self.written, name, granter)
+        )
         return (
             f". `late=True` also delays a revocation, because {tables} grants access. If you "
             f"declare {tables} stale, this operation stays ordered"
         ) * bool(tables)
 
-    def _cost(self, changed: Prover) -> str:
+    def _side_effect_text(self, changed: Prover) -> str:
         """Return the end of a sentence that names the operations which a fix would make ordered."""
         prover = Prover(changed.written) if changed.without else changed
         lost = (
             early_name
             for early_name in sorted(self.early)
-            if decision(prover, early_name).word == "ordered"
+            if classify_operation(prover, early_name).word == "ordered"
         )
         names = ", ".join(lost)
         return f", and {names} would be ordered" if names else ""
 
-    def _variants(self, name: str) -> Iterator[tuple[list[str], Prover]]:
+    def _service_variants(self, name: str) -> Iterator[tuple[list[str], Prover]]:
         """Yield the service as it is, and then changed, with the mildest changes first."""
         program = self.written.program
-        setting = with_sets(self.written, name)
+        setting = with_column_updates(self.written, name)
         # Skip the unchanged service if the operation reads a time stamp.  Setting single columns
         # avoids that read.
         if setting is None or not any(self.prover.stamps.faults(name)):
@@ -132,22 +134,22 @@ class Fixes:
             return None if name in others else dict.fromkeys(others, False)
         return None if operation.late or any(prover.obstacles(name, late=True)) else {name: True}
 
-    def escrow(self, operation: ir.Operation) -> Iterator[str]:
+    def escrow_fixes(self, operation: ir.Operation) -> Iterator[str]:
         """Yield the fix `escrow=True`, if that would let an ordered operation be answered early."""
         written = self.written
         name = operation.name
         dropped = {rule.head for rule in written.program.rules if rule.op == "<-"}
         bounded = frozenset[str]().union(
-            *bounds_of(written, written.counters.keys() - dropped).values()
+            *lower_bound_invariants(written, written.counters.keys() - dropped).values()
         )
-        more = self.prover.lowers(name, bounded - asked_for(written))
+        more = self.prover.lowered_counters(name, bounded - escrow_counters(written))
         if more and self.prover.with_escrow(more).is_free(name):
             yield "remove `ordered=True`, and " * operation.ordered + (
                 f"declare {', '.join(more)} with `escrow=True`; each replica then spends a share "
                 f"of its own, but {COST}"
             )
 
-    def advice(self, explanation: Explanation) -> str:
+    def advice(self, explanation: OperationExplanation) -> str:
         """Return what to do about an ordered operation that has no fix."""
         if tables := ", ".join(stale_writes(self.written, explanation.operation.name)):
             return f"keep it ordered; the log must see each change of {tables} to bound its age"
@@ -159,12 +161,14 @@ class Fixes:
             impossible = ". If these rows cannot occur, state that as an invariant"
             return advice + impossible * bool(explanation.witness.state)
         if not explanation.operation.ordered:
-            for part, prover in self._smaller(explanation):
+            for part, prover in self._provers_without_one_cause(explanation):
                 if prover.is_free(explanation.operation.name):
                     return f"{advice}. It would be free without {part}"
         return advice
 
-    def _smaller(self, explanation: Explanation) -> Iterator[tuple[str, Prover]]:
+    def _provers_without_one_cause(
+        self, explanation: OperationExplanation
+    ) -> Iterator[tuple[str, Prover]]:
         """Yield each invariant and rule of a conflict, with a prover for the service without it."""
         written = self.written
         without = self.prover.without
@@ -181,10 +185,10 @@ class Fixes:
                 program = _with_rules(written, name, kept)
                 yield f"the rule in line {gone.span.line}", Prover(Written(program), without)
 
-    def notes(self, name: str) -> Iterator[str]:
+    def escrow_notes(self, name: str) -> Iterator[str]:
         """Yield why `escrow=True` has no effect on a counter that an operation lowers."""
         asked = {counter.name for counter in self.written.counters.values() if counter.escrow}
-        for lowered in self.prover.lowers(name, asked - asked_for(self.written)):
+        for lowered in self.prover.lowered_counters(name, asked - escrow_counters(self.written)):
             columns = "_, " * self.written.key_size(lowered)
             yield (
                 f"`escrow=True` has no effect on {lowered}: it needs an invariant that only says "
@@ -214,13 +218,15 @@ def _with_rules(service: Written, name: str, rules: list[ir.Rule]) -> ir.Program
     )
 
 
-def with_sets(service: Written, name: str) -> tuple[ir.Program, str] | None:
+def with_column_updates(service: Written, name: str) -> tuple[ir.Program, str] | None:
     """Rewrite an operation to `set` single columns instead of replacing whole rows.
 
     Return the new service and the text of this fix, or None.
     """
     rules = {
-        rule.name: other for rule in service.rules_of(name) if (other := _as_set(service, rule))
+        rule.name: other
+        for rule in service.rules_of(name)
+        if (other := _as_column_update(service, rule))
     }
     if not rules:
         return None
@@ -238,7 +244,7 @@ def _head_text(rule: ir.Rule) -> str:
     return f"{rule.head}({', '.join(map(expr_text, key))}).set({', '.join(cells)})"
 
 
-def _as_set(service: Written, rule: ir.Rule) -> ir.Rule | None:
+def _as_column_update(service: Written, rule: ir.Rule) -> ir.Rule | None:
     """Return a `<+-` as a `set`, if it reads the old row only to copy some of its columns."""
     if rule.op != "<+-" or rule.sets or service.merges(rule.head):
         return None

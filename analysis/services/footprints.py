@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from functools import cache
 
 from bloomish import ir
-from bloomish.analysis.services.stale import stale_reads
+from bloomish.analysis.services.stale_reads import stale_reads
 from bloomish.checks.drops import blind_body
 from bloomish.checks.expression_types import COMPARISONS
 from bloomish.checks.strata import strata
@@ -19,13 +19,13 @@ from bloomish.ir.binding import is_positive
 from bloomish.ir.service import DUE, REFUSE, Write, Written, part
 from bloomish.ir.walk import atoms_of, walk
 
-Signs = frozenset[tuple[str, int]]
+Polarities = frozenset[tuple[str, int]]
 """Pairs `(table, sign)`.  The sign is 1 if new rows in the table can add rows to a result, and -1
 if they can remove rows from it."""
 
 
 @dataclass(frozen=True, slots=True)
-class Change:
+class WriteRule:
     """A rule that writes a table.
 
     The rule of a blind drop derives only keys, into `TABLE.drop`.
@@ -44,7 +44,7 @@ class Change:
 class Footprint:
     """The tables that decide the outcome of a call, and its writes."""
 
-    changes: dict[str, list[Change]]
+    changes: dict[str, list[WriteRule]]
     """The rules that write each table."""
     invariants: tuple[str, ...]
     """The invariants over these tables."""
@@ -83,11 +83,11 @@ class Footprints:
         )
         self.program = replace(written.program, collections=(*written.program.collections, *drops))
         """The service, with the heads of its blind drops."""
-        self.below = cache(self._below)
-        self.of = cache(self._of)
-        self._signs = cache(self._signs_of)
+        self.below = cache(self._dependencies_of)
+        self.of = cache(self._compute_footprint)
+        self._signs = cache(self._collection_polarities)
 
-    def _below(self, collection: str) -> frozenset[str]:
+    def _dependencies_of(self, collection: str) -> frozenset[str]:
         """Return `collection` and every collection that it is derived from."""
         queue = [collection]
         for name in queue:
@@ -100,7 +100,7 @@ class Footprints:
         found = frozenset[str]().union(*map(self.below, collections))
         return frozenset(name for name in found if self.written.collections[name].kind == "table")
 
-    def constraining(self, *operations: str, stale: bool = False) -> tuple[str, ...]:
+    def constraining_invariants(self, *operations: str, stale: bool = False) -> tuple[str, ...]:
         """Return the invariants that restrict the tables of these operations.
 
         The other invariants hold if all other tables are empty, so they exclude no counterexample.
@@ -118,7 +118,9 @@ class Footprints:
                 return found
             tables |= self.tables(found)
 
-    def required_by(self, invariants: Iterable[str], tables: frozenset[str]) -> frozenset[str]:
+    def tables_required_by(
+        self, invariants: Iterable[str], tables: frozenset[str]
+    ) -> frozenset[str]:
         """Return the tables that may need rows to satisfy `invariants`, if only `tables` have rows.
 
         These are the tables that the invariants negate, such as the target of a foreign key.
@@ -150,15 +152,15 @@ class Footprints:
 
     # ----------------------------------------------------------------- the fast paths
 
-    def cannot_notice(self, reader: str, writer: str) -> bool:
+    def reads_nothing_written_by(self, reader: str, writer: str) -> bool:
         """Return whether the operation `reader` reads no table that `writer` writes."""
         return self.of(reader).reads.isdisjoint(self.of(writer).changes)
 
-    def cannot_spoil(self, reader: str, writer: str) -> bool:
+    def keeps_outcome_after(self, reader: str, writer: str) -> bool:
         """Return whether a successful `reader` call keeps its outcome after a `writer` call."""
         mine = self.of(reader)
         return all(
-            table not in mine.sensitive and only_adds(changes)
+            table not in mine.sensitive and are_only_additions(changes)
             for table, changes in self.of(writer).changes.items()
             if table in mine.reads
         )
@@ -166,9 +168,13 @@ class Footprints:
     def commute(self, first: str, second: str) -> bool:
         """Return whether calls of two operations write different keys, or write a key alike."""
         mine, theirs = self.of(first).changes, self.of(second).changes
-        return all(self._alike([*mine[table], *theirs[table]]) for table in mine if table in theirs)
+        return all(
+            self._write_identically([*mine[table], *theirs[table]])
+            for table in mine
+            if table in theirs
+        )
 
-    def _alike(self, changes: list[Change]) -> bool:
+    def _write_identically(self, changes: list[WriteRule]) -> bool:
         kinds = {change.kind for change in changes}
         if frozenset.intersection(*(change.minted for change in changes)):
             return True
@@ -182,30 +188,32 @@ class Footprints:
 
     # ----------------------------------------------------------------- footprints
 
-    def _of(self, operation: str) -> Footprint:
+    def _compute_footprint(self, operation: str) -> Footprint:
         """Return the footprint of an operation."""
-        changes: dict[str, list[Change]] = {}
+        changes: dict[str, list[WriteRule]] = {}
         signs: set[tuple[str, int]] = set()
         for rule in self.written.rules_of(operation):
-            if (change := self._change(operation, rule)) is not None:
+            if (change := self._as_write_rule(operation, rule)) is not None:
                 changes.setdefault(change.table, []).append(change)
-                signs |= self._both(atom.collection for atom in atoms_of(change.rule))
-                signs |= self._both([change.table] if self.compares(change) else [])
+                signs |= self._both_polarities(atom.collection for atom in atoms_of(change.rule))
+                signs |= self._both_polarities(
+                    [change.table] if self.depends_on_stored_row(change) else []
+                )
             elif rule.head == part(operation, REFUSE):
-                signs |= self._signs_in(rule)
+                signs |= self._rule_polarities(rule)
             else:
                 # A scratch normally counts only through the rules that read it. It counts by itself
                 # if computing it can fail the call.
                 unread = rule.head.startswith(part(operation, "")) or not self._is_plain(rule.head)
-                signs |= self._both([rule.head] if unread else [])
+                signs |= self._both_polarities([rule.head] if unread else [])
         stale = tuple(stale_reads(self.written, operation))
         signs = {(table, sign) for table, sign in signs if table not in stale}
         if self.written.operations[operation].kind == "timer":
-            signs |= self._both([part(operation, DUE)])
+            signs |= self._both_polarities([part(operation, DUE)])
         invariants = [name for name in self.invariants if not self.below(name).isdisjoint(changes)]
         for invariant in invariants:
             for rule in self.rules[invariant]:
-                signs |= self._signs_in(rule)
+                signs |= self._rule_polarities(rule)
         return Footprint(
             changes,
             tuple(invariants),
@@ -214,7 +222,7 @@ class Footprints:
             stale,
         )
 
-    def _change(self, operation: str, rule: ir.Rule) -> Change | None:
+    def _as_write_rule(self, operation: str, rule: ir.Rule) -> WriteRule | None:
         if (write := self.written.write_of(rule)) is None:
             return None
         table, kind = write
@@ -228,7 +236,7 @@ class Footprints:
         if blind is not None:
             key = rule.args[: self.written.key_size(table)]
             rule = replace(rule, head=part(table, "drop"), args=key, body=blind)
-        return Change(rule, table, kind, blind is not None, minted)
+        return WriteRule(rule, table, kind, blind is not None, minted)
 
     def rules_of(self, operation: str) -> list[ir.Rule]:
         """Return the rules of an operation, with its blind drops as they run."""
@@ -238,7 +246,7 @@ class Footprints:
         }
         return [running.get(rule.name, rule) for rule in self.written.rules_of(operation)]
 
-    def compares(self, change: Change) -> bool:
+    def depends_on_stored_row(self, change: WriteRule) -> bool:
         """Return whether a write depends on the stored row.
 
         An insert may conflict with that row, and a drop that is not blind must match it.
@@ -248,26 +256,28 @@ class Footprints:
         plain = any(not isinstance(column.type, ir.Lattice) for column in self.values(change.table))
         return change.kind != "add" and change.rule.op == "<+" and plain and not change.minted
 
-    def _both(self, collections: Iterable[str]) -> Signs:
+    def _both_polarities(self, collections: Iterable[str]) -> Polarities:
         return frozenset((table, sign) for table in self.tables(collections) for sign in (1, -1))
 
-    def _signs_of(self, collection: str) -> Signs:
+    def _collection_polarities(self, collection: str) -> Polarities:
         """Return how new rows in tables change a collection."""
         if self.written.collections[collection].kind == "table":
             return frozenset({(collection, 1)})
         if collection in self.recursive or not self._is_plain(collection):
-            return self._both([collection])
-        return frozenset[tuple[str, int]]().union(*map(self._signs_in, self.rules[collection]))
+            return self._both_polarities([collection])
+        return frozenset[tuple[str, int]]().union(
+            *map(self._rule_polarities, self.rules[collection])
+        )
 
-    def _signs_in(self, rule: ir.Rule) -> Signs:
+    def _rule_polarities(self, rule: ir.Rule) -> Polarities:
         """Return how new rows in tables change the matches of a rule."""
-        return frozenset(self._signed(rule))
+        return frozenset(self._atom_polarities(rule))
 
-    def _signed(self, rule: ir.Rule) -> Iterator[tuple[str, int]]:
+    def _atom_polarities(self, rule: ir.Rule) -> Iterator[tuple[str, int]]:
         aggregates = any(isinstance(arg, ir.Aggregate) for arg in rule.args)
         for atom in atoms_of(rule):
             if aggregates or self._reads_a_cell(atom):
-                yield from self._both([atom.collection])
+                yield from self._both_polarities([atom.collection])
             else:
                 flip = -1 if atom.negated else 1
                 yield from ((table, sign * flip) for table, sign in self._signs(atom.collection))
@@ -307,6 +317,6 @@ class Footprints:
         )
 
 
-def only_adds(changes: Iterable[Change]) -> bool:
+def are_only_additions(changes: Iterable[WriteRule]) -> bool:
     """Return whether writes leave all keys, and all plain values, as they are."""
     return all(change.rule.op == "<+" for change in changes)

@@ -45,10 +45,10 @@ def lock_file(program: ir.Program) -> Path | None:
 
 def digest_of(service: Compiled) -> str:
     """Return a digest of the declarations, rules and functions of a service."""
-    return blake2b("\n".join(_meaning(service)).encode(), digest_size=16).hexdigest()
+    return blake2b("\n".join(_digested_texts(service)).encode(), digest_size=16).hexdigest()
 
 
-def _meaning(service: Compiled) -> Iterator[str]:
+def _digested_texts(service: Compiled) -> Iterator[str]:
     program = service.program
     assert program.service is not None
     yield from map(collection_text, program.collections)
@@ -73,17 +73,17 @@ def _meaning(service: Compiled) -> Iterator[str]:
             yield ""  # No proof looks into a function, so the classes hold whatever its source is.
 
 
-def locked(service: Compiled) -> tuple[dict[str, Decision], str] | None:
+def read_locked_decisions(service: Compiled) -> tuple[dict[str, Decision], str] | None:
     """Return the decisions in the lock file of a service, and the file; None without any.
 
     Raise BloomishError if the file is damaged or outdated.
     """
     program = service.program
     file = lock_file(service.program)
-    if file is None or (entry := _entries(file).get(program.name)) is None:
+    if file is None or (entry := _read_entries(file).get(program.name)) is None:
         return None
     if entry.get("digest") != digest_of(service):
-        raise _refused(file, f"is outdated: {program.name} has changed since")
+        raise _lock_file_error(file, f"is outdated: {program.name} has changed since")
     if entry.get("prover", 1) < PROVER and _was_misjudged(Written(program)):
         log.warning(
             "%s is ignored, because release 0.5.0 could class an operation of %s wrongly\n"
@@ -93,13 +93,13 @@ def locked(service: Compiled) -> tuple[dict[str, Decision], str] | None:
         return None
     assert program.service is not None
     calls = [operation for operation in program.service.operations if operation.kind != "query"]
-    decisions = _decisions(entry)
+    decisions = _parse_decisions(entry)
     if decisions.keys() != {operation.name for operation in calls} or any(
         decisions[operation.name].word != "ordered"
         for operation in calls
         if operation.ordered or operation.kind != "operation"
     ):
-        raise _refused(file, f"is damaged: its operations are not those of {program.name}")
+        raise _lock_file_error(file, f"is damaged: its operations are not those of {program.name}")
     return {operation.name: decisions[operation.name] for operation in calls}, str(file)
 
 
@@ -117,7 +117,9 @@ def _was_misjudged(service: Written) -> bool:
     return any(map(partial(filters_its_keys, service), drops))
 
 
-def save(service: Compiled, decisions: Mapping[str, Decision]) -> tuple[Path, dict[str, Decision]]:
+def save_lock_file(
+    service: Compiled, decisions: Mapping[str, Decision]
+) -> tuple[Path, dict[str, Decision]]:
     """Write the plan of a service into its lock file.
 
     Return the file, and its earlier contents.
@@ -127,19 +129,19 @@ def save(service: Compiled, decisions: Mapping[str, Decision]) -> tuple[Path, di
     if file is None:
         raise BloomishError(f"{name} is written in no Python file, so its plan has no place")
     try:
-        entries = _entries(file)
+        entries = _read_entries(file)
     except BloomishError:
         entries = {}
-    before = _decisions(entries.get(name, {}))
-    entries[name] = entry_of(service, decisions)
+    before = _parse_decisions(entries.get(name, {}))
+    entries[name] = lock_file_entry(service, decisions)
     try:
-        replace_file(file, text_of(entries).encode())
+        replace_file(file, lock_file_text(entries).encode())
     except WriteFailed as error:
         raise BloomishError(error.what, cure=error.cure) from None
     return file, before
 
 
-def entry_of(service: Compiled, decisions: Mapping[str, Decision]) -> dict[str, Any]:
+def lock_file_entry(service: Compiled, decisions: Mapping[str, Decision]) -> dict[str, Any]:
     """Return what a lock file says about one service."""
     return {
         "digest": digest_of(service),
@@ -152,28 +154,28 @@ def entry_of(service: Compiled, decisions: Mapping[str, Decision]) -> dict[str, 
     }
 
 
-def text_of(entries: Mapping[str, Any]) -> str:
+def lock_file_text(entries: Mapping[str, Any]) -> str:
     """Return the lock file that has these entries, by the names of their services."""
     data = {"format": FORMAT, "services": dict(sorted(entries.items()))}
     return json.dumps(data, indent=2, ensure_ascii=False) + "\n"
 
 
-def _entries(file: Path) -> dict[str, dict[str, Any]]:
+def _read_entries(file: Path) -> dict[str, dict[str, Any]]:
     """Return the entry of each service in a lock file, which may be missing."""
     try:
         data = json.loads(file.read_bytes())
     except FileNotFoundError:
         return {}
     except (OSError, ValueError, RecursionError) as error:
-        raise _refused(file, f"cannot be read: {error}") from None
+        raise _lock_file_error(file, f"cannot be read: {error}") from None
     match data:
         case {"format": 1, "services": dict(services)}:
             if all(isinstance(entry, dict) for entry in services.values()):
                 return services
-    raise _refused(file, f"is damaged, or does not have format {FORMAT}")
+    raise _lock_file_error(file, f"is damaged, or does not have format {FORMAT}")
 
 
-def _decisions(entry: Mapping[str, Any]) -> dict[str, Decision]:
+def _parse_decisions(entry: Mapping[str, Any]) -> dict[str, Decision]:
     """Return the decisions of an entry that are well formed."""
     operations = entry.get("operations")
     if not isinstance(operations, dict):
@@ -186,7 +188,7 @@ def _decisions(entry: Mapping[str, Any]) -> dict[str, Decision]:
     }
 
 
-def _refused(file: Path, what: str) -> BloomishError:
+def _lock_file_error(file: Path, what: str) -> BloomishError:
     source = file.with_name(file.name.removesuffix(".plan.json") + ".py")
     return BloomishError(
         f"{file} {what}", cure=f"write it anew with `bloomish coordinate {source} --save-plan`"

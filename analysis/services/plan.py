@@ -13,16 +13,16 @@ from typing import TYPE_CHECKING, Any
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.progress import iterate_with_progress
 from bloomish.analysis.result_cache import cached_json
-from bloomish.analysis.services.bounds import asked_for
+from bloomish.analysis.services.escrow_bounds import escrow_counters
 from bloomish.analysis.services.lock_file import (
     Decision,
     digest_of,
-    entry_of,
     lock_file,
-    locked,
-    text_of,
+    lock_file_entry,
+    lock_file_text,
+    read_locked_decisions,
 )
-from bloomish.analysis.services.stale import stale_reads, stale_writes
+from bloomish.analysis.services.stale_reads import stale_reads, stale_writes
 from bloomish.ir.service import Written, is_source
 from bloomish.notation.elaborate import Compiled
 
@@ -39,7 +39,7 @@ BREAKS = {
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class ServicePlan:
     """The decision for each operation, timer and task.  `file` is the lock file that has them."""
 
     decisions: dict[str, Decision]
@@ -67,19 +67,19 @@ def free_operations(service: Compiled) -> frozenset[str]:
     return plan_of(service).free
 
 
-def plan_of(service: Compiled, prover: Prover | None = None) -> Plan:
+def plan_of(service: Compiled, prover: Prover | None = None) -> ServicePlan:
     """Return the plan of a service.  Raise BloomishError if its lock file is outdated."""
-    if not _is_partitioned(service) and (found := locked(service)) is not None:
-        return Plan(*found)
+    if not _is_partitioned(service) and (found := read_locked_decisions(service)) is not None:
+        return ServicePlan(*found)
     return proved_plan(service, prover)
 
 
-def proved_plan(service: Compiled, prover: Prover | None = None) -> Plan:
+def proved_plan(service: Compiled, prover: Prover | None = None) -> ServicePlan:
     """Return the plan that the prover makes, whatever a lock file says."""
     if _is_partitioned(service):
-        from bloomish.analysis.services.partitioned import decisions_of
+        from bloomish.analysis.services.partitioned_plan import classify_operations
 
-        return Plan(decisions_of(Written(service.program)))
+        return ServicePlan(classify_operations(Written(service.program)))
 
     def decisions() -> dict[str, Decision]:
         # Imported late: most starts need no prover.
@@ -87,12 +87,12 @@ def proved_plan(service: Compiled, prover: Prover | None = None) -> Plan:
 
         proving = prover or Prover(Written(service.program), remembers=True)
         return {
-            name: decision(proving, name)
+            name: classify_operation(proving, name)
             for name in iterate_with_progress("classing", proving.calls)
         }
 
     known = cached_json(f"plan {digest_of(service)} {solver_version()}", decisions)
-    return Plan({name: Decision(*stored) for name, stored in known.items()})
+    return ServicePlan({name: Decision(*stored) for name, stored in known.items()})
 
 
 def _is_partitioned(service: Compiled) -> bool:
@@ -105,12 +105,12 @@ def shipped_plans(programs: Iterable[Compiled]) -> dict[Path, str]:
     entries: dict[Path, dict[str, Any]] = {}
     for service in programs:
         if is_source(service.program) and (file := lock_file(service.program)):
-            entry = entry_of(service, plan_of(service).decisions)
+            entry = lock_file_entry(service, plan_of(service).decisions)
             entries.setdefault(file, {})[service.program.name] = entry
-    return {file: text_of(services) for file, services in entries.items()}
+    return {file: lock_file_text(services) for file, services in entries.items()}
 
 
-def decision(prover: Prover, name: str) -> Decision:
+def classify_operation(prover: Prover, name: str) -> Decision:
     """Return the class that the prover gives to an operation, a timer or a task."""
     operation = prover.written.operations[name]
     if operation.kind != "operation":
@@ -123,19 +123,19 @@ def decision(prover: Prover, name: str) -> Decision:
         return Decision("ordered", why)
     if prover.never_succeeds(name):
         return Decision("ordered", "no call of it can succeed; look at its `refuse` rules")
-    if lowered := ", ".join(prover.lowers(name, asked_for(prover.written))):
+    if lowered := ", ".join(prover.lowered_counters(name, escrow_counters(prover.written))):
         for obstacle in prover.with_escrow().obstacles(name):
-            return Decision("ordered", reason(obstacle))
+            return Decision("ordered", obstacle_text(obstacle))
         return Decision("escrow", f"answered at once while its replica has rights to {lowered}")
     for obstacle in prover.obstacles(name):
-        return Decision("ordered", reason(obstacle))
+        return Decision("ordered", obstacle_text(obstacle))
     stale = stale_reads(prover.written, name)
     parts = ["answered at once", *["it may take effect after its answer"] * operation.late]
     parts += (f"{table} may be {seconds:g} s old" for table, seconds in stale.items())
     return Decision("free", "; ".join(parts))
 
 
-def reason(obstacle: Obstacle) -> str:
+def obstacle_text(obstacle: Obstacle) -> str:
     """Return the sentence that explains an obstacle when no example has been replayed."""
     condition, _, other = obstacle.question
     why = "" if obstacle.result in ("sat", "unknown") else f" ({obstacle.result})"

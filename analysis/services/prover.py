@@ -6,7 +6,7 @@ Take any legal state, a call f of the operation, and any other call g.
 2. Harmless: the same, with f and g exchanged.
 3. Commuting: if both write one key, they do the same to it, or they set different columns.
 4. Independent: if g is `late`, and f succeeds after g, then f has the same outcome without g.
-5.  Timeless: nothing depends on the time of f; see `stamps.py`.
+5.  Timeless: nothing depends on the time of f; see `timestamp_columns.py`.
 
 An operation that is marked `late` need not meet conditions 2 and 3.  Only "unsat" is a proof.
 """
@@ -24,17 +24,17 @@ from typing import Literal as OneOf
 from bloomish import ir
 from bloomish.analysis.logic.formulas import TRUE, Term, Theory, and_, compare, exists, not_
 from bloomish.analysis.logic.values import UnsupportedRule
-from bloomish.analysis.services.bounds import asked_for, bounds_of
-from bloomish.analysis.services.calls import Outcome
-from bloomish.analysis.services.effort import solve
-from bloomish.analysis.services.examples import ROWS, Example, Small
-from bloomish.analysis.services.footprints import Footprints, only_adds
-from bloomish.analysis.services.known import Known
-from bloomish.analysis.services.relevance import growing
-from bloomish.analysis.services.stale import stale_writes
-from bloomish.analysis.services.stamps import Stamps
-from bloomish.analysis.services.states import Machine, State
-from bloomish.analysis.services.totals import ZERO
+from bloomish.analysis.services.aggregate_axioms import ZERO
+from bloomish.analysis.services.answer_cache import AnswerCache
+from bloomish.analysis.services.call_encoding import SymbolicOutcome
+from bloomish.analysis.services.counterexamples import ROWS, ConflictExample, SmallModelReader
+from bloomish.analysis.services.escrow_bounds import escrow_counters, lower_bound_invariants
+from bloomish.analysis.services.footprints import Footprints, are_only_additions
+from bloomish.analysis.services.premise_selection import theories_by_relevance
+from bloomish.analysis.services.solver_budget import solve
+from bloomish.analysis.services.stale_reads import stale_writes
+from bloomish.analysis.services.state_encoding import ServiceEncoder, SymbolicState
+from bloomish.analysis.services.timestamp_columns import TimestampColumns
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.service import REFUSE, Written, part
 from bloomish.ir.walk import atoms_of
@@ -83,7 +83,7 @@ class Obstacle(NamedTuple):
     result: str
 
 
-class _Checker(RuleChecker):
+class _CachingRuleChecker(RuleChecker):
     """Finds the types of each rule only once, because many questions translate it."""
 
     def __init__(self, program: ir.Program) -> None:
@@ -106,15 +106,15 @@ class Prover:
         """Returns whether calls that were really run break the condition of a canonical question.
         Then no proof exists, and the search for one can be left out."""
         self.footprints = Footprints(written, without)
-        self.stamps = Stamps(self.footprints)
+        self.stamps = TimestampColumns(self.footprints)
         self.calls = [
             name for name, operation in written.operations.items() if operation.kind != "query"
         ]
-        self._checker = _Checker(self.footprints.program)
+        self._checker = _CachingRuleChecker(self.footprints.program)
         self._results: dict[PairQuestion, str] = {}
-        self._first_try = cache(self._recalled_try)
-        self._races = cache(self._recalled_race)
-        self._small = lru_cache(64)(self._translated_small)
+        self._first_try = cache(self._cached_quick_check)
+        self._races = cache(self._has_write_race)
+        self._small = lru_cache(64)(self._encode_bounded)
         self._refuting: dict[PairQuestion, tuple[Prover, frozenset[str] | None]] = {}
         """Maps each refuted question to the prover that found the counterexample, and to the only
         tables that had rows in it."""
@@ -126,13 +126,13 @@ class Prover:
         self.never_succeeds = cache(self._never_succeeds)
         self._without = cache(partial(Prover, written, remembers=remembers))
         crowded = sorted(table for table, writers in self._writers.items() if writers >= MANY)
-        self._known = Known(self.footprints, crowded) if remembers else None
+        self._known = AnswerCache(self.footprints, crowded) if remembers else None
 
-    def recalled(self, what: str, question: PairQuestion, find_out: Callable[[], Any]) -> Any:
+    def cached_result(self, what: str, question: PairQuestion, find_out: Callable[[], Any]) -> Any:
         """Return a result that depends only on the rules which a question reads, as JSON data."""
         if self._known is None:
             return find_out()
-        return self._known.answer(f"{what} {question.condition}", question[1:], find_out)
+        return self._known.get_or_compute(f"{what} {question.condition}", question[1:], find_out)
 
     def with_late(self, marks: Mapping[str, bool]) -> Prover:
         """Return a prover for the same service, with the `late` marks changed as in `marks`.
@@ -155,10 +155,12 @@ class Prover:
 
         It also ignores the lower bounds of the counters in `more`.
         """
-        without = frozenset(bounds_of(self.written, {*asked_for(self.written), *more}))
+        without = frozenset(
+            lower_bound_invariants(self.written, {*escrow_counters(self.written), *more})
+        )
         return self._without(without) if without else self
 
-    def lowers(self, name: str, counters: Iterable[str]) -> list[str]:
+    def lowered_counters(self, name: str, counters: Iterable[str]) -> list[str]:
         """Return those of `counters` that a call of the operation `name` may lower."""
         written = self.footprints.of(name).changes.keys() & counters
         return [table for table in sorted(written) if not self._raises(name, table)]
@@ -208,7 +210,7 @@ class Prover:
                 if shortcut := next(shortcuts, None):
                     yield Obstacle(shortcut, "sat")
             if question != shortcut:
-                yield from self.unproved([question])
+                yield from self.unproved_questions([question])
 
     def is_hard(self, question: PairQuestion) -> bool:
         """Return whether a quick try of the solver leaves a question open."""
@@ -216,7 +218,11 @@ class Prover:
 
     def _likeliest_first(self, questions: Iterable[PairQuestion]) -> Iterator[PairQuestion]:
         """Yield the questions that need the solver, first those in which a call may be refused."""
-        needed = (question for question in questions if not self._is_easy(question.canonical()))
+        needed = (
+            question
+            for question in questions
+            if not self._is_proved_by_footprints(question.canonical())
+        )
         pairs = (question for question in needed if question.condition != "independent")
         yield from sorted(pairs, key=lambda question: not self._may_refuse(question.canonical()))
 
@@ -228,109 +234,118 @@ class Prover:
         read = footprints.tables(atom.collection for rule in rules for atom in atoms_of(rule))
         return not read.difference(footprints.of(f).stale).isdisjoint(footprints.of(g).changes)
 
-    def _is_easy(self, question: PairQuestion) -> bool:
+    def _is_proved_by_footprints(self, question: PairQuestion) -> bool:
         """Return whether the tables that two calls read and write prove a condition."""
         footprints = self.footprints
         condition, f, g = question
-        easy = {"stable": footprints.cannot_spoil, "commuting": footprints.commute}
-        return easy.get(condition, footprints.cannot_notice)(f, g)
+        easy = {"stable": footprints.keeps_outcome_after, "commuting": footprints.commute}
+        return easy.get(condition, footprints.reads_nothing_written_by)(f, g)
 
-    def unproved(self, questions: Iterable[PairQuestion]) -> Iterator[Obstacle]:
+    def unproved_questions(self, questions: Iterable[PairQuestion]) -> Iterator[Obstacle]:
         """Yield the questions that have no proof."""
         for question in questions:
             canonical = question.canonical()
             if canonical not in self._results:
-                self._results[canonical] = self._result(canonical)
+                self._results[canonical] = self._solver_result(canonical)
             if self._results[canonical] != "unsat":
                 yield Obstacle(question, self._results[canonical])
 
-    def _result(self, question: PairQuestion) -> str:
+    def _solver_result(self, question: PairQuestion) -> str:
         if self._first_try(question)[0] == "unsat":
             return "unsat"
-        return str(self.recalled("result", question, partial(self._ask, question)))
+        return str(self.cached_result("result", question, partial(self._solve_question, question)))
 
-    def _recalled_try(self, question: PairQuestion) -> tuple[str, bool]:
+    def _cached_quick_check(self, question: PairQuestion) -> tuple[str, bool]:
         """Return the result of a quick try, and whether a "sat" may be due to an unknown total."""
-        if self._is_easy(question):
+        if self._is_proved_by_footprints(question):
             return "unsat", False
-        tried = self.recalled("try", question, partial(self._tried, question))
+        tried = self.cached_result("try", question, partial(self._run_quick_check, question))
         result, has_totals, is_sparse = tried
         if is_sparse:
-            self._refuting[question] = self, self._near(question)
+            self._refuting[question] = self, self._related_tables(question)
         return result, has_totals
 
-    def _tried(self, question: PairQuestion) -> tuple[str, bool, bool]:
+    def _run_quick_check(self, question: PairQuestion) -> tuple[str, bool, bool]:
         """Make a quick try.  The last result says whether only tables that are near had rows."""
         condition, f, g = question
         for name in filter(self.never_succeeds, (f, g)):
             return f"the solver finds no call of {name} that succeeds", False, False
-        if condition == "stable" and self._tolerates_all_like(f, g):
+        if condition == "stable" and self._is_stable_under_growth(f, g):
             return "unsat", False, False
         try:
-            machine, goal = self.negation(question)
+            machine, goal = self.violation_formula(question)
         except UnsupportedRule as why:
             return f"a rule has no translation: {why}", False, False
         result = solve(machine.theory, goal, QUICK)
-        if result == "unknown" and (near := self._near(question)) is not None:
-            if (sparse := self._refuted(question, near)) is not None:
+        if result == "unknown" and (near := self._related_tables(question)) is not None:
+            if (sparse := self._find_small_counterexample(question, near)) is not None:
                 return "sat", sparse.has_totals, True
         return result, machine.has_totals, False
 
-    def _refuted(self, question: PairQuestion, tables: frozenset[str] | None) -> Machine | None:
-        """Search for a counterexample with few rows, and return its `Machine`, or None.
+    def _find_small_counterexample(
+        self, question: PairQuestion, tables: frozenset[str] | None
+    ) -> ServiceEncoder | None:
+        """Search for a counterexample with few rows, and return its `ServiceEncoder`, or None.
 
         The solver finds a small counterexample more easily than one of any size.
         """
         small, goal = self._small(question, ROWS, tables)
         return small.machine if solve(small.machine.theory, goal, SMALL) == "sat" else None
 
-    def _recalled_race(self, question: PairQuestion) -> bool:
+    def _has_write_race(self, question: PairQuestion) -> bool:
         """Return whether two calls write one key differently, ignoring invariants with totals."""
-        relaxed = self._without(self.without.union(filter(self._sums, self.footprints.invariants)))
+        relaxed = self._without(
+            self.without.union(filter(self._has_totals, self.footprints.invariants))
+        )
 
         def has_race() -> bool:
             if any(map(self.never_succeeds, question[1:])):
                 return False
             try:
-                return relaxed._refuted(question, relaxed._near(question)) is not None
+                return (
+                    relaxed._find_small_counterexample(question, relaxed._related_tables(question))
+                    is not None
+                )
             except UnsupportedRule:
                 return False
 
-        if not self.recalled("race", question, has_race):
+        if not self.cached_result("race", question, has_race):
             return False
-        self._refuting[question] = relaxed, relaxed._near(question)
+        self._refuting[question] = relaxed, relaxed._related_tables(question)
         return True
 
-    def _sums(self, invariant: str) -> bool:
+    def _has_totals(self, invariant: str) -> bool:
         rules = self.written.rules_below([invariant])
         aggregates = (arg for rule in rules for arg in rule.args if isinstance(arg, ir.Aggregate))
         return any(aggregate.name in ("count", "sum", "avg") for aggregate in aggregates)
 
-    def _ask(self, question: PairQuestion) -> str:
+    def _solve_question(self, question: PairQuestion) -> str:
         result, has_totals = self._first_try(question)
-        if result == "unknown" and self._refuted(question, None) is not None:
+        if result == "unknown" and self._find_small_counterexample(question, None) is not None:
             result = "sat"
         # In the default translation, a total treats a row with a changed column as a different
-        # match. The translation of `by_key.py` does not, so it may find a proof.
-        replaces = not all(map(only_adds, self.footprints.of(question.other).changes.values()))
+        # match. The translation of `key_encoding.py` does not, so it may find a proof.
+        replaces = not all(
+            map(are_only_additions, self.footprints.of(question.other).changes.values())
+        )
         is_open = result == "unknown" or (result == "sat" and replaces and has_totals)
         if is_open and self.is_proved_by_key(question):
             return "unsat"
         if result == "unknown":
-            machine, goal = self.negation(question)
+            machine, goal = self.violation_formula(question)
             result = solve(machine.theory, goal, RLIMIT, "wide")
             return solve(machine.theory, goal, RLIMIT) if result == "unknown" else result
         return result
 
     def is_proved_by_key(self, question: PairQuestion) -> bool:
-        """Return whether the translation of `by_key.py` gives a proof, whole or claim by claim."""
-        machine = Machine(self.footprints, self._checker, by_key=True)
-        given, claims = self._claims(machine, question, lemmas=True)
-        if solve(machine.theory, _broken(given, claims), RLIMIT, "narrow") == "unsat":
+        """Return whether `key_encoding.py` gives a proof, of all claims at once or of each."""
+        machine = ServiceEncoder(self.footprints, self._checker, by_key=True)
+        given, claims = self._premises_and_claims(machine, question, lemmas=True)
+        if solve(machine.theory, _negated_claims(given, claims), RLIMIT, "narrow") == "unsat":
             return True
-        return all(_follows(machine.theory, given, *claim) for claim in claims)
+        return all(_is_entailed(machine.theory, given, *claim) for claim in claims)
 
-    def _tolerates_all_like(self, f: str, g: str) -> bool:
+    def _is_stable_under_growth(self, f: str, g: str) -> bool:
         """Return whether `g` only adds to tables, and `f` is stable however these tables grow.
 
         If many operations write one table, this takes one question for each operation, instead of
@@ -339,7 +354,10 @@ class Prover:
         changes = self.footprints.of(g).changes
         tables = tuple(sorted(self.footprints.of(f).reads.intersection(changes)))
         return (
-            all(self._writers[table] >= MANY and only_adds(changes[table]) for table in tables)
+            all(
+                self._writers[table] >= MANY and are_only_additions(changes[table])
+                for table in tables
+            )
             and all(self._raises(g, table) for table in tables if table in self.written.counters)
             and self._tolerates(f, tables)
         )
@@ -349,45 +367,51 @@ class Prover:
         return self._holds_of_a_success(operation, "fails", lambda machine, outcome: TRUE)
 
     def _never_lowers(self, operation: str, counter: str) -> bool:
-        def negation(machine: Machine, outcome: Outcome) -> Term:
-            key = machine.key(counter)
-            return exists(key, compare("<", outcome.writes[counter].amount(*key), ZERO))
+        def negation(machine: ServiceEncoder, outcome: SymbolicOutcome) -> Term:
+            key = machine.fresh_key(counter)
+            return exists(key, compare("<", outcome.writes[counter].added_amount(*key), ZERO))
 
         return self._holds_of_a_success(operation, f"raises {counter}", negation)
 
     def _survives_growth(self, operation: str, tables: tuple[str, ...]) -> bool:
-        def negation(machine: Machine, outcome: Outcome) -> Term:
-            grown = State({table: machine.grown(table) for table in tables})
-            later = Outcome(machine, outcome.call, grown)
-            legal = machine.legal(outcome.footprint.invariants, grown)  # it reads all their tables
-            return and_(legal, not_(and_(later.succeeds(), outcome.same(later))))
+        def negation(machine: ServiceEncoder, outcome: SymbolicOutcome) -> Term:
+            grown = SymbolicState({table: machine.grown_table(table) for table in tables})
+            later = SymbolicOutcome(machine, outcome.call, grown)
+            legal = machine.invariants_formula(
+                outcome.footprint.invariants, grown
+            )  # it reads all their tables
+            return and_(
+                legal, not_(and_(later.success_formula(), outcome.same_outcome_formula(later)))
+            )
 
         return self._holds_of_a_success(operation, f"survives {tables}", negation)
 
     def _holds_of_a_success(
-        self, name: str, what: str, negation: Callable[[Machine, Outcome], Term]
+        self, name: str, what: str, negation: Callable[[ServiceEncoder, SymbolicOutcome], Term]
     ) -> bool:
         """Return whether a property is proved for every successful call in a legal state.
 
         `what` names the property, and `negation` builds the formula that it fails.
         """
-        prove = partial(self._excludes, name, negation)
-        return bool(self._known.answer(what, [name], prove)) if self._known else prove()
+        prove = partial(self._refutes_negation, name, negation)
+        return bool(self._known.get_or_compute(what, [name], prove)) if self._known else prove()
 
-    def _excludes(self, name: str, negation: Callable[[Machine, Outcome], Term]) -> bool:
-        machine = Machine(self.footprints, self._checker)
-        start = State()
-        outcome = Outcome(machine, machine.call(name), start)
+    def _refutes_negation(
+        self, name: str, negation: Callable[[ServiceEncoder, SymbolicOutcome], Term]
+    ) -> bool:
+        machine = ServiceEncoder(self.footprints, self._checker)
+        start = SymbolicState()
+        outcome = SymbolicOutcome(machine, machine.call(name), start)
         try:
-            legal = machine.legal(self.footprints.constraining(name), start)
-            goal = and_(legal, outcome.succeeds(), negation(machine, outcome))
+            legal = machine.invariants_formula(self.footprints.constraining_invariants(name), start)
+            goal = and_(legal, outcome.success_formula(), negation(machine, outcome))
         except UnsupportedRule:
             return False
         return solve(machine.theory, goal, QUICK) == "unsat"
 
     def examples(
         self, question: PairQuestion, other: Callable[[ir.Type], Any]
-    ) -> Iterator[Example]:
+    ) -> Iterator[ConflictExample]:
         """Yield small states and two calls that may break a condition.
 
         `other` returns a sample value for a type whose values the translation treats as opaque.
@@ -401,9 +425,9 @@ class Prover:
             except UnsupportedRule:
                 return
             if solve(small.machine.theory, goal, SMALL * (rows - 1)) == "sat":
-                yield from filter(None, [small.example(goal, SMALL * (rows - 1), other)])
+                yield from filter(None, [small.find_example(goal, SMALL * (rows - 1), other)])
 
-    def _near(self, question: PairQuestion) -> frozenset[str] | None:
+    def _related_tables(self, question: PairQuestion) -> frozenset[str] | None:
         """Return the tables that two calls use, and those that their rows refer to.
 
         Return None if these are all tables.
@@ -416,72 +440,77 @@ class Prover:
         rules = [rule for name in names for rule in footprints.rules_of(name)]
         tables = footprints.tables(atom.collection for rule in rules for atom in atoms_of(rule))
         tables = tables.union(*(footprints.of(name).changes for name in names))
-        all_tables = footprints.tables(invariants := footprints.constraining(*names, stale=True))
-        while (more := tables | footprints.required_by(invariants, tables)) != tables:
+        all_tables = footprints.tables(
+            invariants := footprints.constraining_invariants(*names, stale=True)
+        )
+        while (more := tables | footprints.tables_required_by(invariants, tables)) != tables:
             tables = more
         return None if all_tables <= tables else tables
 
-    def _translated_small(
+    def _encode_bounded(
         self, question: PairQuestion, rows: int, tables: frozenset[str] | None
-    ) -> tuple[Small, Term]:
-        machine, goal = self.negation(question, rows, tables)
-        return Small(machine), goal
+    ) -> tuple[SmallModelReader, Term]:
+        machine, goal = self.violation_formula(question, rows, tables)
+        return SmallModelReader(machine), goal
 
-    def negation(
+    def violation_formula(
         self, question: PairQuestion, rows: int = 0, tables: frozenset[str] | None = None
-    ) -> tuple[Machine, Term]:
+    ) -> tuple[ServiceEncoder, Term]:
         """Return the formula that two calls break the condition of a canonical question.
 
         Raise Unsupported if a rule has no translation.
         """
-        machine = Machine(self.footprints, self._checker, rows, filled=tables)
-        return machine, _broken(*self._claims(machine, question))
+        machine = ServiceEncoder(self.footprints, self._checker, rows, filled=tables)
+        return machine, _negated_claims(*self._premises_and_claims(machine, question))
 
-    def _claims(
-        self, machine: Machine, question: PairQuestion, lemmas: bool = False
+    def _premises_and_claims(
+        self, machine: ServiceEncoder, question: PairQuestion, lemmas: bool = False
     ) -> tuple[list[Term], list[Claim]]:
         """Return the premises of a canonical question, and the claims that must follow from them.
 
         With `lemmas`, an aggregate whose matches are proved to stay is translated only once.
         """
-        start = State()
+        start = SymbolicState()
         calls = [machine.call(name) for name in question[1:]]
-        f, g = (Outcome(machine, call, start) for call in calls)
-        invariants = self.footprints.constraining(*question[1:], stale=machine.rows > 0)
+        f, g = (SymbolicOutcome(machine, call, start) for call in calls)
+        invariants = self.footprints.constraining_invariants(*question[1:], stale=machine.rows > 0)
         given = [
-            *(machine.legal([invariant], start) for invariant in invariants),
+            *(machine.invariants_formula([invariant], start) for invariant in invariants),
             *g.requirements(),
         ]
         if question.condition == "commuting":
-            return [*given, *f.requirements()], [(not_(f.races(g)), TRUE)]
-        later = Outcome(machine, calls[0], g.after)
+            return [*given, *f.requirements()], [(not_(f.race_formula(g)), TRUE)]
+        later = SymbolicOutcome(machine, calls[0], g.state_after)
         known, asked = (f, later) if question.condition == "stable" else (later, f)
         met = known.requirements()
         given += met
 
-        def twin(rule: ir.Rule, state: State) -> State | None:
+        def twin(rule: ir.Rule, state: SymbolicState) -> SymbolicState | None:
             if state is not asked.state:
                 return None
             lemma = machine.same_matches(rule, known.state, state)
-            return known.state if _follows(machine.theory, given, lemma) else None
+            return known.state if _is_entailed(machine.theory, given, lemma) else None
 
         if lemmas:
             machine.twin = twin
-        return given, [*zip(asked.requirements(), met, strict=True), (f.same(later), TRUE)]
+        return given, [
+            *zip(asked.requirements(), met, strict=True),
+            (f.same_outcome_formula(later), TRUE),
+        ]
 
 
-def _broken(given: Iterable[Term], claims: Iterable[Claim]) -> Term:
+def _negated_claims(given: Iterable[Term], claims: Iterable[Claim]) -> Term:
     return and_(*given, not_(and_(*(claim for claim, _ in claims))))
 
 
-def _follows(theory: Theory, given: list[Term], claim: Term, like: Term = TRUE) -> bool:
+def _is_entailed(theory: Theory, given: list[Term], claim: Term, like: Term = TRUE) -> bool:
     """Return whether a claim is proved.
 
     Few premises are tried first, because needless premises only use up steps.
     """
     if claim in (TRUE, like):
         return True
-    for smaller in growing(theory, given, and_(claim, like)):
+    for smaller in theories_by_relevance(theory, given, and_(claim, like)):
         result = solve(smaller, not_(claim), SMALL, "narrow")
         if result == "unknown":
             result = solve(smaller, not_(claim), SMALL)

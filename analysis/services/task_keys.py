@@ -20,11 +20,11 @@ Causes = dict[tuple[str, int], tuple[str, str]]
 task that makes this value."""
 
 
-def unstable_keys(service: Written, operation: ir.Operation) -> Iterator[Diagnostic]:
+def unstable_key_warnings(service: Written, operation: ir.Operation) -> Iterator[Diagnostic]:
     """Yield a warning for each task column that gets the id or the time of a timer or task."""
     if not operation.function:
         return
-    causes = _causes(service)
+    causes = _unstable_columns(service)
     due = part(operation.name, DUE)
     for place, column in enumerate(service.collections[due].columns):
         if (due, place) in causes:
@@ -41,7 +41,7 @@ def unstable_keys(service: Written, operation: ir.Operation) -> Iterator[Diagnos
             )
 
 
-def _causes(service: Written) -> Causes:
+def _unstable_columns(service: Written) -> Causes:
     scheduled = [name for name, operation in service.operations.items() if is_scheduled(operation)]
     owners = {rule.name: name for name in scheduled for rule in service.rules_of(name)}
     causes: Causes = {(part(name, ID), 0): ("the id", name) for name in scheduled}
@@ -53,9 +53,9 @@ def _causes(service: Written) -> Causes:
                 continue
             head, _ = service.write_of(rule) or (rule.head, "")
             owner = owners.get(rule.name, "")
-            known = _variables(rule, owner, causes)
+            known = _unstable_variables(rule, owner, causes)
             for place, arg in enumerate(rule.args):
-                if cause := _cause_of(arg, owner, known):
+                if cause := _instability_cause(arg, owner, known):
                     causes.setdefault((head, place), cause)
         for name in scheduled:  # a call has the columns of its `due` row
             for (collection, place), cause in [*causes.items()]:
@@ -64,7 +64,7 @@ def _causes(service: Written) -> Causes:
     return causes
 
 
-def _variables(rule: ir.Rule, owner: str, causes: Causes) -> dict[str, tuple[str, str]]:
+def _unstable_variables(rule: ir.Rule, owner: str, causes: Causes) -> dict[str, tuple[str, str]]:
     """Return the variables of a rule that may hold the id or the time of a timer or task."""
     known = {
         name: causes[atom.collection, place]
@@ -89,12 +89,12 @@ def _variables(rule: ir.Rule, owner: str, causes: Causes) -> dict[str, tuple[str
             )
     for _ in steps:  # each round follows one more assignment
         for name, value in steps:
-            if name not in bound and (cause := _cause_of(value, owner, known)):
+            if name not in bound and (cause := _instability_cause(value, owner, known)):
                 known.setdefault(name, cause)
     return known
 
 
-def _cause_of(
+def _instability_cause(
     value: ir.HeadArg, owner: str, known: dict[str, tuple[str, str]]
 ) -> tuple[str, str] | None:
     if isinstance(value, ir.Aggregate) and value.name == "count":

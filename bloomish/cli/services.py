@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from bloomish.analysis.report import service_report as reports
-from bloomish.analysis.services.lock_file import save
+from bloomish.analysis.services.lock_file import save_lock_file
 from bloomish.analysis.services.plan import proved_plan
 from bloomish.cli.printing import print_json
 from bloomish.cli.progress import showing_progress
@@ -26,7 +26,7 @@ def save_plans(parts: Parts, to_errors: bool) -> None:
     """Write the lock file of each service, and print each class that changes."""
     for service in parts.services:
         decisions = proved_plan(service).decisions
-        file, before = save(service, decisions)
+        file, before = save_lock_file(service, decisions)
         for name in dict.fromkeys((*decisions, *before)):
             old, new = (plan[name].word if name in plan else "none" for plan in (before, decisions))
             if old != new:

@@ -6,7 +6,7 @@ import pytest
 
 from bloomish.analysis.function_fingerprints import fingerprint
 from bloomish.analysis.services import prover
-from bloomish.analysis.services.plan import decision
+from bloomish.analysis.services.plan import classify_operation
 from bloomish.analysis.services.prover import PairQuestion
 from bloomish.analysis.target_loading import load_for_analysis
 from bloomish.cli import reports
@@ -107,13 +107,13 @@ def shop(tmp_path, monkeypatch):
 
 @pytest.mark.slow(quick=1)
 def test_an_edit_repeats_only_the_questions_that_read_its_rule(shop, monkeypatch):
-    asked, negation = set(), prover.Prover.negation
+    asked, negation = set(), prover.Prover.violation_formula
 
     def watched(self, question, *more):
         asked.add(question.operation)
         return negation(self, question, *more)
 
-    monkeypatch.setattr(prover.Prover, "negation", watched)
+    monkeypatch.setattr(prover.Prover, "violation_formula", watched)
     for edit, expected in (
         ({}, {"buy", "note"}),
         ({"bad": 200}, {"note"}),
@@ -142,7 +142,7 @@ def test_running_calls_before_the_proofs_changes_no_class(name):
     (explainer,) = parts_of(f"bloomish.programs.services.{name}").explainers()
     eager, plain = explainer.prover, prover.Prover(explainer.prover.written)
     eager.is_hard = lambda question: True
-    classes = [[decision(one, name).word for name in one.calls] for one in (eager, plain)]
+    classes = [[classify_operation(one, name).word for name in one.calls] for one in (eager, plain)]
     assert classes[0] == classes[1] and "ordered" in classes[0]
     assert any(
         eager.is_refuted(PairQuestion("stable", f, g)) for f in eager.calls for g in eager.calls

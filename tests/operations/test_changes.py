@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 from bloomish import RequestFailed
-from bloomish.analysis.services.compiler.groups import compile_groups
+from bloomish.analysis.services.compiler.partition_groups import compile_groups
 from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.ir.migrations import CLOSING
 from bloomish.ir.signatures import forgotten_keys

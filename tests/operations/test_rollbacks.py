@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 from bloomish import RequestFailed
-from bloomish.analysis.services.compiler.groups import compile_groups
+from bloomish.analysis.services.compiler.partition_groups import compile_groups
 from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.ir.hidden import HIDDEN_ROWS, HIDDEN_SHAPES
 from bloomish.runtime.client.collection import CollectionInfo

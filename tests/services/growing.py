@@ -20,7 +20,12 @@ from itertools import pairwise
 from unittest.mock import patch
 
 from bloomish import ir
-from bloomish.analysis.services.compiler import indexes, pages, reading, views
+from bloomish.analysis.services.compiler import (
+    index_selection,
+    magic_sets,
+    pagination,
+    view_materialization,
+)
 from bloomish.ir.limits import tick_limit
 from bloomish.ir.service import Written
 from bloomish.ir.walk import variables_of
@@ -236,7 +241,7 @@ def _no(*_):
 SWITCHES = {
     "forks": [(joins, "BRANCHES", ())],
     "kept state": [(data, "FEW", 2**60)],
-    "narrowed invariants": [(reading, "narrowing_tests", lambda *_: [])],
+    "narrowed invariants": [(magic_sets, "pushdown_conditions", lambda *_: [])],
     "totals": [(planner, "totals_rules", _none)],
     "lookups by equations": [(joins, "sought", _none), (order, "sought", _none)],
     "offsets": [(joins, "solved", _none), (order, "solved", _none)],
@@ -244,11 +249,19 @@ SWITCHES = {
     "twins": [(planner, "twin_plan", _none)],
     "split recursions": [(planner, "split_chain", lambda rule, *_: [rule])],
     "first ranks": [(planner, "cuts_of", lambda *_: {})],
-    "changed matches": [(reading.Reader, "_matches", _none), (reading, "_only_tests", _no)],
-    "ranked totals": [(views.Views, "can_be_ranked", _no)],
-    "inlined scratches": [(reading, "inlined", _none)],
-    "unwrapped scratches": [(pages, "unwrapped", lambda _service, _views, rule, *_: rule)],
-    "ordered indexes": [(indexes, "_advised", _none), (pages, "by_several", lambda *_: [])],
+    "changed matches": [
+        (magic_sets.BodyRewriter, "_aggregate_matches_atom", _none),
+        (magic_sets, "_is_existence_test", _no),
+    ],
+    "ranked totals": [(view_materialization.ViewProperties, "can_be_ranked", _no)],
+    "inlined scratches": [(magic_sets, "inline_view", _none)],
+    "unwrapped scratches": [
+        (pagination, "inline_into_aggregate", lambda _service, _views, rule, *_: rule)
+    ],
+    "ordered indexes": [
+        (index_selection, "_with_ordered_scan", _none),
+        (pagination, "multi_column_top_k_rules", lambda *_: []),
+    ],
 }
 """For each optimisation: the attributes of modules that switch it off."""
 OF_THE_COMPILER = (

@@ -18,8 +18,8 @@ from dataclasses import replace
 from unittest.mock import DEFAULT, patch
 
 from bloomish import Failed, Refused, compile
-from bloomish.analysis.services.compiler import frame
-from bloomish.analysis.services.compiler import groups as groups_compiler
+from bloomish.analysis.services.compiler import partition_groups as groups_compiler
+from bloomish.analysis.services.compiler import protocol_binding
 from bloomish.analysis.services.compiler import service as service_compiler
 from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
@@ -189,7 +189,7 @@ def _together(services):
 
 @patch.multiple(service_compiler, add_edits=DEFAULT)  # no call of this test needs these
 @patch.multiple(groups_compiler, add_edits=DEFAULT)
-@patch.multiple(frame, add_snapshots=DEFAULT)
+@patch.multiple(protocol_binding, add_snapshots=DEFAULT)
 @patch.multiple(clients_module, Inventor=DEFAULT)
 def _world(services, **_):
     source = _together(services)

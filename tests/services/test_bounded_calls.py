@@ -7,8 +7,8 @@ import pytest
 
 from benchmarks.embedded import free_ports
 from bloomish import Failed, NodeUnavailable, compile, join
-from bloomish.analysis.services.compiler.trials import may_take_long
-from bloomish.analysis.services.compiler.views import Views
+from bloomish.analysis.services.compiler.slow_operations import may_take_long
+from bloomish.analysis.services.compiler.view_materialization import ViewProperties
 from bloomish.ir.service import Written
 from bloomish.programs.services.shop import Shop
 from bloomish.runtime.client.keepalive import MOVE, keep_watch
@@ -110,7 +110,11 @@ def test_a_client_does_not_take_its_long_call_to_the_next_replica(monkeypatch):
 def test_only_calls_with_a_function_or_an_unbounded_join_pay_for_a_trial():
     def long_calls(cls):
         service = Written(compile(cls).program)
-        return [name for name in service.operations if may_take_long(service, Views(service), name)]
+        return [
+            name
+            for name in service.operations
+            if may_take_long(service, ViewProperties(service), name)
+        ]
 
     assert long_calls(slow.Slow) == ["compute", "note", "steps_of", "search"]
     assert "buy" not in long_calls(Shop)

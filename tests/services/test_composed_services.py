@@ -7,8 +7,14 @@ from dataclasses import replace
 import pytest
 
 from bloomish import Cluster, compile, simulate
-from bloomish.analysis.services.compiler import calls as compiled_calls
-from bloomish.analysis.services.compiler import groups, pages, reading, views, writes
+from bloomish.analysis.services.compiler import call_rules as compiled_calls
+from bloomish.analysis.services.compiler import (
+    magic_sets,
+    pagination,
+    partition_groups,
+    view_materialization,
+    write_rules,
+)
 from bloomish.analysis.services.plan import plan_of
 from bloomish.checks.partition import Partitioning
 from bloomish.ir.stops import ordered_places
@@ -90,7 +96,7 @@ def test_services_agree_with_one_machine_call_by_call(kind, count):
 
 def helpers_stop_early(monkeypatch):
     """Let the rule that asks for rows of a scratch stop after as many rows as its source."""
-    read = reading.Reader._read
+    read = magic_sets.BodyRewriter._rewrite_atom
 
     def with_stop(self, literal, places, before, rule, *more):
         start, found = len(self.out.rules), read(self, literal, places, before, rule, *more)
@@ -100,20 +106,24 @@ def helpers_stop_early(monkeypatch):
             self.out.rules[start] = replace(helper, stop_after=stop_after)
         return found
 
-    monkeypatch.setattr(views.Views, "is_small", lambda self, name: False)
-    monkeypatch.setattr(reading.Reader, "_read", with_stop)
+    monkeypatch.setattr(view_materialization.ViewProperties, "is_small", lambda self, name: False)
+    monkeypatch.setattr(magic_sets.BodyRewriter, "_rewrite_atom", with_stop)
 
 
 FAULTS = {
     "a helper stops early": helpers_stop_early,
-    "a free call sends its sets": lambda m: m.setattr(writes.Writes, "untyped_sets", lambda _: ()),
-    "a page begins in an index of one type": lambda m: m.setattr(pages, "has_any", lambda _: False),
+    "a free call sends its sets": lambda m: m.setattr(
+        write_rules.WriteCompiler, "untyped_set_bodies", lambda _: ()
+    ),
+    "a page begins in an index of one type": lambda m: m.setattr(
+        pagination, "has_any", lambda _: False
+    ),
     "an invariant holds without rows": lambda m: m.setattr(
         Partitioning, "_holds_without_rows", lambda *_: False
     ),
     "a commit sends its sets": lambda m: [
         m.setattr(module, "may_store_untyped_sets", lambda _: False)
-        for module in (compiled_calls, groups)
+        for module in (compiled_calls, partition_groups)
     ],
 }
 """Faults that releases have had."""

@@ -98,7 +98,7 @@ def test_no_class_rests_on_a_call_that_cannot_succeed():
 def test_a_lock_file_does_not_keep_a_class_that_was_wrong(tmp_path, caplog, name, is_kept):
     (source := tmp_path / "locked_corners.py").write_text(Path(corners.__file__).read_text())
     (service,) = load(f"{source}:{name}").programs
-    file, _ = lock_file.save(service, plan_of(service).decisions)
+    file, _ = lock_file.save_lock_file(service, plan_of(service).decisions)
     assert plan_of(service).file
     written = json.loads(file.read_text())
     del written["services"][name]["prover"]  # as in release 0.5.0

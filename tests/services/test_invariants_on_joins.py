@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
-from bloomish.analysis.services.compiler import reading
+from bloomish.analysis.services.compiler import magic_sets
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.evaluate.plan import data
 from tests.runtime.evaluate.test_agreement import needs_engine
@@ -120,7 +120,7 @@ def test_a_call_is_refused_if_it_adds_a_violation(name):
 @pytest.mark.slow
 @pytest.mark.parametrize("narrows", [True, False])
 def test_a_test_fails_only_for_a_row_that_the_whole_rule_matches(narrows):
-    plain = patch.object(reading, "narrowing_tests", lambda *_: [])
+    plain = patch.object(magic_sets, "pushdown_conditions", lambda *_: [])
     with nullcontext() if narrows else plain:
         whole = Visits(staff(f"{PAIR} & (halved(m) == halved(n))"))
         guarded = Visits(staff(f"{PAIR} & (halved(m) == halved(n)) & notin(staff(_, 1, t, _))"))

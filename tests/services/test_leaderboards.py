@@ -8,7 +8,7 @@ from unittest.mock import patch
 
 import pytest
 
-from bloomish.analysis.services.compiler.views import Views
+from bloomish.analysis.services.compiler.view_materialization import ViewProperties
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.evaluate.plan import data
 from tests.runtime.evaluate.test_agreement import needs_engine
@@ -93,7 +93,7 @@ def test_the_best_totals_cost_the_same_among_more_groups(type_, aggregate):
 def test_answers_and_failures_are_those_of_sums_that_each_call_computes(type_, aggregate):
     histories = []
     for keeps, which in ((True, "engine"), (True, "reference"), (False, "reference")):
-        plain = patch.object(Views, "can_be_ranked", lambda *_: False)
+        plain = patch.object(ViewProperties, "can_be_ranked", lambda *_: False)
         with nullcontext() if keeps else plain, patch.object(data, "FEW", 2):
             visits, chance = (
                 Visits(shop(type_, aggregate, " & (item >= 0)")),

@@ -76,7 +76,7 @@ def test_keys_with_a_prefix():
 def test_the_translation_by_key_proves_the_same(number, kind):
     prover, compared = Prover(Written(service(number, kind).ir)), 0
     for asked in product(("stable", "commuting", "independent"), prover.calls, prover.calls):
-        machine, goal = prover.negation(question := PairQuestion(*asked))
+        machine, goal = prover.violation_formula(question := PairQuestion(*asked))
         if (result := solve(machine.theory, goal, QUICK).result) != "unknown":
             is_proved = prover.is_proved_by_key(question)
             assert is_proved == (result == "unsat"), f"{question}\n{source(number, kind)}"

@@ -26,7 +26,7 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.analysis.services.compiler.scans import lost_ties
+from bloomish.analysis.services.compiler.pagination_warnings import skipped_tie_warnings
 from bloomish.ir.service import Written
 from bloomish.notation.printer import program_text
 
@@ -142,6 +142,8 @@ def test_check_warns_of_pages_that_skip_ties():
         whole.answer(x, n) <= whole(a, i, xs) & notes(a, n, x) & either(x < i, (x == i) & (n > xs))
 
     service = Written(Pages.ir)
-    notes = {name: [*lost_ties(service, one)] for name, one in service.operations.items()}
+    notes = {
+        name: [*skipped_tie_warnings(service, one)] for name, one in service.operations.items()
+    }
     assert [name for name, some in notes.items() if some] == ["tied"]
     assert "`i > x`" in notes["tied"][0]

@@ -30,7 +30,7 @@ from bloomish.analysis.coordination.template_instantiation import (
     conflict_free_columns,
     unused_variables,
 )
-from bloomish.analysis.services.compiler.views import computes
+from bloomish.analysis.services.compiler.view_materialization import has_fallible_computation
 from bloomish.checks.ephemeral import SOURCES, VIEWS
 from bloomish.checks.late import checks_late
 from bloomish.ir.binding import is_positive
@@ -104,7 +104,7 @@ class DryRun:
     def _may_fail(self, rule: ir.Rule) -> bool:
         own = {lattice.name for lattice in self.program.lattices}
         conflicts = rule.op not in ("<-", "<~") and _may_conflict(self.declared[rule.head])
-        return conflicts or computes(rule) or checks_late(rule, self.declared, own)
+        return conflicts or has_fallible_computation(rule) or checks_late(rule, self.declared, own)
 
     @cached_property
     def rules_to_try(self) -> list[ir.Rule]:

@@ -2,24 +2,26 @@
 
 The result embeds `programs/serving`, and keeps the names of the service's tables.
 
-| file | what it adds |
-|---|---|
-| `service.py` | `compile_service`, which calls all others |
-| `frame.py` | the inputs, what the protocol must know of the service, and snapshots |
-| `calls.py` | the rules that run an operation, on the base or on the view |
-| `reading.py`, `views.py`, `states.py` | how these rules read tables and scratches |
-| `writes.py`, `invariants.py` | what a call changes, and whether it may |
-| `totals.py` | which matches of an aggregate a call changes |
-| `narrowing.py` | which tests narrow the rows that an invariant reads |
-| `unwrapping.py` | how an aggregate over a scratch that computes gets totals |
-| `edits.py` | what an operator changes, and whether that is allowed |
-| `feeds.py` | what a round does to the tables that have a feed |
-| `untyped.py` | how sets in columns of `Any` survive a message |
-| `escrow.py` | which escrow rights a call needs |
-| `indexes.py` | which rules read a table in the order of a column |
-| `scans.py` | which rules need an ordered index, and get none |
-| `pages.py` | where the next page of a query begins |
-| `trials.py` | which calls a replica tries before it logs them |
-| `batching.py` | which calls share a turn of the log |
-| `groups.py` | `compile_groups`, the same for a partitioned service: keys, cargo and commits |
+- `service.py`: `compile_service`, which calls all others.
+- `partition_groups.py`: `compile_groups`, the same for a partitioned service.
+- `builder.py`: collects the new collections and rules.
+- `protocol_binding.py`: the inputs, what the protocol must know of the service, and snapshots.
+- `call_rules.py`: the rules that run an operation.
+- `base_and_pending_state.py`: the two states that these rules read.
+- `view_materialization.py`: which scratches are kept up to date, and which are computed on demand.
+- `magic_sets.py`: rewrites a rule so that it reads only the rows that one call needs.
+- `write_rules.py`: what a call changes.
+- `invariant_deltas.py`: the violations that a call would add.
+- `aggregate_deltas.py`: the matches of an aggregate that a call changes.
+- `aggregate_inlining.py`: moves the computations of a scratch into the aggregate that reads it.
+- `predicate_pushdown.py`: the tests that narrow the rows which an invariant reads.
+- `index_selection.py`: which rules read a table in the order of a column.
+- `multi_column_sort.py`: lets a rule stop early although it sorts by several columns.
+- `pagination.py`, `pagination_warnings.py`: where the next page begins, and which pages lose rows.
+- `operator_edits.py`: what an operator changes, and whether that is allowed.
+- `change_feeds.py`: what a round does to the tables that have a change feed.
+- `escrow.py`: which escrow rights a call needs.
+- `untyped_sets.py`: how sets in columns of `Any` survive a message.
+- `slow_operations.py`: which calls a replica tries before it logs them.
+- `batching.py`: which calls share a round of the log.
 """

@@ -12,7 +12,13 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.services.compiler.builder import CALL, STR, Builder, atom, serving
+from bloomish.analysis.services.compiler.builder import (
+    CALL,
+    STR,
+    ProgramBuilder,
+    atom,
+    serving_name,
+)
 from bloomish.checks.origins import ARGUMENTS, EXACT, Access, Origin, accesses, checked_rows, exact
 from bloomish.ir.service import Written
 from bloomish.programs.serving.records import BARRIER
@@ -22,7 +28,7 @@ _WHOLE = Origin(ir.Const(0), STR)
 """The one key of a table without a key column."""
 
 
-def add_keys(out: Builder, service: Written) -> None:
+def add_conflict_key_rules(out: ProgramBuilder, service: Written) -> None:
     """Add the rules that tell the log which keys each call touches."""
     touched = {
         name: [*accesses(service, name), *checked_rows(service, name)]
@@ -36,31 +42,32 @@ def add_keys(out: Builder, service: Written) -> None:
         if access.writes
     }
     places = {table: _best_column(service, table, touched.values()) for table in sorted(written)}
-    touch(out, BARRIER, ())
+    declare_touched_keys(out, BARRIER, ())
     for name, call_accesses in touched.items():
         keys = {
-            table: _keys(service, table, place, call_accesses) for table, place in places.items()
+            table: _touched_key_values(service, table, place, call_accesses)
+            for table, place in places.items()
         }
         if None not in keys.values():
-            touch(
+            declare_touched_keys(
                 out,
                 name,
                 (
-                    _of_table(table, origin)
+                    _qualify_with_table(table, origin)
                     for table, found in keys.items()
                     for origin in found or ()
                 ),
             )
 
 
-def touch(out: Builder, operation: str, keys: Iterable[Origin]) -> None:
+def declare_touched_keys(out: ProgramBuilder, operation: str, keys: Iterable[Origin]) -> None:
     """Tell the log that each call of an operation touches `keys`, and the call's own id."""
-    entering = atom(serving("entering_call"), _COMMAND, CALL, ir.Const(operation), ARGUMENTS)
+    entering = atom(serving_name("entering_call"), _COMMAND, CALL, ir.Const(operation), ARGUMENTS)
     values: dict[tuple[ir.Each, ...], list[ir.Expr]] = {(): [CALL]}
     for key in keys:
         values.setdefault(key.ranging, []).append(key.value)
     for ranging, items in values.items():
-        head = atom(serving("order.touched"), _COMMAND, ir.TupleExpr(tuple(items)))
+        head = atom(serving_name("order.touched"), _COMMAND, ir.TupleExpr(tuple(items)))
         out.rule(head, entering, *ranging)
 
 
@@ -72,13 +79,14 @@ def _best_column(service: Written, table: str, calls: Iterable[Sequence[Access]]
 
     def knowing(place: int) -> int:
         return sum(
-            _keys(service, table, place, call_accesses) is not None for call_accesses in calls
+            _touched_key_values(service, table, place, call_accesses) is not None
+            for call_accesses in calls
         )
 
     return max(range(service.key_size(table)), key=knowing, default=None)
 
 
-def _keys(
+def _touched_key_values(
     service: Written, table: str, place: int | None, touched: Sequence[Access]
 ) -> list[Origin] | None:
     """Return the values that the touched rows of a table have in a column, if that is known."""
@@ -99,5 +107,5 @@ def _keys(
     return list(dict.fromkeys(found))
 
 
-def _of_table(table: str, key: Origin) -> Origin:
+def _qualify_with_table(table: str, key: Origin) -> Origin:
     return replace(key, value=ir.TupleExpr((ir.Const(table), key.value)))

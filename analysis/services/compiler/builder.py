@@ -27,12 +27,12 @@ with the call's id."""
 NOW = ir.Var("now__")
 
 
-def serving(name: str) -> str:
+def serving_name(name: str) -> str:
     """Return the name of a collection of the protocol, or of one that the compiler adds."""
     return f"{SERVING}.{name}"
 
 
-def fresh(stem: str, count: int) -> tuple[ir.Var, ...]:
+def fresh_variables(stem: str, count: int) -> tuple[ir.Var, ...]:
     """Return `count` variables `stem0`, `stem1`, ... for a rule without variables of the user."""
     return tuple(ir.Var(f"{stem}{number}") for number in range(count))
 
@@ -42,24 +42,26 @@ def atom(name: str, *args: ir.Expr) -> ir.Atom:
     return ir.Atom(name, args)
 
 
-def absent(literal: ir.Atom) -> ir.Atom:
+def negated_atom(literal: ir.Atom) -> ir.Atom:
     """Return the negation of an atom."""
     return replace(literal, negated=True)
 
 
-def test(op: str, left: ir.Expr, right: ir.Expr) -> ir.Condition:
+def comparison(op: str, left: ir.Expr, right: ir.Expr) -> ir.Condition:
     """Return the comparison `left op right`."""
     return ir.Condition(ir.Binary(op, left, right))  # type: ignore[arg-type]
 
 
-def unpacked(value: ir.Expr, columns: Sequence[ir.Column], start: int = 0) -> tuple[ir.Field, ...]:
+def tuple_fields(
+    value: ir.Expr, columns: Sequence[ir.Column], start: int = 0
+) -> tuple[ir.Field, ...]:
     """Return expressions that read `columns` from the tuple `value`, from index `start` on."""
     return tuple(
         ir.Field(value, start + place, column.type) for place, column in enumerate(columns)
     )
 
 
-def unkeyed(columns: Iterable[ir.Column]) -> tuple[ir.Column, ...]:
+def without_keys(columns: Iterable[ir.Column]) -> tuple[ir.Column, ...]:
     """Return `columns` without their keys, so that no two rows conflict."""
     return tuple(ir.Column(column.name, column.type) for column in columns)
 
@@ -76,7 +78,7 @@ class Scratch:
         return ir.Atom(self.name, tuple(args[place] for place in self.order))  # type: ignore[misc]
 
 
-class Builder:
+class ProgramBuilder:
     """A program under construction."""
 
     def __init__(self, start: ir.Program, values: Values) -> None:
@@ -98,7 +100,7 @@ class Builder:
         """Add a collection as it is."""
         self.collections[collection.name] = collection
 
-    def scratch(self, name: str, columns: Sequence[ir.Column]) -> Scratch:
+    def add_scratch(self, name: str, columns: Sequence[ir.Column]) -> Scratch:
         """Add a scratch, with a number after its name if that is taken.
 
         If it has lattice columns, all others become its key.
@@ -120,10 +122,10 @@ class Builder:
         self.declare(ir.Collection(name, "scratch", tuple(declared.values())))
         return Scratch(name, tuple(order))
 
-    def per_call(self, name: str, columns: Sequence[ir.Column]) -> Scratch:
+    def add_per_call_scratch(self, name: str, columns: Sequence[ir.Column]) -> Scratch:
         """Add a scratch that has these columns for each call."""
         call = ir.Column("call", STR, any(column.key for column in columns))
-        return self.scratch(name, (call, *columns))
+        return self.add_scratch(name, (call, *columns))
 
     def rule(
         self,
@@ -138,7 +140,9 @@ class Builder:
         span = ir.Span() if source is None else source.span
         self.rules.append(ir.Rule(name, head.collection, head.args, op, body, "service", span))
 
-    def rewritten(self, source: ir.Rule, head: ir.Atom, body: Sequence[ir.Literal]) -> None:
+    def add_rewritten_rule(
+        self, source: ir.Rule, head: ir.Atom, body: Sequence[ir.Literal]
+    ) -> None:
         """Add the rule that derives the rows of the user's rule `source`.
 
         Only this rule inherits the `stop_after` of `source`.  Its helper rules never stop early.
@@ -160,7 +164,7 @@ class Builder:
             for name in missing:
                 del self.collections[name]
 
-    def fits(self, value: ir.Expr, column: ir.Column, body: Sequence[ir.Literal]) -> bool:
+    def fits_column(self, value: ir.Expr, column: ir.Column, body: Sequence[ir.Literal]) -> bool:
         """Return whether a rule with this body could put a value into a column."""
         self.declare(ir.Collection("", "scratch", (column,)))
         rule = ir.Rule("", "", (value,), "<=", tuple(body))
@@ -179,7 +183,7 @@ class Builder:
     def state(self, name: str, *rows: tuple[object, ...]) -> None:
         """Add facts to a const of the protocol."""
         if rows:
-            self.facts.append(ir.Facts(serving(name), rows))
+            self.facts.append(ir.Facts(serving_name(name), rows))
 
     def program(self) -> ir.Program:
         """Return the program so far."""

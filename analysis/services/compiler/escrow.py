@@ -7,9 +7,9 @@ from collections.abc import Set as AbstractSet
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.services.bounds import asked_for
-from bloomish.analysis.services.compiler.builder import CALL, Builder, atom, serving
-from bloomish.analysis.services.compiler.writes import Writes
+from bloomish.analysis.services.compiler.builder import CALL, ProgramBuilder, atom, serving_name
+from bloomish.analysis.services.compiler.write_rules import WriteCompiler
+from bloomish.analysis.services.escrow_bounds import escrow_counters
 from bloomish.ir.service import Written
 
 
@@ -17,19 +17,19 @@ def with_escrow(program: ir.Program, operations: AbstractSet[str]) -> ir.Program
     """Return a compiled service with facts that give `operations` the class escrow."""
     assert program.service is not None
     names = tuple(sorted(operations))
-    facts = [ir.Facts(serving("escrowed"), tuple((name,) for name in names))] if names else []
+    facts = [ir.Facts(serving_name("escrowed"), tuple((name,) for name in names))] if names else []
     service = replace(program.service, escrow=names)
     return replace(program, service=service, facts=(*program.facts, *facts))
 
 
-def escrowed(service: Written, operations: AbstractSet[str]) -> frozenset[str]:
+def escrowed_counters(service: Written, operations: AbstractSet[str]) -> frozenset[str]:
     """Return the counters to which replicas hold rights."""
     writes = (service.write_of(rule) for name in operations for rule in service.rules_of(name))
-    return asked_for(service).intersection(table for table, _ in filter(None, writes))
+    return escrow_counters(service).intersection(table for table, _ in filter(None, writes))
 
 
-def add_spending(
-    out: Builder, writes: Iterable[Writes], counters: AbstractSet[str], early: bool
+def add_spending_rules(
+    out: ProgramBuilder, writes: Iterable[WriteCompiler], counters: AbstractSet[str], early: bool
 ) -> None:
     """Add the rules that report how much each call takes from the escrow counters.
 
@@ -37,7 +37,7 @@ def add_spending(
     """
     for table_writes in writes:
         if table_writes.table in counters:
-            amount, left, body = table_writes.lowered()
+            amount, left, body = table_writes.counter_decrement()
             key = ir.TupleExpr((ir.Const(table_writes.table), *table_writes.key))
             name, value = ("wanted_amount", amount) if early else ("lowered_value", left)
-            out.rule(atom(serving(name), CALL, key, value), *body)
+            out.rule(atom(serving_name(name), CALL, key, value), *body)

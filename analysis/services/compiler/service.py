@@ -6,30 +6,39 @@ from collections.abc import Set as AbstractSet
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.services.compiler import frame
-from bloomish.analysis.services.compiler.batching import add_keys
+from bloomish.analysis.services.compiler import protocol_binding
+from bloomish.analysis.services.compiler.base_and_pending_state import (
+    ALL,
+    StateCollections,
+    add_apply_rules,
+    net_changes,
+)
+from bloomish.analysis.services.compiler.batching import add_conflict_key_rules
 from bloomish.analysis.services.compiler.builder import (
     ANY,
     CALL,
     INT,
     STR,
     WILD,
-    Builder,
+    ProgramBuilder,
     atom,
-    fresh,
-    serving,
+    fresh_variables,
+    serving_name,
 )
-from bloomish.analysis.services.compiler.calls import Calls
-from bloomish.analysis.services.compiler.edits import add_edits, early_tables
-from bloomish.analysis.services.compiler.escrow import add_spending, escrowed, with_escrow
-from bloomish.analysis.services.compiler.feeds import add_feed
-from bloomish.analysis.services.compiler.pages import with_indexes
-from bloomish.analysis.services.compiler.reading import Reader
-from bloomish.analysis.services.compiler.states import ALL, State, apply, folded
-from bloomish.analysis.services.compiler.trials import may_take_long
-from bloomish.analysis.services.compiler.untyped import AS_SENT
-from bloomish.analysis.services.compiler.views import Views
-from bloomish.analysis.services.stale import collections_read, stale_reads
+from bloomish.analysis.services.compiler.call_rules import CallCompiler
+from bloomish.analysis.services.compiler.change_feeds import add_feed
+from bloomish.analysis.services.compiler.escrow import (
+    add_spending_rules,
+    escrowed_counters,
+    with_escrow,
+)
+from bloomish.analysis.services.compiler.magic_sets import BodyRewriter
+from bloomish.analysis.services.compiler.operator_edits import add_edits, tables_used_by
+from bloomish.analysis.services.compiler.pagination import with_indexes
+from bloomish.analysis.services.compiler.slow_operations import may_take_long
+from bloomish.analysis.services.compiler.untyped_sets import AS_SENT
+from bloomish.analysis.services.compiler.view_materialization import ViewProperties
+from bloomish.analysis.services.stale_reads import collections_read, stale_reads
 from bloomish.ir.externals import Externals
 from bloomish.ir.service import (
     DUE,
@@ -46,8 +55,8 @@ from bloomish.lattices.values import Values
 from bloomish.notation.elaborate import Compiled
 from bloomish.programs.serving.records import AUDIT, EDIT
 
-LOGGED = serving("logged")
-LOCAL = serving("local")
+LOGGED = serving_name("logged")
+LOCAL = serving_name("local")
 
 
 def compile_service(
@@ -68,19 +77,21 @@ def compile_service(
     )
     bounds = [(name, min(read.values())) for name in early if (read := stale_reads(service, name))]
     final = [rule for name in free for rule in _refusals_of_arguments(service, name)]
-    protocol = frame.protocol_of(
+    protocol = protocol_binding.protocol_of(
         service, FreeCalls=free, Escrow=escrow, StaleReads=bounds, FinalRefusals=final
     )
-    externals = frame.externals_of(source, protocol)
-    start = frame.start(service, protocol, free, role or source.program.name.lower())
+    externals = protocol_binding.externals_of(source, protocol)
+    start = protocol_binding.initial_program(
+        service, protocol, free, role or source.program.name.lower()
+    )
     start = with_escrow(start, escrow)
-    out = Builder(start, Values(start.lattices, externals.lattices))
+    out = ProgramBuilder(start, Values(start.lattices, externals.lattices))
     add_feed(out, service)
-    _Compiler(out, service, free, escrowed(service, escrow)).run()
-    frame.add_inputs(out, service)
-    frame.add_facts(out, service, free)
+    _ServiceCompiler(out, service, free, escrowed_counters(service, escrow)).run()
+    protocol_binding.add_inputs(out, service)
+    protocol_binding.add_facts(out, service, free)
     out.state("stale_bound", *bounds)
-    frame.add_snapshots(out, service, protocol)
+    protocol_binding.add_snapshots(out, service, protocol)
     return Compiled(out.program(), externals)
 
 
@@ -116,22 +127,22 @@ def compile_calls(source: Compiled) -> Compiled:
         functions=(
             *source.program.functions,
             as_sent,
-            *(function._decl for function in frame.FUNCTIONS),
+            *(function._decl for function in protocol_binding.FUNCTIONS),
         ),
         service=replace(service.service, source=source.program),
     )
-    ours = {function._decl.name: function.__wrapped__ for function in frame.FUNCTIONS}
+    ours = {function._decl.name: function.__wrapped__ for function in protocol_binding.FUNCTIONS}
     ours[AS_SENT] = lambda value: value
     externals = Externals({**ours, **source.externals.functions}, source.externals.lattices)
-    out = Builder(start, Values(start.lattices, externals.lattices))
-    compiler = _Compiler(out, service, frozenset(), frozenset())
+    out = ProgramBuilder(start, Values(start.lattices, externals.lattices))
+    compiler = _ServiceCompiler(out, service, frozenset(), frozenset())
     for name, operation in service.operations.items():
         is_query = operation.kind == "query"
         path, evaluation = (f"viewed.{name}", LOCAL) if is_query else (f"ordered.{name}", LOGGED)
-        Calls(compiler.reader(compiler.base, path, evaluation), name, evaluation, is_query)
+        CallCompiler(compiler.reader(compiler.base, path, evaluation), name, evaluation, is_query)
         if is_scheduled(operation):
-            compiler.scan(name)
-    frame.add_budget(out)  # it decides which rankings an ordered call may cut
+            compiler.add_due_scan(name)
+    protocol_binding.add_row_limit(out)  # it decides which rankings an ordered call may cut
     scratches = {
         name for name, collection in out.collections.items() if collection.kind == "scratch"
     }
@@ -158,27 +169,36 @@ def _refusals_of_arguments(service: Written, operation: str) -> list[ir.Rule]:
     return [rule for rule in own if rule.head == part(operation, REFUSE) and is_fixed(rule)]
 
 
-class _Compiler:
+class _ServiceCompiler:
     def __init__(
-        self, out: Builder, service: Written, free: AbstractSet[str], escrowed: AbstractSet[str]
+        self,
+        out: ProgramBuilder,
+        service: Written,
+        free: AbstractSet[str],
+        escrowed: AbstractSet[str],
     ) -> None:
         self.out = out
         self.service = service
         self.free = free
         self.escrowed = escrowed
-        self.views = Views(service)
+        self.views = ViewProperties(service)
         self.indexed = with_indexes(service)
-        self.indexed_views = Views(self.indexed)
+        self.indexed_views = ViewProperties(self.indexed)
         self.pending: dict[str, set[Write]] = {}
         for name in sorted(free):
             for table, kind in filter(None, map(service.write_of, service.rules_of(name))):
                 self.pending.setdefault(table, set()).add(kind)
-        self.base = State(out, self.indexed, self.indexed_views, {})
-        self.view = State(out, self.indexed, self.indexed_views, self.pending, self.base)
+        self.base = StateCollections(out, self.indexed, self.indexed_views, {})
+        self.view = StateCollections(out, self.indexed, self.indexed_views, self.pending, self.base)
 
-    def reader(self, state: State, path: str, evaluation: str) -> Reader:
-        return Reader(
-            self.out, self.indexed, self.indexed_views, state, serving(path), f"{evaluation}.now"
+    def reader(self, state: StateCollections, path: str, evaluation: str) -> BodyRewriter:
+        return BodyRewriter(
+            self.out,
+            self.indexed,
+            self.indexed_views,
+            state,
+            serving_name(path),
+            f"{evaluation}.now",
         )
 
     def run(self) -> None:
@@ -186,40 +206,42 @@ class _Compiler:
         service = self.service
         for name, operation in service.operations.items():
             if operation.kind != "query":
-                calls = Calls(
+                calls = CallCompiler(
                     self.reader(self.base, f"ordered.{name}", LOGGED), name, LOGGED, False
                 )
-                add_spending(out, calls.writes, self.escrowed, early=False)
+                add_spending_rules(out, calls.writes, self.escrowed, early=False)
                 if name in self.free:
-                    self.final_refusals(name, calls)
+                    self.add_final_refusals(name, calls)
             if is_tried := may_take_long(service, self.views, name):
                 out.state("may_take_long", (name,))
             if operation.kind == "query" or name in self.free:
-                calls = Calls(self.reader(self.view, f"viewed.{name}", LOCAL), name, LOCAL, True)
-                add_spending(out, calls.writes, self.escrowed, early=True)
+                calls = CallCompiler(
+                    self.reader(self.view, f"viewed.{name}", LOCAL), name, LOCAL, True
+                )
+                add_spending_rules(out, calls.writes, self.escrowed, early=True)
             elif is_tried:  # a trial reads the base; an overlay would cost memory
-                Calls(self.reader(self.base, f"viewed.{name}", LOCAL), name, LOCAL, True)
+                CallCompiler(self.reader(self.base, f"viewed.{name}", LOCAL), name, LOCAL, True)
             if operation.kind == "query" and self.reads_pending(name):
                 out.state("polling_query", (name,))
             if is_scheduled(operation):
-                self.scan(name)
-        add_keys(out, service)
+                self.add_due_scan(name)
+        add_conflict_key_rules(out, service)
         add_edits(self.reader(self.base, f"ordered.{EDIT}", LOGGED))
-        out.state("early_table", *((table,) for table in early_tables(service, self.free)))
+        out.state("early_table", *((table,) for table in tables_used_by(service, self.free)))
         for table, kinds in self.pending.items():
-            path = serving(f"admitting.{table}")
-            changes = folded(out, service, table, kinds, serving("admitted_write"), path)
-            apply(out, service, table, changes, ALL)
+            path = serving_name(f"admitting.{table}")
+            changes = net_changes(out, service, table, kinds, serving_name("admitted_write"), path)
+            add_apply_rules(out, service, table, changes, ALL)
         if self.free:
             for name in service.invariants:
-                self.audit(name)
+                self.add_audit_rule(name)
 
-    def final_refusals(self, name: str, calls: Calls) -> None:
+    def add_final_refusals(self, name: str, calls: CallCompiler) -> None:
         """Tell the protocol which calls of a free operation no attempt can make succeed."""
         final = {rule.name for rule in _refusals_of_arguments(self.service, name)}
         for rule, refused in calls.refusals:
             if rule.name in final:
-                self.out.rule(atom(serving("hopeless_call"), CALL), refused)
+                self.out.rule(atom(serving_name("hopeless_call"), CALL), refused)
 
     def reads_pending(self, query: str) -> bool:
         return any(
@@ -228,25 +250,29 @@ class _Compiler:
             for body_atom in atoms_of(rule)
         )
 
-    def scan(self, name: str) -> None:
+    def add_due_scan(self, name: str) -> None:
         """Add the rule with which the leader finds the due rows of a timer or a task."""
         due = part(name, DUE)
-        row, body = all_rows(self.reader(self.base, f"scan.{name}", LOCAL), due, due)
-        self.out.rule(atom(serving("due"), ir.Const(name), row), *body)
+        row, body = view_scan_body(self.reader(self.base, f"scan.{name}", LOCAL), due, due)
+        self.out.rule(atom(serving_name("due"), ir.Const(name), row), *body)
         self.out.state("schedule", (due, name))
 
-    def audit(self, invariant: str) -> None:
+    def add_audit_rule(self, invariant: str) -> None:
         """Let the audit of a replica fail if an invariant has rows."""
         reader = replace(self.reader(self.base, "audit", LOCAL), keeps=False)
-        _, body = all_rows(reader, AUDIT, invariant)
+        _, body = view_scan_body(reader, AUDIT, invariant)
         self.out.rule(atom(f"{LOCAL}.refusal", CALL, ir.Const(0), ir.Const(invariant)), *body)
 
 
-def all_rows(reader: Reader, call: str, name: str) -> tuple[ir.TupleExpr, list[ir.Literal]]:
+def view_scan_body(
+    reader: BodyRewriter, call: str, name: str
+) -> tuple[ir.TupleExpr, list[ir.Literal]]:
     """Return a tuple of variables, and a rule body that binds it to each row of the view `name`.
 
     The body runs when the protocol makes the internal call `call`.
     """
-    row = fresh("v", len(reader.service.collections[name].columns))
+    row = fresh_variables("v", len(reader.service.collections[name].columns))
     start = atom(f"{LOCAL}.call", CALL, ir.Const(call), WILD)
-    return ir.TupleExpr(row), reader.body(ir.Rule("", "", (), "<=", (atom(name, *row),)), start)
+    return ir.TupleExpr(row), reader.rewrite_body(
+        ir.Rule("", "", (), "<=", (atom(name, *row),)), start
+    )

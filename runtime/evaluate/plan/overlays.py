@@ -1,9 +1,9 @@
 """Lets an aggregate over the state after a call read its matches where they come from.
 
 The compiler of services states these matches as a scratch with several rules: see
-`analysis/services/compiler/totals.py`.  The first rule has the stored matches that stay, and the
-others have the new matches.  The engine never fills that scratch.  It runs the aggregate over the
-body of each rule instead.
+`analysis/services/compiler/aggregate_deltas.py`.  The first rule has the stored matches that stay,
+and the others have the new matches.  The engine never fills that scratch.  It runs the aggregate
+over the body of each rule instead.
 
 If the stored matches have totals, the engine does not even run the first body.  It takes the state
 of a group, adds the new matches, and removes those that the call ends: see `maintenance/totals.rs`.

@@ -1,7 +1,7 @@
 """Applies pending writes: a replica has answered their calls, but they are not in its log yet.
 
 Only free calls, which need no coordination, have pending writes.  A query of the service sees these
-writes, too: `analysis/services/compiler/states.py` applies them with rules.
+writes, too: `analysis/services/compiler/base_and_pending_state.py` applies them with rules.
 """
 
 from __future__ import annotations

@@ -12,18 +12,18 @@ from itertools import chain, islice
 from bloomish import ir
 from bloomish.analysis.function_fingerprints import fingerprint
 from bloomish.analysis.progress import iterate_with_progress
-from bloomish.analysis.services.bounds import asked_for
-from bloomish.analysis.services.causes import cause_of
-from bloomish.analysis.services.compiler.scans import lost_ties
-from bloomish.analysis.services.effort import Budget, OutOfSteps
-from bloomish.analysis.services.examples import Example
-from bloomish.analysis.services.explanation import Explained, Explanation, Witness
-from bloomish.analysis.services.fixes import COST, Fixes
-from bloomish.analysis.services.partitioned import explained
-from bloomish.analysis.services.plan import BREAKS, Plan, decision, plan_of
+from bloomish.analysis.services.compiler.pagination_warnings import skipped_tie_warnings
+from bloomish.analysis.services.conflict_causes import cause_of
+from bloomish.analysis.services.counterexamples import ConflictExample
+from bloomish.analysis.services.escrow_bounds import escrow_counters
+from bloomish.analysis.services.explanation import ConflictWitness, Explained, OperationExplanation
+from bloomish.analysis.services.fixes import COST, OperationFixes
+from bloomish.analysis.services.partitioned_plan import explain_operations
+from bloomish.analysis.services.plan import BREAKS, ServicePlan, classify_operation, plan_of
 from bloomish.analysis.services.prover import PairQuestion, Prover
-from bloomish.analysis.services.stale import revocation_warnings, stale_writes
-from bloomish.analysis.services.task_keys import unstable_keys
+from bloomish.analysis.services.solver_budget import OutOfSteps, SolverBudget
+from bloomish.analysis.services.stale_reads import revocation_warnings, stale_writes
+from bloomish.analysis.services.task_keys import unstable_key_warnings
 from bloomish.checks.lattice_elements import Elements
 from bloomish.ir.diagnostics import not_ignored
 from bloomish.ir.service import REFUSE, Written, part
@@ -80,7 +80,7 @@ class Explainer:
             self.prover.is_refuted = self._is_refuted
 
     @cached_property
-    def plan(self) -> Plan:
+    def plan(self) -> ServicePlan:
         return plan_of(self._service, self.prover)
 
     def classes(self) -> Explained:
@@ -92,14 +92,14 @@ class Explainer:
         written = self.prover.written
         costs = notes_on(self._service.program, self._service.externals)
         if self._is_split:
-            split = replace(explained(written), warnings=self._warnings, costs=costs)
+            split = replace(explain_operations(written), warnings=self._warnings, costs=costs)
             return _with_wrong_results(split, written)
         found = {name: self._plain(operation) for name, operation in written.operations.items()}
         names = [name for name in self._ordered() if not written.operations[name].ordered]
         for name in iterate_with_progress("classing", names):
             # Decide first, outside the budget, so that a cached plan does not change what the
             # budget pays for.
-            decision(self.prover, name)
+            classify_operation(self.prover, name)
         budget = self._budget(EXAMPLE_STEPS)
         for done, name in enumerate(iterate_with_progress("explaining", names)):
             share = partial(budget.share, len(names) - done)
@@ -144,8 +144,8 @@ class Explainer:
             name for name in ordered if operations[name].kind == "operation" and not self._is_split
         ]
 
-    def _budget(self, steps: int) -> Budget:
-        return Budget(math.inf if self._thorough else steps)
+    def _budget(self, steps: int) -> SolverBudget:
+        return SolverBudget(math.inf if self._thorough else steps)
 
     def _reads_the_time(self, name: str) -> bool:
         """Return whether the rules of an operation use the time for anything but storing it."""
@@ -153,12 +153,14 @@ class Explainer:
         due = self.prover.footprints.rules.get(f"{name}.due", ())
         return any(mentions(rule, ir.Now) for rule in (*due, *(rule for rule, _, _ in faults)))
 
-    def _plain(self, operation: ir.Operation) -> Explanation:
+    def _plain(self, operation: ir.Operation) -> OperationExplanation:
         name = operation.name
         span = self.prover.written.collections[operation.name].span
         if operation.kind == "query":
-            return Explanation(operation, "query", "answered at once, from its replica", span)
-        plain = Explanation(operation, *self.plan.decisions[name], span)
+            return OperationExplanation(
+                operation, "query", "answered at once, from its replica", span
+            )
+        plain = OperationExplanation(operation, *self.plan.decisions[name], span)
         if plain.word == "escrow":
             return replace(plain, notes=(f"without rights it uses the log; {COST}",))
         return plain
@@ -169,17 +171,17 @@ class Explainer:
         If the operation lowers a counter with escrow, the prover ignores that counter's bound,
         because escrow keeps the bound without ordering.
         """
-        lowered = self.prover.lowers(name, asked_for(self.prover.written))
+        lowered = self.prover.lowered_counters(name, escrow_counters(self.prover.written))
         return self.prover.with_escrow() if lowered else self.prover
 
-    def _with_fixes(self, found: Explanation, share: Share) -> Explanation:
+    def _with_fixes(self, found: OperationExplanation, share: Share) -> OperationExplanation:
         operation = found.operation
-        fixes = Fixes(self._prover_of(operation.name), self.plan.free | self.plan.escrow)
-        notes = dict.fromkeys((*fixes.notes(operation.name), *found.notes))
+        fixes = OperationFixes(self._prover_of(operation.name), self.plan.free | self.plan.escrow)
+        notes = dict.fromkeys((*fixes.escrow_notes(operation.name), *found.notes))
         found = replace(found, fixes=(), advice="", notes=tuple(notes))
         try:
             with share():
-                for fix in chain(fixes.of(operation), fixes.escrow(operation)):
+                for fix in chain(fixes.cheapest_fix(operation), fixes.escrow_fixes(operation)):
                     found = replace(found, fixes=(*found.fixes, fix))
                 if found.fixes:
                     return found
@@ -189,7 +191,7 @@ class Explainer:
         except OutOfSteps:
             return replace(found, advice=UNFINISHED)
 
-    def _with_stamp(self, found: Explanation) -> Explanation | None:
+    def _with_stamp(self, found: OperationExplanation) -> OperationExplanation | None:
         """Add the rule that needs the time, if that alone has decided the class; else None."""
         name = found.operation.name
         if found.operation.ordered or stale_writes(self.prover.written, name):
@@ -198,7 +200,7 @@ class Explainer:
             (replace(found, rule=rule) for rule, _, _ in self.prover.stamps.faults(name)), None
         )
 
-    def _with_obstacle(self, found: Explanation, share: Share) -> Explanation:
+    def _with_obstacle(self, found: OperationExplanation, share: Share) -> OperationExplanation:
         """Add the reason why an operation cannot be free, even if it is declared as ordered."""
         name = found.operation.name
         prover = self._prover_of(found.operation.name)
@@ -227,13 +229,15 @@ class Explainer:
 
     def _is_refuted(self, question: PairQuestion) -> bool:
         what = f"refuted {self._python}"
-        return bool(self.prover.recalled(what, question, lambda: bool(self._on_tour(question))))
+        return bool(
+            self.prover.cached_result(what, question, lambda: bool(self._on_tour(question)))
+        )
 
-    def _found_on_tour(self, question: PairQuestion) -> Example | None:
+    def _found_on_tour(self, question: PairQuestion) -> ConflictExample | None:
         story = Replay(self.machine, question.condition, self.timed).story
         return next(filter(story, self._tour.examples(question.operation, question.other)), None)
 
-    def _recalled(self, prover: Prover, question: PairQuestion) -> Witness | None:
+    def _recalled(self, prover: Prover, question: PairQuestion) -> ConflictWitness | None:
         """Return the counterexample for a question, from the cache if the functions allow that."""
         if self._python is None:
             return self._sought(prover, question)
@@ -241,12 +245,12 @@ class Explainer:
         def sought() -> object:
             return (found := self._sought(prover, question)) and astuple(found)
 
-        if (data := prover.recalled(f"witness {self._python}", question, sought)) is None:
+        if (data := prover.cached_result(f"witness {self._python}", question, sought)) is None:
             return None
         condition, state, (first, second), story, refusal = data
-        return Witness(condition, tuple(state), (first, second), story, refusal)
+        return ConflictWitness(condition, tuple(state), (first, second), story, refusal)
 
-    def _examples(self, prover: Prover, question: PairQuestion) -> Iterator[Example]:
+    def _examples(self, prover: Prover, question: PairQuestion) -> Iterator[ConflictExample]:
         """Yield the examples of the solver and of the tour, the cheaper ones first."""
         if prover.is_hard(question):
             yield from filter(None, [self._on_tour(question)])
@@ -255,7 +259,7 @@ class Explainer:
         yield from filter(None, [self._on_tour(question)])
         yield from repaired(self.machine, solved)
 
-    def _sought(self, prover: Prover, question: PairQuestion) -> Witness | None:
+    def _sought(self, prover: Prover, question: PairQuestion) -> ConflictWitness | None:
         replay = Replay(self.machine, question.condition, self.timed)
         _, f, g = question
         examples = self._examples(prover, question)
@@ -263,7 +267,7 @@ class Explainer:
         if found is None:
             return None
         is_unstable = question.condition == "commuting" and replay.changes_the_outcome(found)
-        return Witness(
+        return ConflictWitness(
             "stable" if is_unstable else question.condition,
             tuple(replay.rows(self.machine.state(found.state))),
             (replay.call_text(found, found.g), replay.call_text(found, found.f)),
@@ -278,15 +282,17 @@ def _with_wrong_results(service: Explained, written: Written) -> Explained:
     operations = []
     for explanation in service.operations:
         operation = explanation.operation
-        found = not_ignored((*lost_ties(written, operation), *unstable_keys(written, operation)))
+        found = not_ignored(
+            (*skipped_tie_warnings(written, operation), *unstable_key_warnings(written, operation))
+        )
         warnings += found
         operations.append(replace(explanation, notes=(*explanation.notes, *found)))
     return replace(service, operations=tuple(operations), warnings=tuple(warnings))
 
 
 def _with_witness(
-    found: Explanation, prover: Prover, question: PairQuestion, witness: Witness
-) -> Explanation:
+    found: OperationExplanation, prover: Prover, question: PairQuestion, witness: ConflictWitness
+) -> OperationExplanation:
     if witness.condition != question.canonical().condition:  # more than a race
         is_own = question.canonical().operation == found.operation.name
         question = question._replace(condition="stable" if is_own else "harmless")
@@ -296,7 +302,9 @@ def _with_witness(
     return _with_cause(replace(found, reason=reason, witness=witness), prover, question)
 
 
-def _with_cause(explanation: Explanation, prover: Prover, question: PairQuestion) -> Explanation:
+def _with_cause(
+    explanation: OperationExplanation, prover: Prover, question: PairQuestion
+) -> OperationExplanation:
     cause = cause_of(
         prover.footprints, question, explanation.witness.refusal if explanation.witness else None
     )

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from itertools import chain
 
 from bloomish import ir
-from bloomish.analysis.services.examples import Example, Invocation, Row
+from bloomish.analysis.services.counterexamples import ConflictExample, Invocation, Row
 from bloomish.analysis.services.prover import Condition
 from bloomish.ir.text import value_text
 from bloomish.ir.walk import atoms_of
@@ -24,7 +24,7 @@ class Replay:
         self.timed = timed
         """The operations whose calls are shown with their time."""
 
-    def story(self, example: Example) -> str:
+    def story(self, example: ConflictExample) -> str:
         """Return what goes wrong; "" if nothing does, or if the state is not legal."""
         machine = self.machine
         try:
@@ -41,11 +41,11 @@ class Replay:
         story = self._story(example, alone, later, g)
         return "" if not story or machine.violated(start) else story
 
-    def changes_the_outcome(self, example: Example) -> bool:
+    def changes_the_outcome(self, example: ConflictExample) -> bool:
         """Return whether the first call of an example ends differently after the second one."""
         return bool(Replay(self.machine, "stable", self.timed).story(example))
 
-    def refusal(self, example: Example) -> str:
+    def refusal(self, example: ConflictExample) -> str:
         """Return the reason for which the first call is refused, alone or after the second one."""
         machine = self.machine
         f = self._call(example.f)
@@ -64,7 +64,7 @@ class Replay:
             invocation.now,
         )
 
-    def _story(self, example: Example, alone: Outcome, later: Outcome, second: Call) -> str:
+    def _story(self, example: ConflictExample, alone: Outcome, later: Outcome, second: Call) -> str:
         f, g = (self.call_text(example, invocation) for invocation in (example.f, example.g))
         if self.condition == "independent" and (alone.kind, later.kind) != ("ok", "ok"):
             enabled = later.kind == "ok"
@@ -122,7 +122,7 @@ class Replay:
             for row in relation.ordered()
         ]
 
-    def call_text(self, example: Example, call: Invocation) -> str:
+    def call_text(self, example: ConflictExample, call: Invocation) -> str:
         """Return a call as a user writes it.
 
         The call's id is added if it also occurs in the example's rows or arguments.

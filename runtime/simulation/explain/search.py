@@ -14,7 +14,7 @@ from itertools import chain, count
 from typing import Any
 
 from bloomish import ir
-from bloomish.analysis.services.examples import ROWS, Example, Invocation, Row
+from bloomish.analysis.services.counterexamples import ROWS, ConflictExample, Invocation, Row
 from bloomish.ir.walk import walk
 from bloomish.lattices.structure import item_of
 from bloomish.lattices.values import Misfit
@@ -33,24 +33,24 @@ STEPS = 25
 PAIRS = 6
 """The number of pairs of calls that are tried in each state."""
 
-Test = Callable[[Example], object]
+Test = Callable[[ConflictExample], object]
 
 
 def confirmed(
-    machine: Machine, nouns: Nouns, f: str, g: str, examples: Iterable[Example], test: Test
-) -> Example | None:
+    machine: Machine, nouns: Nouns, f: str, g: str, examples: Iterable[ConflictExample], test: Test
+) -> ConflictExample | None:
     """Return a small example that passes `test`, or None.  It calls the operations `f` and `g`."""
     found = next(filter(test, chain(examples, _invented(machine, f, g))), None)
     return found and _shrunk(found, test, _numbers(machine), _Naming(machine, nouns))
 
 
-def repaired(machine: Machine, examples: Iterable[Example]) -> Iterator[Example]:
+def repaired(machine: Machine, examples: Iterable[ConflictExample]) -> Iterator[ConflictExample]:
     """Yield the examples of the solver, each also with other values where it only guesses."""
     for found in examples:
         yield from (found, _emptied(machine, found), _roomy(found))
 
 
-def _emptied(machine: Machine, example: Example) -> Example:
+def _emptied(machine: Machine, example: ConflictExample) -> ConflictExample:
     """Return an example whose calls have empty lists.  The solver does not choose their items."""
 
     def emptied(call: Invocation) -> Invocation:
@@ -60,7 +60,7 @@ def _emptied(machine: Machine, example: Example) -> Example:
     return replace(example, f=emptied(example.f), g=emptied(example.g))
 
 
-def _roomy(example: Example) -> Example:
+def _roomy(example: ConflictExample) -> ConflictExample:
     """Replace the ints of an example by small positive ones, and keep their order.
 
     The solver may not model a sum or a count.  It may then pick a limit that leaves room for no
@@ -81,7 +81,7 @@ def _numbers(machine: Machine) -> list[int]:
     return sorted({number + step for number in found if type(number) is int for step in (-1, 0, 1)})
 
 
-def _saturated(machine: Machine, state: State, call: Call) -> Iterator[Example]:
+def _saturated(machine: Machine, state: State, call: Call) -> Iterator[ConflictExample]:
     """Repeat a call with new values for one argument until it is refused.
 
     Yield the last two calls as an example.
@@ -112,12 +112,12 @@ def _saturated(machine: Machine, state: State, call: Call) -> Iterator[Example]:
             except (Conflict, Misfit):
                 break
             if outcome.kind != "ok":
-                yield from [Example(before, this, last)] if last else ()
+                yield from [ConflictExample(before, this, last)] if last else ()
                 break
             rows, before, last = rows_of(outcome.state), rows, this
 
 
-def _invented(machine: Machine, f: str, g: str) -> Iterator[Example]:
+def _invented(machine: Machine, f: str, g: str) -> Iterator[ConflictExample]:
     """Yield pairs of invented calls, in the states that other invented calls lead to."""
     inventor = Inventor(machine, random.Random(0))
     state = machine.first
@@ -136,7 +136,7 @@ def _invented(machine: Machine, f: str, g: str) -> Iterator[Example]:
                     _like(machine, call, model, "id1"),
                     _like(machine, other, model, "id2"),
                 )
-                yield Example(rows, first, second)
+                yield ConflictExample(rows, first, second)
         if taken is not None and taken.operation == f == g and saturations:
             saturations -= 1
             yield from _saturated(machine, state, replace(taken, id="id"))
@@ -170,7 +170,9 @@ def _call_of(
 # ---------------------------------------------------------------- shrinking
 
 
-def _shrunk(example: Example, test: Test, numbers: list[int], naming: _Naming) -> Example:
+def _shrunk(
+    example: ConflictExample, test: Test, numbers: list[int], naming: _Naming
+) -> ConflictExample:
     """Return an example with fewer rows and plainer values that still passes the test."""
     for name, table_rows in example.state.items():
         if not table_rows[1:]:
@@ -209,12 +211,12 @@ class _Naming:
         self._machine = machine
         self._nouns = nouns
 
-    def rows(self, example: Example) -> list[tuple[str, Row]]:
+    def rows(self, example: ConflictExample) -> list[tuple[str, Row]]:
         """Return the two calls and the stored rows, each with its collection."""
         calls = [(call.operation, call.args) for call in (example.g, example.f)]
         return calls + [(name, row) for name, rows in example.state.items() for row in rows]
 
-    def of(self, example: Example, value: object) -> str:
+    def of(self, example: ConflictExample, value: object) -> str:
         """Return the noun of the first column that has a value."""
         found = (
             self._of_column(name, column)
@@ -224,7 +226,7 @@ class _Naming:
         )
         return next(found, "value")
 
-    def with_own_nouns(self, example: Example, place: int, test: Test) -> Example:
+    def with_own_nouns(self, example: ConflictExample, place: int, test: Test) -> ConflictExample:
         """Rename each text of one row that only by chance equals the text of another column."""
         name, row = self.rows(example)[place]
         for column, cell in enumerate(row):
@@ -239,7 +241,9 @@ class _Naming:
                     table: tuple(stored_row for own, stored_row in stored if own == table)
                     for table in example.state
                 }
-                renamed = Example(state, replace(example.f, args=f), replace(example.g, args=g))
+                renamed = ConflictExample(
+                    state, replace(example.f, args=f), replace(example.g, args=g)
+                )
                 example = renamed if test(renamed) else example
         return example
 
@@ -264,7 +268,7 @@ def _plainer(value: object, taken: list[Any], numbers: list[int], noun: str) -> 
     return plain[: plain.index(value)] if value in plain else plain
 
 
-def _flat(example: Example) -> tuple[Any, ...]:
+def _flat(example: ConflictExample) -> tuple[Any, ...]:
     """Return all parts of an example that a report shows."""
     return (example.g.args, example.f.args, *example.state.values(), example.g.now, example.f.now)
 
@@ -284,9 +288,11 @@ def _with(whole: Any, old: object, new: object) -> Any:
     return new if type(whole) is type(old) and whole == old else whole
 
 
-def _renamed(example: Example, old: object, new: object) -> Example:
+def _renamed(example: ConflictExample, old: object, new: object) -> ConflictExample:
     f, g = (
         Invocation(call.operation, *_with((call.args, call.id, call.now), old, new))
         for call in (example.f, example.g)
     )
-    return Example({name: _with(rows, old, new) for name, rows in example.state.items()}, f, g)
+    return ConflictExample(
+        {name: _with(rows, old, new) for name, rows in example.state.items()}, f, g
+    )

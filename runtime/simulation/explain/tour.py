@@ -13,7 +13,7 @@ from functools import cache, cached_property
 from itertools import product
 
 from bloomish import ir
-from bloomish.analysis.services.examples import Example, Invocation, Row
+from bloomish.analysis.services.counterexamples import ConflictExample, Invocation, Row
 from bloomish.ir.order import order_key
 from bloomish.lattices.values import Misfit
 from bloomish.runtime.simulation.services.invent import plain_values
@@ -55,7 +55,7 @@ class Tour:
         self._successes = cache(self._successes_in)
         self._stored = cache(self._stored_in)
 
-    def examples(self, f: str, g: str) -> Iterator[Example]:
+    def examples(self, f: str, g: str) -> Iterator[ConflictExample]:
         """Yield pairs of calls that each succeed, in the states in which one of them had a turn."""
         if f not in self._names or g not in self._names:
             return
@@ -64,7 +64,7 @@ class Tour:
                 firsts = self._successes(state, f, turn)
                 seconds = self._successes(state, g, turn) if firsts else []
                 for (call, _), (other, _) in product(firsts, seconds):
-                    yield Example(
+                    yield ConflictExample(
                         rows_of(state),
                         Invocation(f, call.args, "id1", call.time),
                         Invocation(g, other.args, "id2", other.time),

@@ -27,7 +27,7 @@ from bloomish.analysis.logic.formulas import (
 )
 from bloomish.analysis.logic.solver import solve
 from bloomish.analysis.logic.values import SymbolicValue, UnsupportedRule, is_ordered
-from bloomish.analysis.services import calls, states, totals
+from bloomish.analysis.services import aggregate_axioms, call_encoding, state_encoding
 from bloomish.analysis.services.footprints import Footprints
 from bloomish.checks.type_relations import BOOL, INT
 from bloomish.checks.types import RuleChecker
@@ -118,14 +118,14 @@ def ended(machine, outcome, before, real):
     for table in outcome.footprint.stale:  # one machine has the newest rows
         stale = machine.table(table, outcome.state).relation
         yield exactly(machine, table, stale, before.tables[table].ordered())
-    yield outcome.succeeds() if real.kind == "ok" else not_(outcome.succeeds())
+    yield outcome.success_formula() if real.kind == "ok" else not_(outcome.success_formula())
     if real.kind != "ok":
         return
     if f"{name}.answer" in written.collections and not written.operations[name].first:
         answer = machine.relation(f"{name}.answer", outcome.state)
         yield exactly(machine, f"{name}.answer", answer, real.rows)
     for table in outcome.writes:
-        after = machine.table(table, outcome.after).relation
+        after = machine.table(table, outcome.state_after).relation
         yield exactly(machine, table, after, real.state.tables[table].ordered())
 
 
@@ -141,23 +141,26 @@ def totalled(machine, model, state, real):
 def happened(machine, before, made):
     """Return what the model has computed, as formulas; and each state with the real one."""
     unknown = [machine.call(call.operation) for call, _ in made]
-    facts, reached = [], [(states.State(), before)]
+    facts, reached = [], [(state_encoding.SymbolicState(), before)]
     for (call, real), any_call in zip(made, unknown, strict=True):
         state, stored = reached[-1]
-        outcome = calls.Outcome(machine, any_call, state)
+        outcome = call_encoding.SymbolicOutcome(machine, any_call, state)
         facts += (*called(machine, any_call, call), *ended(machine, outcome, stored, real))
-        reached.append((outcome.after if real.kind == "ok" else state, real.state))
+        reached.append((outcome.state_after if real.kind == "ok" else state, real.state))
     return facts, reached
 
 
 def in_addition(machine, model, made, reached):
     """Yield the last call in the first state, as the prover has it, and all lists and totals."""
     (start, before), call = reached[0], made[-1][0]
-    alone, outcome = model.run(before, call), calls.Outcome(machine, machine.calls[-1], start)
+    alone, outcome = (
+        model.run(before, call),
+        call_encoding.SymbolicOutcome(machine, machine.calls[-1], start),
+    )
     # A call reads the same stale rows in all states, and one machine does not.
     if alone.kind == "ok" and _is_covered(alone) and not outcome.footprint.stale:
         yield from ended(machine, outcome, before, alone)
-        reached = [*reached, (outcome.after, alone.state)]
+        reached = [*reached, (outcome.state_after, alone.state)]
     yield from lists_of(machine, made)
     for state, real in reached:
         yield from totalled(machine, model, state, real)
@@ -177,7 +180,7 @@ def answers(cls, seed, most):
     model, footprints = random_services.machine_of(cls), Footprints(Written(cls.ir))
     checker = RuleChecker(footprints.program)
     for before, made in real_calls(model, seed, most):
-        machine = states.Machine(footprints, checker)
+        machine = state_encoding.ServiceEncoder(footprints, checker)
         with suppress(UnsupportedRule):
             facts, reached = happened(machine, before, made)
             result = solved(machine, before, facts)
@@ -210,8 +213,10 @@ def test_the_formulas_allow_the_calls_of_generated_services(first, kind, monkeyp
     assert "unsat" not in found, found["unsat"]
     # Typed values are unknown functions, for which the solver seldom finds a model.
     assert "sat" in found or kind == "composed"
-    succeeds = calls.Outcome.succeeds
-    monkeypatch.setattr(calls.Outcome, "succeeds", lambda self: not_(succeeds(self)))
+    succeeds = call_encoding.SymbolicOutcome.success_formula
+    monkeypatch.setattr(
+        call_encoding.SymbolicOutcome, "success_formula", lambda self: not_(succeeds(self))
+    )
     assert any(result == "unsat" for result, _ in said()), "the opposite outcomes pass, too"
 
 
@@ -226,50 +231,58 @@ KEYED, COUNTER = "table(k=Key(int), v=int)", "counter(k=int)"
 FEATURES = {
     "insert": (
         f"{KEYED}; v=int; rows(0, v) <+ f(_, v) & rows(0, n) & (n != v)",
-        (calls.Writes, "conflicts", lambda self: iter(())),
+        (call_encoding.SymbolicWrites, "conflict_formulas", lambda self: iter(())),
     ),
     "overwrite": (
         f"{KEYED}; v=int; left(0, v) <+- f(_, v)",
-        (calls.Writes, "doing", lambda *args: FALSE),
+        (call_encoding.SymbolicWrites, "writes_key_formula", lambda *args: FALSE),
     ),
     "drop": (
         f"{KEYED}; v=int; rows(k, n) <- f(_, _) & rows(k, n)",
-        (calls.Writes, "after", lambda self: self.machine.table(self.name, self.state)),
+        (
+            call_encoding.SymbolicWrites,
+            "table_after",
+            lambda self: self.machine.table(self.name, self.state),
+        ),
     ),
     "set": (
         f"{KEYED}; v=int; rows(0).set(v=v) <+ f(_, v)",
-        (calls.Writes, "_with_sets", lambda self, before: before),
+        (call_encoding.SymbolicWrites, "_table_after_column_sets", lambda self, before: before),
     ),
     "counter": (
         f"{COUNTER}; v=int; left.add(0, 2) <+ f(_, _) & rows(_, _)",
-        (calls, "one_match_per_key", lambda *args: True),
+        (call_encoding, "has_one_match_per_key", lambda *args: True),
     ),
     "total": (
         f"{KEYED}; v=int; f.answer(sum_(n)) <= f(_, _) & rows(_, n)",
-        (totals, "compare", lambda op, *sides: compare(op.rstrip("="), *sides)),
+        (aggregate_axioms, "compare", lambda op, *sides: compare(op.rstrip("="), *sides)),
     ),
     "invariant": (
         f"{COUNTER}; v=int; left.add(0, -1) <+ f(_, _); low = invariant(k=int);"
         "low(k) <= left(k, n) & (n < 0)",
-        (states.Machine, "legal", lambda *args: TRUE),
+        (state_encoding.ServiceEncoder, "invariants_formula", lambda *args: TRUE),
     ),
     "failure": (
         f"{KEYED}; v=int; f.answer(1 // (v - v)) <= f(_, v)",
-        (states, "failure_formula", lambda *args: FALSE),
+        (state_encoding, "failure_formula", lambda *args: FALSE),
     ),
     "refusal": (
         f"{KEYED}; v=int; f.refuse('taken') <= f(_, _) & rows(0, _); left(k, v) <+- f(k, v)",
-        (states.Machine, "some", lambda *args: FALSE),
+        (state_encoding.ServiceEncoder, "non_empty_formula", lambda *args: FALSE),
     ),
     "set in an answer": (
         f"{KEYED}; k=int, v=SetUnion(int); f.answer(k, {{k}}) <= f(_, _) & rows(k, _)",
-        (states, "ANSWER", "no answer"),
+        (state_encoding, "ANSWER", "no answer"),
     ),
     "id": ("table(id=Key(str), v=int); v=int; left(i, v) <+ f(_, v) & f.id(i)", None),
     "clock": ("table(k=Key(int), t=float); v=int; left(k, now()) <+- f(k, _)", None),
     "id with a prefix": (
         "table(id=Key(str), v=int); v=int; left('no. ' + i, v) <+ f(_, v) & f.id(i)",
-        (calls.Writes, "after", lambda self: self.machine.table(self.name, self.state)),
+        (
+            call_encoding.SymbolicWrites,
+            "table_after",
+            lambda self: self.machine.table(self.name, self.state),
+        ),
     ),
     "computed stamp": (
         "table(k=int, t=float); v=int; left(k, now() + 30) <+ f(k, _)",
@@ -277,26 +290,34 @@ FEATURES = {
     ),
     "caller": (
         "table(who=Key(str), v=int); v=int; left(caller(), v) <+- f(_, v)",
-        (states.Machine, "some", lambda *args: TRUE),
+        (state_encoding.ServiceEncoder, "non_empty_formula", lambda *args: TRUE),
     ),
     "stale table": (
         f"{KEYED}.stale(seconds=1); v=int; left <= [(0, 0)];f.refuse('no') <= f(_, _) & left(0, _)",
-        (states.Machine, "some", lambda *args: FALSE),
+        (state_encoding.ServiceEncoder, "non_empty_formula", lambda *args: FALSE),
     ),
     "list of lines": (
         f"{COUNTER}; v=int; g = operation(xs=list[tuple[int, int]]);"
         "left.add(k, n) <+ g(x) & each(k, n, x, position=i)",
-        (calls, "one_match_per_key", lambda *args: True),
+        (call_encoding, "has_one_match_per_key", lambda *args: True),
     ),
     "total over named rows": (
         f"{KEYED}; v=int; whole = scratch(n=int); whole(sum_(n)) <= rows(_, n);"
         "f.answer(n) <= f(_, _) & whole(n)",
-        (calls.Writes, "_changed", lambda self: [[totals.ZERO, totals.ZERO]]),
+        (
+            call_encoding.SymbolicWrites,
+            "_changed_rows",
+            lambda self: [[aggregate_axioms.ZERO, aggregate_axioms.ZERO]],
+        ),
     ),
     "totals that change alike": (
         f"{COUNTER}; v=int; left.add(k, 1) <+ f(_, _) & rows(k, _); whole = scratch(n=int);"
         "whole(sum_(n)) <= left(_, n); f.answer(n) <= f(_, _) & whole(n)",
-        (totals, "_balance", lambda fourth, *others: compare("<=", fourth, number(1, "Int"))),
+        (
+            aggregate_axioms,
+            "_equal_sums_formula",
+            lambda fourth, *others: compare("<=", fourth, number(1, "Int")),
+        ),
     ),
     "optional value": (
         "table(k=Key(int), v=int | None); v=int; left <= [(0, None), (1, 1)];"

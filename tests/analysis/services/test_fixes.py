@@ -18,7 +18,7 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.progress import reporting_progress_to
-from bloomish.analysis.services.fixes import Fixes
+from bloomish.analysis.services.fixes import OperationFixes
 from bloomish.analysis.services.plan import plan_of
 from bloomish.cli.asked import Asked
 from bloomish.cli.reports import printed_report
@@ -65,8 +65,12 @@ def test_without_steps_the_report_names_the_option_that_finds_the_fix(monkeypatc
 
 
 def test_fixes_are_sought_only_for_the_operation_that_is_asked_about(monkeypatch):
-    sought, search = [], Fixes.of
-    monkeypatch.setattr(Fixes, "of", lambda self, one: sought.append(one.name) or search(self, one))
+    sought, search = [], OperationFixes.cheapest_fix
+    monkeypatch.setattr(
+        OperationFixes,
+        "cheapest_fix",
+        lambda self, one: sought.append(one.name) or search(self, one),
+    )
     printed, _ = printed_report(Wall, Asked("wall.py"))
     classes = [line.split()[:2] for line in printed.splitlines()[1:4]]
     assert classes == [["write", "free"], ["star", "ordered"], ["add_up", "ordered"]]

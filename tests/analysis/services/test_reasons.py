@@ -17,8 +17,8 @@ from bloomish import (
 from bloomish.analysis.report.service_report import as_data, render_text, with_verdicts
 from bloomish.analysis.result import Report
 from bloomish.analysis.services.footprints import Footprints
-from bloomish.analysis.services.stale import revocation_warnings
-from bloomish.analysis.services.stamps import Stamps
+from bloomish.analysis.services.stale_reads import revocation_warnings
+from bloomish.analysis.services.timestamp_columns import TimestampColumns
 from bloomish.ir.service import Written
 from bloomish.runtime.simulation.explain.explain import explain
 from bloomish.targets.load import load
@@ -226,7 +226,7 @@ def test_only_a_table_that_grants_access_should_be_stale_and_the_price_is_named(
 
 
 def test_a_reason_names_a_stamp_only_if_the_operation_reads_it(tmp_path):
-    stamps = Stamps(Footprints(expenses(tmp_path, "stamped_expenses")))
+    stamps = TimestampColumns(Footprints(expenses(tmp_path, "stamped_expenses")))
     reasons = {
         "enter": "it compares whole rows of joined, and each has a stamp",
         "visit": "it counts rows of visits, which may differ only in a stamp",

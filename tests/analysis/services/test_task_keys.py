@@ -5,7 +5,7 @@ import runpy
 import pytest
 
 from bloomish import compile
-from bloomish.analysis.services.task_keys import unstable_keys
+from bloomish.analysis.services.task_keys import unstable_key_warnings
 from bloomish.ir.service import Written
 
 SOURCE = """
@@ -40,5 +40,7 @@ class Bank(Service):
 def test_an_id_or_a_time_of_scheduled_work_in_a_due_row_gets_a_warning(rule, warned, tmp_path):
     (file := tmp_path / "bank.py").write_text(SOURCE % rule)
     service = Written(compile(runpy.run_path(str(file))["Bank"]).program)
-    notes = [warning.what for warning in unstable_keys(service, service.operations["charge"])]
+    notes = [
+        warning.what for warning in unstable_key_warnings(service, service.operations["charge"])
+    ]
     assert len(notes) == len(warned) and all(map(str.startswith, notes, warned))

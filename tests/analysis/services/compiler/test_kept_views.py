@@ -7,7 +7,7 @@ from itertools import product
 import pytest
 
 from bloomish import Cluster, Failed, ProgramError, compile, simulate
-from bloomish.analysis.services.compiler.views import Views
+from bloomish.analysis.services.compiler.view_materialization import ViewProperties
 from bloomish.ir.service import Written
 from bloomish.lattices.values import DEPTH, Misfit
 from tests.services.random_services import loaded, machine_of
@@ -79,7 +79,7 @@ def test_no_view_that_can_fail_on_one_machine_is_kept(rule):
     for source, head in product(SOURCES, HEADS):
         with suppress(ProgramError):
             cls = service(source, head, rule)
-            safe[source, head] = Views(Written(compile(cls).program)).is_safe("view")
+            safe[source, head] = ViewProperties(Written(compile(cls).program)).is_safe("view")
             assert not (safe[source, head] and can_fail(cls)), (source, head)
     assert safe
 

@@ -7,7 +7,7 @@ import pytest
 
 from bloomish import Key, ProgramError, compile, partition
 from bloomish.analysis.report.service_report import render_text
-from bloomish.analysis.services.partitioned import explained
+from bloomish.analysis.services.partitioned_plan import explain_operations
 from bloomish.cli.main import run
 from bloomish.ir.service import Written, moved_rows
 from bloomish.lattices.values import Values
@@ -97,14 +97,14 @@ def test_the_rule_that_prevents_partitioning_is_named(rules, why, tmp_path):
 )
 def test_the_class_follows_from_the_keys(rules, word, tmp_path):
     (service,) = load(rules, tmp_path).programs
-    assert explained(Written(service.program)).operations[0].word == word
+    assert explain_operations(Written(service.program)).operations[0].word == word
 
 
 def test_tpcc_is_split_by_warehouse():
     class ByWarehouse(Wholesale):
         partition(by="warehouse", groups=4)
 
-    plan = explained(Written(compile(ByWarehouse).program)).operations
+    plan = explain_operations(Written(compile(ByWarehouse).program)).operations
     assert [o.operation.name for o in plan if o.word == "commit"] == ["add_stock", "new_order"]
     assert not [note for one in plan for note in one.notes if "all rows" in note]
 
@@ -127,7 +127,7 @@ def test_the_history_of_tpcc_from_release_0_2_is_migrated(tmp_path):
 
 
 def test_the_plan_warns_of_the_common_key_and_of_rows_without_a_bound():
-    report = " ".join(render_text(explained(Written(compile(Library).program))).split())
+    report = " ".join(render_text(explain_operations(Written(compile(Library).program))).split())
     assert "which each call takes for banned, moved; such calls run one after the other" in report
     assert "a commit may carry all rows of books under `each(moves)[1]`" in report
     assert report.startswith("Library: 8 operations, 0 free, 3 ordered, 5 commit")

@@ -30,7 +30,7 @@ from bloomish import (
     timer,
     variables,
 )
-from bloomish.analysis.services.compiler.scans import lost_ties
+from bloomish.analysis.services.compiler.pagination_warnings import skipped_tie_warnings
 from bloomish.ir.service import Written
 from bloomish.runtime.client.methods import methods
 from bloomish.runtime.evaluate.plan.planner import plan
@@ -199,7 +199,9 @@ def test_the_plan_warns_if_no_index_fits():
         one for one in notes_of(program.Desk) if one.is_likely and indexed & {*one.operations}
     ]
     quick = Written(program.Desk.ir)
-    ((name, warning),) = [(n, w) for n, o in quick.operations.items() for w in lost_ties(quick, o)]
+    ((name, warning),) = [
+        (n, w) for n, o in quick.operations.items() for w in skipped_tie_warnings(quick, o)
+    ]
     assert name == "newest" and warning.span.line == 121
     assert warning.what.startswith("pages by `at < before` skip")
 

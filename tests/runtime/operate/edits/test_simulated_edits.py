@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from bloomish import Refused, compile
-from bloomish.analysis.services.compiler.edits import early_tables
+from bloomish.analysis.services.compiler.operator_edits import tables_used_by
 from bloomish.ir.service import Written
 from bloomish.programs.serving.records import EDIT, WRITE, Edit, Note, TableChange
 from bloomish.runtime.client.service.tokens import NEW
@@ -71,9 +71,9 @@ def test_the_judge_notices_edits_without_a_drain():
 
 def test_free_calls_depend_on_what_they_read_and_write_and_on_their_invariants():
     club = Written(compile(Club).program)
-    assert early_tables(club, ["like"]) == ["likes", "members", "notes"]
-    assert early_tables(club, ["admit"]) == ["members"]
-    assert early_tables(Written(compile(Stock).program), []) == []
+    assert tables_used_by(club, ["like"]) == ["likes", "members", "notes"]
+    assert tables_used_by(club, ["admit"]) == ["members"]
+    assert tables_used_by(Written(compile(Stock).program), []) == []
 
 
 def test_an_edit_waits_for_pending_calls_ends_all_rights_and_free_calls_come_back():

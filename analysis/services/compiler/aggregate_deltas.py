@@ -1,0 +1,111 @@
+"""Splits the matches of an aggregate after a call into those that stay and those that are new.
+
+An invariant on `balance(account, sum_(n)) <= entries(_, account, n)` needs the sum after the
+call.  If the call inserts `rows`, the matches of that sum are:
+
+    matches(call, id, account, n) <= notin(rows(call, id, _, _)) & wanted(call, account)
+                                     & entries(id, account, n)
+    matches(call, id, account, n) <= rows(call, id, account, n) & wanted(call, account)
+
+The first rule has the stored matches whose keys the call leaves alone.  It begins with the negated
+atoms that say so.  Each other rule begins at a written key, and no two rules share a match.  So the
+engine can adjust a total that it keeps, and need not read the group: see `plan/overlays.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.analysis.services.compiler.base_and_pending_state import ChangeScratches
+from bloomish.analysis.services.compiler.builder import CALL, WILD, fresh_variables, negated_atom
+from bloomish.analysis.services.compiler.view_materialization import ViewProperties, aggregates_of
+from bloomish.ir.binding import is_positive, ranged
+from bloomish.ir.service import Written
+from bloomish.ir.walk import variables_of
+
+_ADJUSTABLE = frozenset({"count", "sum", "avg", "min", "max", "argmin", "argmax"})
+"""The aggregates whose result follows from the state of a group, and a few changed matches."""
+
+
+def is_incremental_aggregate(views: ViewProperties, rule: ir.Rule) -> bool:
+    """Return whether a rule has aggregates, and the engine can keep their results."""
+    return frozenset() < aggregates_of(rule) <= _ADJUSTABLE and not views.recursive_component(
+        rule.head
+    )
+
+
+def with_named_keys(service: Written, rule: ir.Rule) -> tuple[ir.Rule, frozenset[str]]:
+    """Name each `_` in the key of a positive atom.  Also return the variables of these keys.
+
+    Two matches of the rule differ in one of these variables.
+    """
+    body = [*rule.body]
+    names = frozenset[str]()
+    for place, literal in enumerate(body):
+        if is_positive(literal):
+            unnamed = fresh_variables(f"row__{place}_", service.key_size(literal.collection))
+            key = [
+                variable if arg == WILD else arg
+                for variable, arg in zip(unnamed, literal.args, strict=False)
+            ]
+            body[place] = replace(literal, args=(*key, *literal.args[len(key) :]))
+            names = names.union(*map(variables_of, key))
+    return replace(rule, body=tuple(dict.fromkeys(body))), names
+
+
+def key_of(service: Written, literal: ir.Atom) -> tuple[ir.Expr, ...]:
+    """Return the arguments of an atom in the key of its table."""
+    return literal.args[: service.key_size(literal.collection)]
+
+
+def has_plain_key(service: Written, rule: ir.Rule, literal: ir.Atom) -> bool:
+    """Return whether each match of a rule has one key for an atom, which needs no computation."""
+    stored = frozenset[str]().union(*map(ranged, rule.body))
+    return not service.merges(literal.collection) and all(
+        isinstance(arg, ir.Const) or (isinstance(arg, ir.Var) and arg.name in stored)
+        for arg in key_of(service, literal)
+    )
+
+
+def written_key_atoms(
+    service: Written, changes: ChangeScratches, literal: ir.Atom
+) -> list[ir.Atom]:
+    """Return atoms of which one holds if the call writes the row that `literal` looks at."""
+    key = key_of(service, literal)
+    found = [changes.masked(CALL, *key)] if changes.masked else []
+    if changes.rows is not None:
+        found.append(changes.rows(CALL, *key, *(WILD for _ in literal.args[len(key) :])))
+    return found
+
+
+def new_matches(
+    service: Written,
+    changes: Mapping[str, ChangeScratches],
+    rule: ir.Rule,
+    changed: Sequence[ir.Atom],
+) -> Iterator[tuple[list[ir.Atom], ir.Rule, Sequence[ir.Atom]]]:
+    """Yield ways to find the matches in which one of the `changed` atoms has a written key.
+
+    The first atom with a written key decides which way finds a match.  So each way has atoms over
+    the call's writes, the rest of the rule, and the `changed` atoms that may read stored rows.
+    """
+    untouched: list[ir.Atom] = []
+    for number, literal in enumerate(changed):
+        writes = changes[literal.collection]
+        stored = changed[:number]
+        rest = replace(rule, body=tuple(other for other in rule.body if other != literal))
+        keys = written_key_atoms(service, writes, literal)
+        coming = [writes.rows(CALL, *literal.args)] if writes.rows else []
+        if literal.negated:
+            for place, key in enumerate(keys):
+                if key not in coming:
+                    yield (
+                        [key, *map(negated_atom, (*keys[:place], *coming)), *untouched],
+                        rest,
+                        stored,
+                    )
+        elif coming:
+            yield [*coming, *untouched], rest, stored
+        untouched += map(negated_atom, keys)

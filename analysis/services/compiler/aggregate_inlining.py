@@ -1,0 +1,110 @@
+"""Moves the computations of a scratch into the aggregate that reads it.
+
+    cost(id, order, amount * price) <= lines(id, order, item, amount) & prices(item, price)
+    total(order, sum_(value)) <= cost(_, order, value)
+
+No replica keeps `cost`, because a multiplication can fail.  So each call would compute the rows of
+its order.  The engine can keep totals for this rule instead:
+
+    total(order, sum_(amount * price)) <= lines(_, order, item, amount) & prices(item, price)
+
+The aggregate may read nothing else but its call.  So both forms compute the same values for the
+same rows, and fail for the same calls.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.analysis.services.compiler.aggregate_deltas import is_incremental_aggregate
+from bloomish.analysis.services.compiler.builder import WILD, comparison
+from bloomish.analysis.services.compiler.view_materialization import (
+    ViewProperties,
+    aggregates_of,
+    has_fallible_computation,
+)
+from bloomish.analysis.services.key_determinism import has_one_match_per_key
+from bloomish.checks.late import checks_late
+from bloomish.ir import transform
+from bloomish.ir.binding import is_positive
+from bloomish.ir.service import Written
+from bloomish.ir.walk import atoms_of, mentions, variables_of
+
+_CONVERTING = (ir.Plain("float"), ir.Plain("Decimal"))
+
+
+def inline_into_aggregate(
+    service: Written, views: ViewProperties, rule: ir.Rule, operation: str = ""
+) -> ir.Rule:
+    """Return a rule that aggregates the body of the scratch which it reads, if that is possible."""
+    calls = [
+        body_literal
+        for body_literal in rule.body
+        if is_positive(body_literal) and body_literal.collection == operation
+    ]
+    match [body_literal for body_literal in rule.body if body_literal not in calls]:
+        case [ir.Atom(negated=False) as literal] if is_incremental_aggregate(views, rule):
+            view = _computing_rule(service, views, literal.collection)
+        case _:
+            return rule
+    named = [arg for arg in literal.args if arg != WILD]
+    if view is None or len({arg for arg in named if isinstance(arg, ir.Var)}) < len(named):
+        return rule
+    copied = {
+        old: new
+        for old, new in zip(view.args, literal.args, strict=True)
+        if isinstance(old, ir.Var) and new != WILD
+    }
+
+    def renamed(expr: ir.Expr) -> ir.Expr | None:
+        return copied.get(expr, ir.Var(f"{expr.name}__row")) if isinstance(expr, ir.Var) else None
+
+    given = frozenset[str]().union(*map(variables_of, calls))
+    grouped = given.union(
+        *(variables_of(arg) for arg in rule.args if not isinstance(arg, ir.Aggregate))
+    )
+    shown = frozenset[str]().union(*map(variables_of, rule.args))
+    body = [*calls, *(transform.literal(view_literal, renamed) for view_literal in view.body)]
+    values = {}
+    for place, (old, new) in enumerate(zip(view.args, literal.args, strict=True)):
+        assert not isinstance(old, ir.Aggregate)
+        value = transform.expr(old, renamed)
+        names = variables_of(new)
+        if names & grouped and not views.can_push_down(view, place):
+            return rule  # a call could no longer ask for one group
+        if isinstance(old, ir.Var):
+            continue
+        if names & given:
+            body.append(comparison("==", new, value))
+        elif names & shown:
+            values[new] = value
+        elif has_fallible_computation(value):  # nothing reads the value, but it may fail
+            body.append(comparison("==", ir.Var(f"unread__{place}"), value))
+    args = tuple(transform.head_arg(arg, values.get) for arg in rule.args)
+    return replace(rule, args=args, body=tuple(body))
+
+
+def _computing_rule(service: Written, views: ViewProperties, name: str) -> ir.Rule | None:
+    """Return the only rule of a view that computes one row from each match over tables."""
+    if len(views.rules(name)) != 1 or service.merges(name) or views.is_safe(name):
+        return None
+    (rule,) = views.rules(name)
+    plain = [arg for arg in rule.args if isinstance(arg, ir.Var)]
+    read = [atom.collection for atom in atoms_of(rule)]
+    own_lattices = {lattice.name for lattice in service.program.lattices}
+    is_simple = not (
+        aggregates_of(rule)
+        or mentions(rule, ir.Now, ir.Field)  # an item of an optional tuple may be None
+        or any(views.is_view(read_name) or service.merges(read_name) for read_name in read)
+        or any(facts.collection == name for facts in service.program.facts)
+        or checks_late(rule, service.collections, own_lattices)
+    )
+    if not is_simple or len({*plain}) < len(plain):
+        return None
+    for arg, column in zip(rule.args, service.collections[name].columns, strict=True):
+        # A method such as `min` may return an int, which a float or Decimal column would convert.
+        may_convert = mentions(arg, ir.Method) and column.type in _CONVERTING
+        if may_convert or views.type_of(rule, arg) != column.type:
+            return None
+    return rule if has_one_match_per_key(service, rule, service.key_size(name)) else None

@@ -1,0 +1,349 @@
+"""The rules that run the calls of one operation: refusals, then writes, then invariants.
+
+The calls pass through *stages*.  A later stage has only the calls that no earlier one has refused,
+so its rules cannot fail for the others.
+"""
+
+from __future__ import annotations
+
+from bloomish import ir
+from bloomish.analysis.services.compiler.base_and_pending_state import add_apply_rules
+from bloomish.analysis.services.compiler.builder import (
+    ANY,
+    CALL,
+    INT,
+    STR,
+    WILD,
+    Scratch,
+    atom,
+    comparison,
+    fresh_variables,
+    negated_atom,
+    tuple_fields,
+    without_keys,
+)
+from bloomish.analysis.services.compiler.invariant_deltas import new_violations
+from bloomish.analysis.services.compiler.magic_sets import (
+    BodyRewriter,
+    current_call_atom,
+    per_call_head,
+)
+from bloomish.analysis.services.compiler.pagination import has_pages
+from bloomish.analysis.services.compiler.untyped_sets import may_store_untyped_sets
+from bloomish.analysis.services.compiler.write_rules import Body, WriteCompiler
+from bloomish.checks.origins import ARGUMENTS
+from bloomish.ir.service import (
+    ANSWER,
+    DUE,
+    HASHED,
+    ID,
+    MADE_SECRET,
+    REFUSE,
+    SECRET,
+    SECRET_KEY,
+    part,
+    sort_columns,
+    sort_places,
+)
+from bloomish.ir.walk import atoms_of
+from bloomish.programs.serving.functions import (
+    page_prefix_between,
+    page_prefix_in_order,
+    secret_of_call,
+)
+from bloomish.programs.serving.records import NOT_DUE
+
+REPEATED = "repeated"
+NO_KEY = "the log has not yet agreed on the key of secrets"
+_RANK, _REASON, _ROW, _PLACE = map(ir.Var, ("rank", "reason", "row", "place"))
+
+
+class CallCompiler:
+    """Adds the rules of an operation to an `Evaluation`, which is embedded at `evaluation`.
+
+    An `early` call only reports its writes.  So do the calls of a commit, which have the operation
+    name `commit`.  All other calls change the base.
+    """
+
+    def __init__(
+        self, reader: BodyRewriter, name: str, evaluation: str, early: bool, commit: str = ""
+    ) -> None:
+        self._reader = reader
+        self._out = reader.out
+        self._service = reader.service
+        self._operation = self._service.operations[name]
+        self._evaluation = evaluation
+        self._rules = self._service.rules_of(name)
+        self._parameters = self._service.collections[name].columns
+        self._scratches: dict[str, Scratch] = {}
+        self._own = {
+            rule.head: None
+            for rule in self._rules
+            if self._service.write_of(rule) is None
+            and rule.head not in (part(name, REFUSE), part(name, ANSWER))
+        }
+        self._stage = self._out.add_per_call_scratch(f"{reader.path}.call", self._parameters)
+        call = self._evaluation_atom("call", CALL, ir.Const(commit or name), ARGUMENTS)
+        needed = [atom(SECRET_KEY, WILD, WILD)] if self._service.makes_a_secret(name) else []
+        self._out.rule(self._stage(CALL, *tuple_fields(ARGUMENTS, self._parameters)), call, *needed)
+        for key in needed:
+            self._out.rule(
+                self._evaluation_atom("postponement", CALL, ir.Const(NO_KEY)),
+                call,
+                negated_atom(key),
+            )
+        self.refusals: list[tuple[ir.Rule, ir.Atom]] = []
+        """Each `refuse` rule, with an atom that matches the calls which it refuses."""
+        self._add_refusal_rules()
+        self._add_answer_rules()
+        self.writes = self._add_write_rules(early, early or bool(commit))
+        for scratch in self._own:
+            self._scratch(scratch)
+
+    def _evaluation_atom(self, name: str, *args: ir.HeadArg) -> ir.Atom:
+        return ir.Atom(f"{self._evaluation}.{name}", args)  # type: ignore[arg-type]
+
+    def _rewritten_body(self, rule: ir.Rule) -> Body:
+        return self._reader.rewrite_body(rule, own=self._call_literal_body)
+
+    def _call_literal_body(self, literal: ir.Atom) -> Body | None:
+        name = self._operation.name
+        if literal.collection == name:
+            return [current_call_atom(self._stage, literal)]
+        if literal.collection == part(name, ID):
+            return [comparison("==", arg, CALL) for arg in literal.args if arg != WILD]
+        if literal.collection in self._own:
+            return [current_call_atom(self._scratch(literal.collection), literal)]
+        return None
+
+    def _scratch(self, name: str) -> Scratch:
+        """Return a scratch of the operation.  It is computed in the first stage that reads it."""
+        if name not in self._scratches:
+            columns = self._service.collections[name].columns
+            rows = self._out.add_per_call_scratch(f"{self._reader.path}.{name}", columns)
+            self._scratches[name] = rows
+            if name == part(self._operation.name, SECRET):
+                self._add_secret_rules(rows)
+            else:
+                for rule in self._rules:
+                    if rule.head == name:
+                        self._out.add_rewritten_rule(
+                            rule, rows(CALL, *per_call_head(rule)), self._rewritten_body(rule)
+                        )
+        return self._scratches[name]
+
+    def _add_secret_rules(self, rows: Scratch) -> None:
+        """Add the rules that compute the secret of each call."""
+        key = ir.Var("key")
+        secret = ir.Var("secret")
+        call = self._stage(CALL, *(WILD for _ in self._parameters))
+        hashed = ir.Call(secret_of_call._decl.name, (key, CALL))
+        self._out.rule(rows(CALL, hashed), call, atom(SECRET_KEY, WILD, key))
+        self._out.rule(atom(MADE_SECRET, CALL, secret), rows(CALL, secret))
+
+    # --- refusals
+
+    def _add_refusal_rules(self) -> None:
+        """Add the `refuse` rules, in order.  Only a rule that can fail starts a new stage."""
+        head = part(self._operation.name, REFUSE)
+        rules = [
+            *self._implicit_refusals(head),
+            *(rule for rule in self._rules if rule.head == head),
+        ]
+        columns = (ir.Column("rank", INT), ir.Column("reason", STR))
+        refused = None
+        for rank, rule in enumerate(rules):
+            if refused is not None and self._can_fail(rule):
+                self._next_stage(refused)
+                refused = None
+            if refused is None:
+                refused = self._out.add_per_call_scratch(f"{self._reader.path}.refused", columns)
+                self._out.rule(
+                    self._evaluation_atom("refusal", CALL, _RANK, _REASON),
+                    refused(CALL, _RANK, _REASON),
+                )
+            head_ = refused(CALL, ir.Const(rank), *per_call_head(rule))
+            self._out.add_rewritten_rule(rule, head_, self._rewritten_body(rule))
+            self.refusals.append((rule, refused(CALL, ir.Const(rank), WILD)))
+        if refused is not None:
+            self._next_stage(refused)
+
+    def _implicit_refusals(self, head: str) -> list[ir.Rule]:
+        """Return the implicit `refuse` rules: a timer is not due, or a new key is already taken."""
+        name = self._operation.name
+        service = self._service
+        row = fresh_variables("v", len(self._parameters))
+        id_ = ir.Var("id")
+        call = atom(name, *row)
+        bodies: list[tuple[str, tuple[ir.Literal, ...]]] = []
+        if self._operation.kind == "timer":
+            bodies.append((NOT_DUE, (call, negated_atom(atom(part(name, DUE), *row)))))
+        for (table, place), prefixes in service.minted().items():
+            for prefix, minting in prefixes.items():
+                if name not in minting:
+                    continue
+                source = atom(part(name, SECRET if prefix.endswith(HASHED) else ID), id_)
+                text = prefix.removesuffix(HASHED)
+                key = ir.Binary("+", ir.Const(text), id_) if text else id_
+                width = len(service.collections[table].columns)
+                taken = atom(table, *(key if other == place else WILD for other in range(width)))
+                bodies.append((REPEATED, (call, source, taken)))
+        return [ir.Rule("", head, (ir.Const(reason),), "<=", body) for reason, body in bodies]
+
+    def _can_fail(self, rule: ir.Rule) -> bool:
+        views = self._reader.views
+        return views.can_fail(rule) or any(
+            atom.collection in self._own
+            or (views.is_view(atom.collection) and not views.is_safe(atom.collection))
+            for atom in atoms_of(rule)
+        )
+
+    def _next_stage(self, refused: Scratch) -> None:
+        row = fresh_variables("v", len(self._parameters))
+        before = self._stage
+        self._stage = self._out.add_per_call_scratch(f"{self._reader.path}.call", self._parameters)
+        passed = negated_atom(refused(CALL, WILD, WILD))
+        self._out.rule(self._stage(CALL, *row), before(CALL, *row), passed)
+
+    # --- the answer
+
+    def _add_answer_rules(self) -> None:
+        operation = self._operation
+        out = self._out
+        path = self._reader.path
+        declared = self._service.collections.get(part(operation.name, ANSWER))
+        if declared is None:
+            return
+        rows = out.add_per_call_scratch(f"{path}.answer", without_keys(declared.columns))
+        for rule in self._rules:
+            if rule.head == declared.name:
+                out.add_rewritten_rule(
+                    rule, rows(CALL, *per_call_head(rule)), self._rewritten_body(rule)
+                )
+        row = fresh_variables("v", len(declared.columns))
+        whole = ir.TupleExpr(row)
+        found = rows(CALL, *row)
+        if not operation.first:
+            out.rule(self._evaluation_atom("answer", CALL, ir.Const(0), whole), found)
+            return
+        order = sort_places(sort_columns(operation), [column.name for column in declared.columns])
+        columns = (ir.Column("rank", INT), ir.Column("row", ANY))
+        places = [out.add_per_call_scratch(f"{path}.places", columns) for _ in order]
+        ranks = out.add_per_call_scratch(f"{path}.ranks", columns)
+        numbers = (_PLACE, *fresh_variables("place", len(order))[1:])
+        signed: list[ir.Expr] = []
+        for (column, descending), scratch, number in zip(order, places, numbers, strict=True):
+            out.rule(scratch(CALL, ir.Aggregate("index", row[column], CALL), whole), found)
+            signed.append(ir.Unary("-", number) if descending else number)
+        rank = ir.Aggregate("index", ir.TupleExpr((*signed, _ROW)), CALL)
+        placed = (
+            scratch(CALL, number, _ROW) for scratch, number in zip(places, numbers, strict=True)
+        )
+        out.rule(ranks(CALL, rank, _ROW), *placed)
+        among_first = comparison("<", _RANK, ir.Const(operation.first - has_pages(operation)))
+        out.rule(
+            self._evaluation_atom("answer", CALL, _RANK, _ROW),
+            ranks(CALL, _RANK, _ROW),
+            among_first,
+        )
+        if has_pages(operation):
+            self._add_page_boundary_rules(ranks, order)
+
+    def _add_page_boundary_rules(self, ranks: Scratch, order: tuple[tuple[int, bool], ...]) -> None:
+        """Add the rules that put the last row of a full page into the answer.
+
+        The row's rank encodes how much of the row the cursor needs.
+        """
+        size = ir.Const(self._operation.first)
+        following = ir.Var("following")
+        last = ranks(CALL, ir.Const(self._operation.first - 1), _ROW)
+        between, by = (
+            (page_prefix_in_order, order) if order[1:] else (page_prefix_between, order[0][0])
+        )
+        prefix = ir.Call(between._decl.name, (_ROW, following, ir.Const(by)))
+        head = self._evaluation_atom("answer", CALL, ir.Binary("+", size, prefix), _ROW)
+        self._out.rule(head, last, ranks(CALL, size, following))
+        self._out.rule(
+            self._evaluation_atom("answer", CALL, size, _ROW),
+            last,
+            negated_atom(ranks(CALL, size, WILD)),
+        )
+
+    # --- writes and invariants
+
+    def _add_write_rules(self, early: bool, reports: bool) -> list[WriteCompiler]:
+        out = self._out
+        service = self._service
+        reader = self._reader
+        by_table: dict[str, list[ir.Rule]] = {}
+        for rule in self._rules:
+            if (written := service.write_of(rule)) is not None:
+                by_table.setdefault(written[0], []).append(rule)
+        writes = [
+            WriteCompiler(reader, table, rules, self._rewritten_body)
+            for table, rules in by_table.items()
+        ]
+        conflicts = [
+            (table_writes.table, table_writes.key, body)
+            for table_writes in writes
+            for body in table_writes.conflict_bodies()
+        ]
+        guard = self._refuse_violations("conflict", conflicts)
+        after = reader.for_state_after(
+            {table_writes.table: table_writes.changes for table_writes in writes}
+        )
+        self._refuse_violations(
+            "violation",
+            [
+                (name, fresh_variables("v", len(service.collections[name].columns)), body)
+                for name in service.invariants
+                for body in new_violations(name, reader, after, *guard)
+            ],
+        )
+        has_sets = may_store_untyped_sets(reader.out.source)
+        for table_writes in writes:
+            message = ir.Const(f"the counter `{table_writes.table}` would go beyond 2**62")
+            for body in table_writes.overflow_bodies(early):
+                out.rule(self._evaluation_atom("failure", CALL, message), *body)
+            # Fail the early attempt, so that the call goes through the log instead.  The log
+            # carries the call's arguments and not its writes, so the set keeps its type.
+            if early and has_sets:
+                for body in table_writes.untyped_set_bodies():
+                    out.rule(
+                        self._evaluation_atom("failure", CALL, ir.Const("a set needs its type")),
+                        *body,
+                    )
+            if reports:
+                for write, body in table_writes.packed_writes(marks=has_sets and not early):
+                    out.rule(self._evaluation_atom("write", CALL, write), *body)
+            else:
+                add_apply_rules(
+                    out,
+                    service,
+                    table_writes.table,
+                    table_writes.changes,
+                    CALL,
+                    self._evaluation_atom("success", CALL),
+                )
+        return writes
+
+    def _refuse_violations(
+        self, kind: str, found: list[tuple[str, tuple[ir.Var, ...], Body]]
+    ) -> Body:
+        """Refuse each call for which one of the bodies has a row.
+
+        Return the literals that hold for all other calls.
+        """
+        if not found:
+            return []
+        columns = (ir.Column("reason", STR), ir.Column("row", ANY))
+        rows = self._out.add_per_call_scratch(f"{self._reader.path}.{kind}", columns)
+        for name, row, body in found:
+            self._out.rule(rows(CALL, ir.Const(name), ir.TupleExpr(row)), *body)
+        self._out.rule(
+            self._evaluation_atom("refusal", CALL, ir.Const(0), _REASON), rows(CALL, _REASON, WILD)
+        )
+        self._out.rule(
+            self._evaluation_atom("evidence", CALL, _REASON, _ROW), rows(CALL, _REASON, _ROW)
+        )
+        return [negated_atom(rows(CALL, WILD, WILD))]

@@ -1,0 +1,321 @@
+"""Finds the rules that an ordered index makes quick: `first`, `due`, extremes and ranges."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence, Set
+from dataclasses import replace
+from datetime import timedelta
+
+from bloomish import ir
+from bloomish.analysis.services.compiler.builder import CALL, NOW, comparison
+from bloomish.analysis.services.compiler.view_materialization import (
+    ViewProperties,
+    aggregates_of,
+    comparisons,
+)
+from bloomish.analysis.services.key_determinism import has_one_match_per_key, key_closure
+from bloomish.ir import transform
+from bloomish.ir.binding import assignments, is_positive, ranges
+from bloomish.ir.scalars import BY_NAME
+from bloomish.ir.service import Written
+from bloomish.ir.stops import ordered_places
+from bloomish.ir.walk import atoms_of, group_of, mentions, variables_of
+from bloomish.lattices.structure import is_optional
+
+SORTABLE = tuple(map(ir.Plain, ("int", "float", "str", "Address", *BY_NAME)))
+
+
+def _sortable_atom_index(
+    service: Written, rule: ir.Rule, by: ir.HeadArg, stops: bool = False, kept: Sequence[str] = ()
+) -> int | None:
+    """Return the index of the first atom that has `by` in a column that an index can sort.
+
+    It reads a table, or else one of the `kept` views.
+    """
+    atoms = [(place, literal) for place, literal in enumerate(rule.body) if is_positive(literal)]
+    for place, literal in sorted(atoms, key=lambda pair: pair[1].collection in kept):
+        if literal.collection in (*service.tables, *kept) and by in literal.args:
+            type_ = service.collections[literal.collection].columns[literal.args.index(by)].type
+            if not stops and isinstance(type_, ir.Plain) and is_optional(type_):
+                type_ = type_.of or type_  # None is never due, and the index sorts it last
+            if type_ in SORTABLE:
+                return place
+    return None
+
+
+def _with_ordered_scan(
+    service: Written,
+    rule: ir.Rule,
+    by: ir.HeadArg,
+    advice: ir.InOrder,
+    stop_after: ir.StopAfter | None = None,
+    given: Set[str] = frozenset(),
+    kept: Sequence[str] = (),
+) -> ir.Rule | None:
+    """Return a rule that reads a table in the order of `by`, or None if no table has `by`.
+
+    The rule first computes the bounds on `by` that do not depend on the table, and then reads the
+    table.
+    """
+    if (place := _sortable_atom_index(service, rule, by, stop_after is not None, kept)) is None:
+        return None
+    literal = rule.body[place]
+    assert isinstance(literal, ir.Atom)
+    bounds = bounding_variables(rule, by) - _connected_variables(service, rule, literal, given)
+    after = (*advice.after, *sorted(bounds - {*advice.after} - variables_of(by)))
+    ordered = replace(literal, order=replace(advice, column=literal.args.index(by), after=after))
+    body = (*rule.body[:place], ordered, *rule.body[place + 1 :])
+    return replace(rule, body=body, stop_after=stop_after)
+
+
+def bounding_variables(rule: ir.Rule, value: ir.HeadArg) -> frozenset[str]:
+    """Return the variables of the comparisons that have `value` on one side."""
+    compared = (variables_of(test) for *sides, test in comparisons(rule) if value in sides)
+    return frozenset[str]().union(*compared)
+
+
+def _key_determined_variables(service: Written, rule: ir.Rule, given: Set[str]) -> set[str]:
+    """Return the variables whose values follow, through keys, from the variables `given`."""
+    declared = (
+        literal
+        for literal in filter(ranges, rule.body)
+        if not isinstance(literal, ir.Atom) or literal.collection in service.collections
+    )
+    body = [*declared, *(literal for literal in rule.body if isinstance(literal, ir.Condition))]
+    known, _ = key_closure(
+        service, replace(rule, body=tuple(body)), {*given}, [*filter(ranges, body)]
+    )
+    return known
+
+
+def _connected_variables(
+    service: Written, rule: ir.Rule, literal: ir.Atom, given: Set[str]
+) -> frozenset[str]:
+    """Return the variables that are connected to `literal` by joins and equalities.
+
+    Variables whose values follow from `given` are left out, and connect nothing.
+    """
+    known = _key_determined_variables(service, rule, given)
+    links = [
+        variables_of(body_literal) - known
+        for body_literal in rule.body
+        if ranges(body_literal)
+        or (isinstance(body_literal, ir.Condition) and any(assignments(body_literal.test)))
+    ]
+    tied = variables_of(literal) - known
+    while (more := tied.union(*(link for link in links if link & tied))) != tied:
+        tied = more
+    return tied
+
+
+def with_top_k_scan(
+    service: Written,
+    views: ViewProperties,
+    operation: ir.Operation,
+    rule: ir.Rule,
+    by: ir.Var,
+    start: str,
+) -> ir.Rule:
+    """Rewrite `rule` to read rows in the order of `by`, and to stop once it has enough rows.
+
+    Return the rule unchanged if no index fits.  `start` may name the variable that holds the value
+    at which a page begins.
+    """
+    after = call_variables(rule, filter(None, [start]))
+    advice = ir.InOrder(0, after, operation.descending)
+    stop_after = ir.StopAfter(rule.head, rows_needed(operation), start)
+    kept = [atom.collection for atom in atoms_of(rule) if views.can_be_ranked(atom.collection)]
+    return _with_ordered_scan(service, rule, by, advice, stop_after, kept=kept) or rule
+
+
+def rows_needed(operation: ir.Operation) -> int:
+    """Return how many rows a call with `first` must find.  A cursor depends on the next row."""
+    return operation.first + (operation.kind == "query")
+
+
+def call_variables(rule: ir.Rule, names: Iterable[str]) -> tuple[str, ...]:
+    """Return the variables to bind before an ordered atom: the call's own, and `names`."""
+    return (CALL.name, *[NOW.name] * mentions(rule, ir.Now), *sorted(names))
+
+
+def has_ordered_scan(rule: ir.Rule) -> bool:
+    """Return whether a rule reads a table in order."""
+    return any(atom.order for atom in atoms_of(rule))
+
+
+def with_index_scan(
+    service: Written, views: ViewProperties, rule: ir.Rule, given: Set[str]
+) -> ir.Rule:
+    """Return a rule that finds an extreme or a range in an index, if it has one.
+
+    The call gives values to the variables `given`.
+    """
+    if has_ordered_scan(rule) or rule.head not in service.collections:
+        return rule
+    return _with_min_max_scan(service, views, rule, given) or _with_range_scan(
+        service, views, rule, given
+    )
+
+
+def _with_min_max_scan(
+    service: Written, views: ViewProperties, rule: ir.Rule, given: Set[str]
+) -> ir.Rule | None:
+    """Return a rule that reads only one end of an index, if its aggregates need no other rows.
+
+    An index reads all rows that tie, and totals do not.  So `argmin` and `argmax` use the index
+    only within a range, which no total covers.
+    """
+    group = frozenset[str]().union(
+        *(variables_of(rule.args[position]) for position in group_of(rule.args))
+    )
+    aggregates = [arg for arg in rule.args if isinstance(arg, ir.Aggregate)]
+    ends = {
+        (aggregate.name.removeprefix("arg"), aggregate.by or aggregate.value)
+        for aggregate in aggregates
+    }
+    match [*ends]:
+        case [("min" | "max" as end, ir.Var() as value)] if group <= given:
+            pays = [aggregate.name for aggregate in aggregates] == [end] or bounding_variables(
+                rule, value
+            )
+            if pays and not views.can_fail(rule) and not service.merges(rule.head):
+                advice = ir.InOrder(0, call_variables(rule, group), end == "max")
+                return _with_ordered_scan(
+                    service, rule, value, advice, ir.StopAfter(rule.head, 1), given
+                )
+    return None
+
+
+def _with_range_scan(
+    service: Written, views: ViewProperties, rule: ir.Rule, given: Set[str]
+) -> ir.Rule:
+    """Return a rule that reads each table in the order of a column that the rule bounds.
+
+    If two tables bound each other, only the table that is read second uses its index.
+    """
+    single = _key_determined_variables(service, rule, given)
+    awaited = set[str]()
+    for value in _range_variables(rule):
+        if value.name in single or value.name in awaited:
+            continue
+        opened = inline_view_binding(service, views, rule, value)
+        place = _sortable_atom_index(service, opened, value)
+        if place is not None and place not in ordered_places(opened.body):
+            advice = ir.InOrder(0, call_variables(rule, ()))
+            rule = _with_ordered_scan(service, opened, value, advice, given=given) or rule
+            awaited.update(
+                name for atom in atoms_of(rule) if atom.order for name in atom.order.after
+            )
+    return rule
+
+
+def _range_variables(rule: ir.Rule) -> list[ir.Var]:
+    """Return the variables that a rule compares with other variables or the time, the best first.
+
+    A variable with a lower bound is preferred, because past rows pile up while future rows do not.
+    A table that has only this column comes last, because it probably holds the bound of another
+    table.
+    """
+    alone = {atom.args[0] for atom in atoms_of(rule) if len(atom.args) == 1}
+    found = [
+        ((value in alone, is_upper), value)
+        for low, high, _ in comparisons(rule)
+        for is_upper, value, bound in ((False, high, low), (True, low, high))
+        if isinstance(value, ir.Var) and value.name not in variables_of(bound)
+        if variables_of(bound) or mentions(bound, ir.Now)
+    ]
+    return [*dict.fromkeys(value for _, value in sorted(found, key=lambda pair: pair[0]))]
+
+
+def with_deadline_scan(service: Written, rule: ir.Rule) -> ir.Rule:
+    """Return a `due` rule that reads only the rows whose time has come, if it can."""
+    for low, high, _ in comparisons(rule):
+        for time, implied in _deadlines(low, high):
+            found = _with_ordered_scan(service, rule, time, ir.InOrder(0, (CALL.name, NOW.name)))
+            if found is not None:
+                return replace(found, body=(*found.body, *implied))
+    return rule
+
+
+def _deadlines(low: ir.Expr, high: ir.Expr) -> Iterator[tuple[ir.Var, list[ir.Condition]]]:
+    """Yield a variable that has the current time as its upper bound.
+
+    If the bound is indirect, as in `time + 60 <= now()`, also yield a condition that states it
+    directly.
+    """
+    match low, high:
+        case ir.Var() as time, _ if mentions(high, ir.Now) and not variables_of(high):
+            yield time, []
+        case (ir.Binary("+", ir.Var() as time, ir.Const(int() | float() as age)), ir.Now()) | (
+            ir.Const(int() | float() as age),
+            ir.Binary("-", ir.Now(), ir.Var() as time),
+        ):
+            # The extra second is more than any rounding error.
+            yield time, [comparison("<=", time, ir.Binary("-", ir.Now(), ir.Const(age - 1)))]
+        case (ir.Binary("+", ir.Var() as time, ir.Const(timedelta()) as period), clock) | (
+            ir.Const(timedelta()) as period,
+            ir.Binary("-", clock, ir.Var() as time),
+        ) if clock == ir.Method("to_datetime", ir.Now(), ()):
+            yield time, [comparison("<=", time, ir.Binary("-", clock, period))]
+
+
+def inline_view_binding(
+    service: Written, views: ViewProperties, rule: ir.Rule, value: ir.Var
+) -> ir.Rule:
+    """Inline the view that binds `value` into `rule`, if `inline_view` allows that."""
+    places = (
+        index
+        for index, literal in enumerate(rule.body)
+        if is_positive(literal) and value in literal.args
+    )
+    return next(
+        filter(
+            None, (inline_view(service, views, rule, position, value.name) for position in places)
+        ),
+        rule,
+    )
+
+
+def inline_view(
+    service: Written, views: ViewProperties, rule: ir.Rule, place: int, suffix: str
+) -> ir.Rule | None:
+    """Replace an atom of `rule` by the body of its view, whose own variables get a `suffix`.
+
+    The view may only select and join.  If `rule` counts its matches, each row of the view must also
+    come from only one match.  Otherwise return None.
+    """
+    adds = (service.write_of(rule) or ("", ""))[1] == "add"
+    counts = adds or bool(aggregates_of(rule) - {"min", "max"})
+    literal = rule.body[place]
+    if not is_positive(literal) or not _is_select_join_view(service, views, literal):
+        return None
+    (view,) = views.rules(literal.collection)
+    if counts and not has_one_match_per_key(service, view, len(view.args)):
+        return None
+    names = {old: new for old, new in zip(view.args, literal.args, strict=True) if new != ir.Wild()}
+
+    def renamed(expr: ir.Expr) -> ir.Expr | None:
+        if isinstance(expr, ir.Var):
+            return names.get(expr, ir.Var(f"{expr.name}__{suffix}"))
+        return None
+
+    body = (transform.literal(view_literal, renamed) for view_literal in view.body)
+    return replace(rule, body=(*rule.body[:place], *body, *rule.body[place + 1 :]))
+
+
+def _is_select_join_view(service: Written, views: ViewProperties, literal: ir.Atom) -> bool:
+    """Return whether an atom with only variables reads a view that only selects and joins."""
+    name = literal.collection
+    if name not in service.collections:  # the window of a query with `first`
+        return False
+    if not views.is_view(name) or len(views.rules(name)) != 1 or views.recursive_component(name):
+        return False
+    (rule,) = views.rules(name)
+    return (
+        all(isinstance(arg, (ir.Var, ir.Wild)) for arg in literal.args)
+        and all(isinstance(arg, ir.Var) for arg in rule.args)
+        and len({*rule.args}) == len(views.selectable_columns(name)) == len(rule.args)
+        and views.is_safe(name)
+        and not service.merges(name)
+        and all(facts.collection != name for facts in service.program.facts)
+    )

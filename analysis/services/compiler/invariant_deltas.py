@@ -1,0 +1,202 @@
+"""Finds the rows of invariants that a call would add, without computing the whole next state.
+
+A new violation has a derivation that uses a changed row.  So each rule gets a copy for each literal
+that the call may change, and that copy begins at the changed rows.  A violation that was there
+before the call is excused: an upgrade may add an invariant that old rows break.
+
+A group, or a commit, has only the rows that a rule needs for the written keys.  Another rule of the
+invariant might find a violation there that does not exist.  So with groups, each rule counts alone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.analysis.services.compiler.builder import (
+    CALL,
+    WILD,
+    Scratch,
+    fresh_variables,
+    negated_atom,
+    without_keys,
+)
+from bloomish.analysis.services.compiler.magic_sets import BodyRewriter
+from bloomish.analysis.services.compiler.view_materialization import aggregates_of
+from bloomish.ir.service import BEFORE, part
+from bloomish.ir.walk import atoms_of
+
+
+def new_violations(
+    invariant: str, before: BodyRewriter, after: BodyRewriter, *guard: ir.Literal
+) -> Iterator[list[ir.Literal]]:
+    """Yield rule bodies that find the violations of an invariant which a call would add.
+
+    Each body binds `v0`, `v1`, ... to a violating row, for the calls that pass `guard`.
+    """
+    views = before.views
+    parts = [views]
+    if before.service.service.partition is not None and not views.recursive_component(invariant):
+        parts = [views.with_only(rule) for rule in views.rules(invariant)]
+    for side_views in parts:
+        read = (atom.collection for rule in side_views.rules(invariant) for atom in atoms_of(rule))
+        if any(map(after.is_changed, read)):
+            readers = replace(before, views=side_views), replace(after, views=side_views)
+            if (body := _ViolationDeltas(*readers, *guard).new_rows_body(invariant)) is not None:
+                yield body
+
+
+class _ViolationDeltas:
+    """Finds the rows that an invariant gains through the calls of one operation.
+
+    Only the calls that pass `guard` count.
+    """
+
+    def __init__(self, before: BodyRewriter, after: BodyRewriter, *guard: ir.Literal) -> None:
+        self._before = before
+        self._after = after
+        self._guard = guard
+        self._out = after.out
+        self._service = after.service
+        self._views = after.views
+        self._changed: dict[tuple[str, tuple[bool, ...]], Scratch] = {}
+
+    def new_rows_body(self, invariant: str) -> list[ir.Literal] | None:
+        """Return a body that binds `v0`, `v1`, ... to each new row; None if there can be none."""
+        columns = self._service.collections[invariant].columns
+        rules = self._views.rules(invariant)
+        row = fresh_variables("v", len(columns))
+        reads = ir.Rule("", "", (), "<=", (ir.Atom(invariant, row),))
+        if self._views.recursive_component(invariant) or any(map(aggregates_of, rules)):
+            (seed,) = self._delta_atoms(ir.Atom(invariant, row), gains=True)
+            found = self._after.rewrite_body(reads, seed)
+        else:
+            starts = [start for rule in rules for start in self._delta_rules(rule, gains=True)]
+            if not starts:
+                return None
+            rows = self._out.add_per_call_scratch(
+                f"{self._after.path}.{invariant}", without_keys(columns)
+            )
+            for rule, seed in starts:
+                body = self._after.rewrite_body(rule, seed, *self._guard)
+                self._out.rule(rows(CALL, *rule.args), *body, source=rule)
+            found = [rows(CALL, *row)]
+        excused = replace(reads, body=(negated_atom(ir.Atom(invariant, row)),))
+        earlier = replace(self._before, path=part(self._before.path, BEFORE), keeps=False)
+        return earlier.rewrite_body(excused, *found)
+
+    def _delta_rules(self, rule: ir.Rule, gains: bool) -> Iterator[tuple[ir.Rule, ir.Atom]]:
+        """Yield the delta rules of `rule`, as pairs of a rule and an atom over changed rows.
+
+        Together they find each match that the rule gains.  If `gains` is False, they find each
+        match that it loses.
+        """
+        for place, literal in enumerate(rule.body):
+            if not isinstance(literal, ir.Atom) or not self._after.is_changed(literal.collection):
+                continue
+            changes = self._after.changes.get(literal.collection)
+            is_whole = changes is not None and not self._service.merges(literal.collection)
+            if gains and not literal.negated and changes is not None and is_whole:
+                # A new row is known to be in its table, so the atom that reads the table is left
+                # out.
+                if changes.rows is not None:
+                    rest = rule.body[:place] + rule.body[place + 1 :]
+                    yield replace(rule, body=rest), changes.rows(CALL, *literal.args)
+            else:
+                named = literal if literal.negated else self._with_named_key(literal)
+                whole = replace(rule, body=(*rule.body[:place], named, *rule.body[place + 1 :]))
+                yield from (
+                    (whole, seed) for seed in self._delta_atoms(named, gains != literal.negated)
+                )
+
+    def _with_named_key(self, atom: ir.Atom) -> ir.Atom:
+        """Give each `_` in the key of a table a name, so that a changed key finds its row."""
+        if self._views.is_view(atom.collection):
+            return atom
+        names = fresh_variables("key__", self._service.key_size(atom.collection))
+        key = (name if arg == WILD else arg for name, arg in zip(names, atom.args, strict=False))
+        return replace(atom, args=(*key, *atom.args[len(names) :]))
+
+    def _delta_atoms(self, literal: ir.Atom, gains: bool) -> Iterator[ir.Atom]:
+        """Yield atoms that match each row which the collection of `literal` gains.
+
+        If `gains` is False, they match each row which it loses.
+        """
+        name = literal.collection
+        if self._views.is_view(name):
+            places = (
+                []
+                if self._views.recursive_component(name)
+                else self._views.partitioning_columns(name)
+            )
+            if (rows := self._changed_rows(name, places, gains)) is not None:
+                yield rows(CALL, *(literal.args[place] for place in places))
+            return
+        changes = self._after.changes[name]
+        size = self._service.key_size(name)
+        key = literal.args[:size]
+        merges = self._service.merges(name)
+        if WILD in key and not merges:  # a written key would not say which matches change
+            if (rows := changes.rows if gains else self._lost_rows(name)) is not None:
+                yield rows(CALL, *literal.args)
+            return
+        if changes.rows is not None and (gains or merges):
+            yield changes.rows(CALL, *key, *(WILD for _ in literal.args[size:]))
+        if changes.masked is not None and not gains:
+            yield changes.masked(CALL, *key)
+
+    def _lost_rows(self, table: str) -> Scratch | None:
+        """Return a scratch with the stored rows that the call deletes or replaces."""
+        if (masked := self._after.changes[table].masked) is None:
+            return None
+        columns = self._service.collections[table].columns
+        lost = self._out.add_per_call_scratch(
+            f"{self._after.path}.{table}.lost", without_keys(columns)
+        )
+        row = fresh_variables("v", len(columns))
+        key = row[: self._service.key_size(table)]
+        stored = self._before.state.name(table)
+        self._out.rule(lost(CALL, *row), masked(CALL, *key), ir.Atom(stored, row))
+        return lost
+
+    def _changed_rows(self, view: str, places: list[int], gains: bool) -> Scratch | None:
+        """Return a scratch with some columns of each row that a view may gain, or lose.
+
+        If `places` has all columns, the view gains a row only by gaining a match, and loses a row
+        only by losing one.  Then only one direction is computed, so a call can delete a row on
+        which the view's arithmetic fails.  Other views need both directions.
+        """
+        columns = self._service.collections[view].columns
+        directions = (gains,) if places and len(places) == len(columns) else (True, False)
+        if (view, directions) not in self._changed:
+            found = [*self._view_delta_rules(view, places, directions)]
+            if not found:
+                return None
+            kept = without_keys(columns[place] for place in places)
+            rows = self._out.add_per_call_scratch(f"{self._after.path}.{view}.changed", kept)
+            self._changed[view, directions] = rows
+            for values, body, source in found:
+                self._out.rule(rows(CALL, *values), *body, source=source)
+        return self._changed[view, directions]
+
+    def _view_delta_rules(
+        self, view: str, places: list[int], directions: tuple[bool, ...]
+    ) -> Iterator[tuple[list[ir.HeadArg], list[ir.Literal], ir.Rule | None]]:
+        """Yield `(head values, body, user's rule)` for each rule that finds changed rows."""
+        if not places:
+            for table in sorted(self._service.tables_below(view) & self._after.changes.keys()):
+                changes = self._after.changes[table]
+                for scratch in filter(None, (changes.masked, changes.rows)):
+                    yield (
+                        [],
+                        [scratch(CALL, *(WILD for _ in scratch.order[1:])), *self._guard],
+                        None,
+                    )
+            return
+        for rule in map(self._after.inline_aggregate_views, self._views.rules(view)):
+            values = [rule.args[place] for place in places]
+            for gains in directions:
+                reader = self._after if gains else self._before
+                for rest, seed in self._delta_rules(replace(rule, args=tuple(values)), gains):
+                    yield values, reader.rewrite_body(rest, seed, *self._guard), rule

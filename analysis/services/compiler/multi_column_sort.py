@@ -1,0 +1,169 @@
+"""Lets a rule with `first` stop early although it sorts by several columns.
+
+An index sorts by one column, and many rows may tie in it.  So the replica keeps a view with the
+distinct values of each sort column but the last.  For `by=("state", "-at")`, the rule
+
+    page.answer(state, at, id) <= page(project) & issues(id, project, state, at)
+
+goes through the values of `state` in order, and reads the first rows by `at` for each of them:
+
+    values(project, state) <= issues(_, project, state, _)
+    page.answer(state, at, id) <= (
+        page(project) & values(project, state) & issues(id, project, state, at)
+    )
+
+The views only repeat what the table says, so they change no result.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence, Set
+from dataclasses import replace
+from itertools import takewhile
+
+from bloomish import ir
+from bloomish.analysis.services.compiler.builder import (
+    WILD,
+    atom,
+    comparison,
+    fresh_variables,
+    serving_name,
+    without_keys,
+)
+from bloomish.analysis.services.compiler.index_selection import (
+    SORTABLE,
+    bounding_variables,
+    call_variables,
+)
+from bloomish.ir.binding import bindings, is_positive
+from bloomish.ir.service import Written
+from bloomish.ir.walk import variables_of
+
+VALUES = serving_name("values.")
+"""The name prefix of the views with distinct values."""
+SortKey = tuple[ir.Var, bool]
+"""A variable by which rows are sorted, and whether its greatest value comes first."""
+Start = Callable[[Sequence[ir.Var]], ir.Expr]
+"""Returns the value at which a page begins among the rows with the values of these variables."""
+
+
+def multi_column_top_k_rules(
+    service: Written,
+    rule: ir.Rule,
+    keys: Sequence[SortKey],
+    given: Set[str],
+    rows: int,
+    start: Start | None,
+) -> list[ir.Rule]:
+    """Return a rule that stops after `rows` rows, followed by the rules of its views.
+
+    The list is empty unless one table has at least the first two `keys`, in columns that fit.
+    """
+    for place, literal in enumerate(rule.body):
+        if is_positive(literal) and literal.collection in service.tables:
+            others = [*rule.body[:place], *rule.body[place + 1 :]]
+            known = _bindable_variables(others, given)
+            if len(usable := _usable_sort_keys(service, literal, keys, known)) > 1:
+                return _nested_scan_rules(service, rule, place, usable, known, rows, start)
+    return []
+
+
+def distinct_values_scratch(service: Written, view: ir.Rule) -> ir.Collection:
+    """Return the scratch that a rule of distinct values derives."""
+    (source,) = filter(is_positive, view.body)
+    columns = without_keys(service.collections[source.collection].columns)
+    kept = (column for column, arg in zip(columns, source.args, strict=True) if arg != WILD)
+    return ir.Collection(view.head, "scratch", tuple(kept))
+
+
+def _bindable_variables(body: Sequence[ir.Literal], given: Set[str]) -> set[str]:
+    """Return the variables that lookups in `body` can bind, starting from the variables `given`."""
+    known = {*given}
+    for _ in body:
+        for literal in body:
+            if not is_positive(literal) or variables_of(literal) & known:
+                known.update(*(way.binds for way in bindings(literal) if way.needs <= known))
+    return known
+
+
+def _type_of(service: Written, table: ir.Atom, value: ir.Var) -> ir.Type:
+    return service.collections[table.collection].columns[table.args.index(value)].type
+
+
+def _usable_sort_keys(
+    service: Written, table: ir.Atom, keys: Sequence[SortKey], known: Set[str]
+) -> list[SortKey]:
+    """Return the first keys by which a table can be read.
+
+    An index cannot sort bools and choices.  But they have few values, so the rule tries them all.
+    """
+
+    def fits(key: SortKey) -> bool:
+        if key[0] not in table.args or key[0].name in known:
+            return False
+        type_ = _type_of(service, table, key[0])
+        is_small = isinstance(type_, ir.Plain) and (type_.name == "bool" or bool(type_.choices))
+        return is_small or type_ in SORTABLE
+
+    usable = [*takewhile(fits, keys)]
+    while usable and _type_of(service, table, usable[-1][0]) not in SORTABLE:
+        usable.pop()
+    return usable if len(dict(usable)) == len(usable) else []
+
+
+def _nested_scan_rules(
+    service: Written,
+    rule: ir.Rule,
+    place: int,
+    keys: Sequence[SortKey],
+    known: Set[str],
+    rows: int,
+    start: Start | None,
+) -> list[ir.Rule]:
+    table = rule.body[place]
+    assert isinstance(table, ir.Atom)
+    columns = service.collections[table.collection].columns
+    row = fresh_variables("v", len(table.args))
+    places = [
+        position
+        for position, arg in enumerate(table.args)
+        if isinstance(arg, ir.Const) or (isinstance(arg, ir.Var) and arg.name in known)
+        if not isinstance(columns[position].type, ir.Lattice)
+    ]
+    steps: list[ir.Literal] = []
+    views = list[ir.Rule]()
+    stop_after = None
+    for level, (value, descending) in enumerate(keys):
+        bound = {name for position in places for name in variables_of(table.args[position])}
+        places = sorted([*places, table.args.index(value)])
+        step = table
+        if level < len(keys) - 1:
+            name = f"{VALUES}{rule.name}.{level}"
+            source = atom(
+                table.collection,
+                *(
+                    variable if position in places else WILD
+                    for position, variable in enumerate(row)
+                ),
+            )
+            head = tuple(row[position] for position in places)
+            views.append(ir.Rule(name, name, head, "<=", (source,), span=rule.span))
+            step = atom(name, *(table.args[position] for position in places))
+        if _type_of(service, table, value) in SORTABLE:
+            begin = f"start{level}__" if start else ""
+            if start:
+                steps.append(
+                    comparison(
+                        "==", ir.Var(begin), start([variable for variable, _ in keys[:level]])
+                    )
+                )
+            bound |= (bounding_variables(rule, value) & known) | {*filter(None, [begin])}
+            order = ir.InOrder(step.args.index(value), call_variables(rule, bound), descending)
+            if stop_after is None:
+                stop_after = ir.StopAfter(rule.head, rows, begin)
+            else:
+                order = replace(order, breaks_ties=True, begin=begin)
+            step = replace(step, order=order)
+        steps.append(step)
+    body = (*rule.body[:place], *steps, *rule.body[place + 1 :])
+    return [replace(rule, body=body, stop_after=stop_after), *views]

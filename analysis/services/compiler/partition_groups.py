@@ -1,0 +1,288 @@
+"""Compiles a partitioned service to a program for each of its groups.
+
+The programs differ only in the number of the group, the role of its log, and the facts of tables.
+An operation that may have several keys is compiled twice.  If all its keys are in one group, it
+runs as in any service.  As a commit, it reads copies of rows, and only reports its writes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from itertools import product
+
+from bloomish import ir
+from bloomish.analysis.services.compiler import protocol_binding
+from bloomish.analysis.services.compiler.base_and_pending_state import (
+    ALL,
+    StateCollections,
+    add_apply_rules,
+    net_changes,
+)
+from bloomish.analysis.services.compiler.batching import declare_touched_keys
+from bloomish.analysis.services.compiler.builder import (
+    ANY,
+    CALL,
+    STR,
+    WILD,
+    ProgramBuilder,
+    atom,
+    comparison,
+    fresh_variables,
+    serving_name,
+    tuple_fields,
+    without_keys,
+)
+from bloomish.analysis.services.compiler.call_rules import CallCompiler
+from bloomish.analysis.services.compiler.change_feeds import add_feed
+from bloomish.analysis.services.compiler.magic_sets import BodyRewriter
+from bloomish.analysis.services.compiler.operator_edits import add_edit_keys, add_edits
+from bloomish.analysis.services.compiler.pagination import with_indexes
+from bloomish.analysis.services.compiler.service import LOCAL, LOGGED, view_scan_body
+from bloomish.analysis.services.compiler.slow_operations import may_take_long
+from bloomish.analysis.services.compiler.untyped_sets import (
+    may_store_untyped_sets,
+    with_set_marks,
+    without_set_marks,
+)
+from bloomish.analysis.services.compiler.view_materialization import ViewProperties
+from bloomish.checks.origins import ARGUMENTS, Origin
+from bloomish.checks.partition import Partitioning, Reach, Rows
+from bloomish.ir import transform
+from bloomish.ir.service import DUE, Write, Written, is_scheduled, part
+from bloomish.lattices.values import Values
+from bloomish.notation.elaborate import Compiled
+from bloomish.programs.serving.partitions.keys import group_of_key
+from bloomish.programs.serving.partitions.records import COMMIT, READING
+from bloomish.programs.serving.records import BARRIER, EDIT
+
+_TAG, _ROW, _NODE = map(ir.Var, ("tag", "row", "node"))
+_GROUP = ir.Var("group")
+_GROUPS = ir.Var("groups")
+
+
+def compile_groups(source: Compiled, role: str = "") -> dict[str, Compiled]:
+    """Return the Program of each group, by its role: `bank0`, `bank1`, ... for the role `bank`."""
+    service = Written(source.program)
+    protocol = protocol_binding.protocol_of(service, Partitions=True)
+    partition = service.service.partition
+    assert partition is not None
+    stem = role or source.program.name.lower()
+    roles = tuple(f"{stem}{number}" for number in range(partition.groups))
+    externals = protocol_binding.externals_of(source, protocol)
+    start = protocol_binding.initial_program(service, protocol, frozenset(), "replica")
+    out = ProgramBuilder(start, Values(start.lattices, externals.lattices))
+    keys = Partitioning(service)
+    add_feed(out, service)
+    _PartitionCompiler(out, service, keys).run()
+    _add_groups(out, roles)
+    protocol_binding.add_inputs(out, service, serving_name("client_request"))
+    several = (name for name, reach in keys.reach.items() if reach.several)
+    kinds = {name: READING for name in several if service.operations[name].kind == "query"}
+    protocol_binding.add_facts(out, service, frozenset(), kinds)
+    protocol_binding.add_snapshots(out, service, protocol)
+    whole = out.program()
+    partition = replace(partition, roles=roles)
+    return {
+        name: Compiled(
+            _specialise_for_group(whole, replace(partition, group=number), keys), externals
+        )
+        for number, name in enumerate(roles)
+    }
+
+
+def _add_groups(out: ProgramBuilder, roles: tuple[str, ...]) -> None:
+    out.state("groups", *enumerate(roles))
+    out.state("group_count", (len(roles),))
+    out.state("debt_numbers", *((number, 0) for number in range(len(roles))))
+    for number, role in enumerate(roles):
+        name = serving_name(f"nodes{number}")
+        columns = (ir.Column("node", ir.Plain("Address")),)
+        out.declare(ir.Collection(name, "roster", columns, role=role))
+        out.rule(atom(serving_name("declared_node"), ir.Const(number), _NODE), atom(name, _NODE))
+
+
+def _specialise_for_group(
+    program: ir.Program, partition: ir.Partition, keys: Partitioning
+) -> ir.Program:
+    assert program.service is not None and program.service.source is not None
+    role = partition.roles[partition.group]
+    tables = Written(program.service.source).tables
+
+    def own(facts: ir.Facts) -> ir.Facts:
+        if facts.collection not in tables:
+            return facts
+        rows = (
+            row
+            for row in facts.rows
+            if partition.group
+            == group_of_key(row[0] if facts.collection in keys.split else (), partition.groups)
+        )
+        return replace(facts, rows=tuple(rows))
+
+    number = ir.Facts(serving_name("own_group"), ((partition.group,),))
+    return replace(
+        program,
+        collections=tuple(
+            replace(collection, role=role) if collection.role == "replica" else collection
+            for collection in program.collections
+        ),
+        facts=tuple(facts for facts in (*map(own, program.facts), number) if facts.rows),
+        service=replace(program.service, partition=partition),
+    )
+
+
+class _CommitState(StateCollections):
+    """The state that a commit reads.
+
+    The tables in `copies` are read from their copies, and all others from the commit's own group.
+    """
+
+    def __init__(self, copies: Mapping[str, str]) -> None:
+        self._copies = copies
+
+    def name(self, collection: str) -> str:
+        return self._copies.get(collection, collection)
+
+
+class _PartitionCompiler:
+    def __init__(self, out: ProgramBuilder, service: Written, keys: Partitioning) -> None:
+        self.out = out
+        self.service = service
+        self.keys = keys
+        self.views = ViewProperties(service)
+        self.indexed = with_indexes(service)
+        self.indexed_views = ViewProperties(self.indexed)
+        self.base = StateCollections(out, self.indexed, self.indexed_views, {})
+        self.marks = may_store_untyped_sets(service.program)
+        self.shipped: dict[str, set[Write]] = {}
+
+    def reader(self, path: str, evaluation: str) -> BodyRewriter:
+        clock = f"{evaluation}.now"
+        return BodyRewriter(
+            self.out, self.indexed, self.indexed_views, self.base, serving_name(path), clock
+        )
+
+    def run(self) -> None:
+        out = self.out
+        service = self.service
+        out.state("split_table", *((table,) for table in self.keys.split))
+        declare_touched_keys(out, BARRIER, ())
+        add_edits(self.reader(f"ordered.{EDIT}", LOGGED))
+        add_edit_keys(out, service)
+        for name, operation in service.operations.items():
+            reach = self.keys.reach[name]
+            self.add_key_rules(name, reach, "route")
+            if is_tried := may_take_long(service, self.views, name):
+                out.state("may_take_long", (name,))
+            if operation.kind == "query" and not reach.several:
+                self.add_key_rules(name, reach, "read")
+                CallCompiler(self.reader(f"viewed.{name}", LOCAL), name, LOCAL, True)
+                continue
+            self.add_key_rules(name, reach, "claimed")
+            declare_touched_keys(out, name, reach.keys)
+            CallCompiler(self.reader(f"ordered.{name}", LOGGED), name, LOGGED, False)
+            if is_tried:
+                CallCompiler(self.reader(f"viewed.{name}", LOCAL), name, LOCAL, True)
+            if reach.several or operation.kind == "timer":
+                self.add_commit_rules(name, reach)
+            if is_scheduled(operation):
+                self.add_due_scan(name)
+        for table, kinds in self.shipped.items():
+            path = serving_name(f"admitting.{table}")
+            changes = net_changes(
+                out, service, table, kinds, serving_name("commit_write"), path, self.marks
+            )
+            add_apply_rules(out, service, table, changes, ALL)
+
+    def add_key_rules(self, name: str, reach: Reach, where: str) -> None:
+        """Add the rules of an operation to an embedded `Keys`."""
+        call = atom(serving_name(f"{where}.call"), _TAG, CALL, ir.Const(name), ARGUMENTS)
+        for key in reach.keys:
+            self.out.rule(atom(serving_name(f"{where}.key"), _TAG, key.value), call, *key.ranging)
+        if where == "claimed" and reach.several and reach.anchor is not None:
+            self.out.rule(atom(serving_name("claimed.anchor"), _TAG, reach.anchor.value), call)
+        if where == "route":
+            self.out.state("routes", *((name, origin.route) for origin in reach.keys))
+
+    def add_commit_rules(self, name: str, reach: Reach) -> None:
+        """Add the rules that gather the rows of a commit, and those that run it."""
+        out = self.out
+        service = self.service
+        out.state("spread_operation", (name,))
+        anchor = reach.anchor if reach.several else None
+        copies = {}
+        for table in dict.fromkeys(rows.table for rows in reach.rows if rows.key != anchor):
+            columns = without_keys(service.collections[table].columns)
+            copies[table] = out.add_scratch(
+                serving_name(f"commit.{name}.copy.{table}"), columns
+            ).name
+            out.rule(
+                atom(
+                    copies[table],
+                    *(without_set_marks if self.marks else tuple_fields)(_ROW, columns, 1),
+                ),
+                atom(f"{LOGGED}.call", CALL, ir.Const(name + COMMIT), WILD),
+                atom(serving_name("cargo"), CALL, _ROW),
+                comparison("==", ir.Field(_ROW, 0, STR), ir.Const(table)),
+            )
+        for rows in reach.rows:
+            if rows.table in copies:
+                self.add_gather_rules(name, rows)
+        reader = replace(
+            self.reader(f"commit.{name}", LOGGED), state=_CommitState(copies), keeps=False
+        )
+        CallCompiler(reader, name, LOGGED, False, name + COMMIT)
+        for table, kind in filter(None, map(service.write_of, service.rules_of(name))):
+            self.shipped.setdefault(table, set()).add(kind)
+
+    def add_gather_rules(self, name: str, rows: Rows) -> None:
+        """Add the rules that put these rows into a commit's cargo.
+
+        Each group contributes only the rows of its own keys.
+        """
+        call = atom(serving_name("gathering_call"), CALL, ir.Const(name), ARGUMENTS)
+        row = fresh_variables("v", len(rows.columns))
+        sent = (
+            with_set_marks(row, self.service.collections[rows.table].columns) if self.marks else row
+        )
+        head = atom(serving_name("cargo"), CALL, ir.TupleExpr((ir.Const(rows.table), *sent)))
+        known = {
+            place: origins for place, origins in enumerate(rows.columns) if origins is not None
+        }
+        for origins in product(*known.values()):
+            tests = (
+                literal
+                for place, origin in zip(known, origins, strict=True)
+                for literal in _origin_binding_literals(row[place], origin)
+            )
+            self.out.rule(head, call, *tests, atom(rows.table, *row))
+
+    def add_due_scan(self, name: str) -> None:
+        """Add the rule that finds the due rows of a timer or task whose keys are in this group."""
+        due = part(name, DUE)
+        path = self.keys.due[name]
+        row, body = view_scan_body(self.reader(f"scan.{name}", LOCAL), due, due)
+        key: ir.Expr = row.items[path[0]] if path else ir.Const(())
+        for place in path[1:]:
+            key = ir.Field(key, place, ANY)
+        self.out.rule(
+            atom(serving_name("due"), ir.Const(name), row),
+            *body,
+            atom(serving_name("group_count"), _GROUPS),
+            atom(serving_name("own_group"), _GROUP),
+            comparison("==", ir.Call("group_of_key", (key, _GROUPS)), _GROUP),
+        )
+        self.out.state("schedule", (due, name))
+
+
+def _origin_binding_literals(column: ir.Var, origin: Origin) -> Iterator[ir.Literal]:
+    """Yield literals that bind a column to each value of an origin, using fresh variables."""
+
+    def renamed(value: ir.Expr) -> ir.Expr | None:
+        if isinstance(value, ir.Var) and value not in (CALL, ARGUMENTS):
+            return ir.Var(f"{column.name}_{value.name}")
+        return None
+
+    yield from (transform.literal(range_, renamed) for range_ in origin.ranging)
+    yield comparison("==", column, transform.expr(origin.value, renamed))

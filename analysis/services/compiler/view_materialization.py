@@ -1,0 +1,280 @@
+"""Which views of a service are kept up to date, and which are computed for each call.
+
+A view that is kept changes in the tick after a write.  If that tick failed, there would be no
+command to skip.  So a view that can fail is never kept as it is.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterator
+from copy import copy
+from functools import cached_property
+
+from bloomish import ir
+from bloomish.checks.late import checks_late
+from bloomish.checks.strata import components
+from bloomish.checks.types import RuleChecker
+from bloomish.ir.binding import is_positive, ranged
+from bloomish.ir.scalars import AMOUNTS, BY_NAME
+from bloomish.ir.service import Written
+from bloomish.ir.walk import Node, atoms_of, conjuncts, group_of, mentions, variables_of, walk
+
+_ARITHMETIC = frozenset({"+", "-", "*", "/", "//", "div", "%", "|"})
+_INCREMENTAL = frozenset({"count", "min", "max"})
+_SUMMED = tuple(map(ir.Plain, ("int", "float", *AMOUNTS)))
+"""The types that a sum can have."""
+_EXACT = tuple(map(ir.Plain, ("int", "str", "bytes", "Address", *BY_NAME)))
+"""The types that a computed value or the items of a tuple must have, to select rows."""
+
+
+def has_fallible_computation(node: Node) -> bool:
+    """Return whether a rule, or a part of one, has a computation that can fail."""
+    return any(
+        isinstance(expr, (ir.Call, ir.Method, ir.Field))
+        or (isinstance(expr, ir.Unary) and expr.op == "-")
+        or (isinstance(expr, ir.Binary) and expr.op in _ARITHMETIC)
+        or (isinstance(expr, ir.Aggregate) and expr.name in ("sum", "avg"))
+        for expr in walk(node)
+    )
+
+
+def aggregates_of(rule: ir.Rule) -> set[str]:
+    """Return the names of the aggregates in a head."""
+    return {arg.name for arg in rule.args if isinstance(arg, ir.Aggregate)}
+
+
+def comparisons(
+    rule: ir.Rule, ops: Container[str] = ("<", "<=", ">", ">=")
+) -> Iterator[tuple[ir.Expr, ir.Expr, ir.Expr]]:
+    """Yield `(lesser side, greater side, comparison)` for each comparison that a rule requires."""
+    tests = (literal.test for literal in rule.body if isinstance(literal, ir.Condition))
+    for whole in tests:
+        for conjunct in conjuncts(whole):
+            if isinstance(conjunct, ir.Binary) and conjunct.op in ops:
+                yield (
+                    (conjunct.left, conjunct.right, conjunct)
+                    if "<" in conjunct.op
+                    else (conjunct.right, conjunct.left, conjunct)
+                )
+
+
+def _joins_by_range(rule: ir.Rule) -> bool:
+    """Return whether a rule compares the columns of two atoms.
+
+    Such a join is slow in a kept view, because only the rules of calls use ordered indexes.
+    """
+    return any(
+        not any(variables_of(test) <= ranged(literal) for literal in rule.body)
+        for _, _, test in comparisons(rule)
+    )
+
+
+class ViewProperties:
+    """What the compiler must know about the scratches and invariants of a service."""
+
+    def __init__(self, service: Written) -> None:
+        self._service = service
+        reads: dict[str, list[str]] = {}
+        for rule in service.program.rules:
+            if rule.op == "<=":
+                reads.setdefault(rule.head, []).extend(atom.collection for atom in atoms_of(rule))
+        self._cycles = {
+            name: part
+            for part in components(reads, reads)
+            for name in part
+            if len(part) > 1 or name in reads.get(name, ())
+        }
+        self._safe: dict[str, bool] = {}
+        self._rules = service.views
+
+    def with_only(self, rule: ir.Rule) -> ViewProperties:
+        """Return a copy of these views in which `rule` is the only rule for its head."""
+        other = copy(self)
+        other._rules = self._rules | {rule.head: [rule]}
+        other._safe = {}
+        return other
+
+    def is_view(self, name: str) -> bool:
+        """Return whether rules derive a collection from the state alone."""
+        return self._service.collections[name].kind in ("scratch", "invariant")
+
+    def rules(self, name: str) -> list[ir.Rule]:
+        """Return the rules of a view."""
+        return self._rules.get(name, [])
+
+    def recursive_component(self, name: str) -> list[str]:
+        """Return the collections that are recursive together with this one."""
+        return self._cycles.get(name, [])
+
+    def can_fail(self, rule: ir.Rule) -> bool:
+        """Return whether a rule can fail a tick, apart from the views that it reads."""
+        own = {lattice.name for lattice in self._service.program.lattices}
+        return has_fallible_computation(rule) or checks_late(rule, self._service.collections, own)
+
+    def is_safe(self, name: str) -> bool:
+        """Return whether a view depends only on tables, and can never fail a tick."""
+        if name not in self._safe:
+            together = self.recursive_component(name) or [name]
+            rules = [rule for view in together for rule in self.rules(view)]
+            below = {atom.collection for rule in rules for atom in atoms_of(rule)} - set(together)
+            self._safe[name] = (
+                all(map(self._keeps_its_key, together))
+                and not any(self.can_fail(rule) or mentions(rule, ir.Now) for rule in rules)
+                and all(
+                    self.is_safe(lower_name) for lower_name in below if self.is_view(lower_name)
+                )
+            )
+        return self._safe[name]
+
+    def fallible_sum_column(self, name: str) -> int | None:
+        """Return the column of a view's `sum_` or `avg`, if nothing else makes the view unsafe.
+
+        A replica can keep such a view in a form that never fails: see `State.materialized_sums`.
+        """
+        if (
+            len(self.rules(name)) != 1
+            or self.recursive_component(name)
+            or self._service.merges(name)
+        ):
+            return None
+        (rule,) = self.rules(name)
+        sums = [
+            (place, arg)
+            for place, arg in enumerate(rule.args)
+            if isinstance(arg, ir.Aggregate) and arg.name in ("sum", "avg")
+        ]
+        if len(sums) != 1 or not aggregates_of(rule) <= _INCREMENTAL | {"sum", "avg"}:
+            return None
+        ((place, total),) = sums
+        others = (*rule.args[:place], *rule.args[place + 1 :], *rule.body)
+        own = {lattice.name for lattice in self._service.program.lattices}
+        is_fragile = (
+            not (
+                any(map(has_fallible_computation, others))
+                or mentions(total, ir.Call)
+                or mentions(rule, ir.Now)
+            )
+            and not checks_late(rule, self._service.collections, own)
+            and self._columns(name)[place].type in _SUMMED
+            and self._keeps_its_key(name)
+            and all(
+                self.is_safe(atom.collection)
+                for atom in atoms_of(rule)
+                if self.is_view(atom.collection)
+            )
+            and all(facts.collection != name for facts in self._service.program.facts)
+        )
+        return place if is_fragile else None
+
+    def can_be_ranked(self, name: str) -> bool:
+        """Return whether the replica keeps the totals of a view, once a call ranks them."""
+        rules = self.rules(name)
+        if not rules or not all(map(aggregates_of, rules)) or any(map(_joins_by_range, rules)):
+            return False
+        is_kept = self.is_safe(name) and self.is_worth_materializing(name)
+        return is_kept or self.fallible_sum_column(name) is not None
+
+    def is_worth_materializing(self, name: str) -> bool:
+        """Return whether updating a view on each write is cheaper than computing it on demand."""
+        names = {
+            aggregate_name for rule in self.rules(name) for aggregate_name in aggregates_of(rule)
+        }
+        is_incremental = names <= _INCREMENTAL and not any(map(_joins_by_range, self.rules(name)))
+        return bool(self.recursive_component(name)) or (bool(names) and is_incremental)
+
+    def is_small(self, name: str) -> bool:
+        """Return whether each row of a view comes from one stored row, without a join."""
+
+        def selects(rule: ir.Rule) -> bool:
+            sources = [
+                literal
+                for literal in rule.body
+                if is_positive(literal) or isinstance(literal, ir.Each)
+            ]
+            match sources:
+                case [ir.Atom(read)] if not aggregates_of(rule):
+                    return not self.is_view(read) or self.is_small(read)
+            return False
+
+        return not self.recursive_component(name) and all(map(selects, self.rules(name)))
+
+    def partitioning_columns(self, name: str) -> list[int]:
+        """Return the columns that split a view into parts that can be computed independently."""
+        columns = self._columns(name)
+        keyed = any(column.key or isinstance(column.type, ir.Lattice) for column in columns)
+        return [
+            place
+            for place, column in enumerate(columns)
+            if (column.key or not keyed)
+            and all(place in group_of(rule.args) for rule in self.rules(name))
+        ]
+
+    def selectable_columns(self, name: str) -> list[int]:
+        """Return the columns whose given values restrict the bodies of all rules of a view."""
+        cycle = self.recursive_component(name)
+        return [
+            place
+            for place in self.partitioning_columns(name)
+            if len(cycle) <= 1 and all(self.can_push_down(rule, place) for rule in self.rules(name))
+        ]
+
+    def can_push_down(self, rule: ir.Rule, place: int) -> bool:
+        """Return whether a value of a column restricts a rule's body, and recursion keeps it."""
+        arg = rule.args[place]
+        type_ = self._columns(rule.head)[place].type
+        if any(atom.collection == rule.head and atom.args[place] != arg for atom in atoms_of(rule)):
+            return False
+        if isinstance(arg, ir.TupleExpr) and isinstance(type_, ir.TupleOf):
+            items = zip(arg.items, type_.items, strict=True)
+            return all(
+                item_type in _EXACT and self._is_plain_copy(rule, item, item_type)
+                for item, item_type in items
+            )
+        if has_fallible_computation(arg):
+            is_exact = type_ in _EXACT and self.type_of(rule, arg) == type_
+            return (
+                is_exact and not self.recursive_component(rule.head) and not mentions(arg, ir.Now)
+            )
+        return self._is_plain_copy(rule, arg, type_)
+
+    def type_of(self, rule: ir.Rule, arg: ir.HeadArg) -> ir.Type:
+        """Return the type of a value in a rule's head, before its column converts it."""
+        assert not isinstance(arg, ir.Aggregate)
+        return self._checker.expr(arg, self._checker.rule(rule))
+
+    @cached_property
+    def _checker(self) -> RuleChecker:
+        return RuleChecker(self._service.program)
+
+    def _is_plain_copy(self, rule: ir.Rule, arg: ir.HeadArg, type_: ir.Type) -> bool:
+        """Return whether `arg` is a constant, or a variable read from a column of type `type_`."""
+        return isinstance(arg, ir.Const) or (
+            isinstance(arg, ir.Var)
+            and any(
+                (other, column.type) == (arg, type_)
+                for atom in filter(is_positive, rule.body)
+                for other, column in zip(atom.args, self._columns(atom.collection), strict=True)
+            )
+        )
+
+    def _keeps_its_key(self, name: str) -> bool:
+        columns = self._columns(name)
+        rules = self.rules(name)
+        values = [
+            place
+            for place, column in enumerate(columns)
+            if not column.key and not isinstance(column.type, ir.Lattice)
+        ]
+        if not values or not columns[0].key:
+            return True
+        return len(rules) == 1 and (
+            "index" not in aggregates_of(rules[0])
+            and all(isinstance(rules[0].args[place], ir.Aggregate) for place in values)
+            and not any(
+                isinstance(arg, ir.Aggregate) and column.key
+                for arg, column in zip(rules[0].args, columns, strict=True)
+            )
+        )
+
+    def _columns(self, name: str) -> tuple[ir.Column, ...]:
+        return self._service.collections[name].columns

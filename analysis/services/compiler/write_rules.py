@@ -1,0 +1,343 @@
+"""What one call does to one table: it puts, drops, sets, adds or merges.  Some pairs conflict."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.analysis.services.compiler.base_and_pending_state import (
+    ChangeScratches,
+    packed_write,
+    replaces_rows,
+    with_updated_columns,
+)
+from bloomish.analysis.services.compiler.builder import (
+    ANY,
+    CALL,
+    INT,
+    STR,
+    WILD,
+    Scratch,
+    atom,
+    comparison,
+    fresh_variables,
+    negated_atom,
+    without_keys,
+)
+from bloomish.analysis.services.compiler.magic_sets import BodyRewriter, per_call_head
+from bloomish.analysis.services.compiler.untyped_sets import with_set_marks
+from bloomish.analysis.services.compiler.view_materialization import aggregates_of
+from bloomish.checks.drops import blind_body
+from bloomish.ir.binding import is_positive
+from bloomish.ir.service import ID, Written, part
+from bloomish.ir.updates import set_places
+from bloomish.ir.walk import variables_of
+from bloomish.lattices.structure import leaves
+from bloomish.programs.serving.functions import has_an_untyped_set
+
+Body = list[ir.Literal]
+LARGEST = 1 << 62
+"""A call fails if it would move a counter beyond this bound, or further beyond it.  That leaves
+room, so that the additions of free calls never overflow."""
+LARGEST_EARLY_ADD = 1 << 31
+_EXCLUSIVE = (
+    ("add", "drop"),
+    ("merge", "drop"),
+    ("merge", "put"),
+    ("set", "drop"),
+    ("set", "put"),
+    ("set", "insert"),
+)
+"""The pairs of writes that a call must not both make to the same key."""
+
+
+def exceeds_limit_test(value: ir.Expr, limit: int) -> ir.Condition:
+    """Return the test that a number is further from 0 than a limit."""
+    above = ir.Binary(">", value, ir.Const(limit))
+    below = ir.Binary("<", value, ir.Const(-limit))
+    return ir.Condition(ir.Binary("or", above, below))
+
+
+def _has_one_value(service: Written, rule: ir.Rule) -> bool:
+    """Return whether the call and the key determine a rule's row, so its writes never conflict."""
+    if rule.head not in service.tables or aggregates_of(rule):
+        return False
+    size = service.key_size(rule.head)
+    before = -1
+    columns = service.collections[rule.head].columns[:size]
+    # A key column may convert its value, such as an int to a float.  Then two values may give the
+    # same key.
+    known = {
+        arg.name
+        for arg, column in zip(rule.args, columns, strict=False)
+        if isinstance(arg, ir.Var) and column.type in (INT, STR)
+    }
+    while len(known) > before:
+        before = len(known)
+        for body_atom in filter(is_positive, rule.body):
+            name = body_atom.collection
+            is_call = any(name in (call, part(call, ID)) for call in service.operations)
+            if is_call or name in service.tables:
+                key = () if is_call else body_atom.args[: service.key_size(name)]
+                if WILD not in key and all(variables_of(arg) <= known for arg in key):
+                    known.update(arg.name for arg in body_atom.args if isinstance(arg, ir.Var))
+    return all(variables_of(arg) <= known for arg in rule.args[size:])
+
+
+class WriteCompiler:
+    """The writes of an operation to a table.  `body_of` rewrites the body of one of its rules."""
+
+    def __init__(
+        self,
+        reader: BodyRewriter,
+        table: str,
+        rules: Sequence[ir.Rule],
+        body_of: Callable[[ir.Rule], Body],
+    ) -> None:
+        self._reader = reader
+        self._out = reader.out
+        self._service = reader.service
+        self._body_of = body_of
+        self.table = table
+        self._columns = without_keys(self._service.collections[table].columns)
+        self._size = self._service.key_size(table)
+        self._row = fresh_variables("v", len(self._columns))
+        self.key = self._row[: self._size]
+        self._made: dict[str, Scratch] = {}
+        self._cells: dict[int, Scratch] = {}
+        """Maps the index of each column that is set to a scratch with the keys and their new
+        values."""
+        coming = [rule for rule in rules if rule.op != "<-"]
+        self._has_one_value = len(coming) == 1 and _has_one_value(self._service, coming[0])
+        for number, rule in enumerate(rules):
+            _, kind = self._service.write_of(rule) or ("", "put")
+            if kind == "drop":
+                self._compile_drop(rule)
+            elif kind == "add":
+                self._compile_add(rule, number)
+            elif kind == "set":
+                self._compile_set(rule)
+            else:
+                self._compile_put(rule, kind, number)
+        self.changes = self._derive_changes(replaces_rows(rules, table))
+
+    def _scratch(self, name: str, *more: ir.Column, keys: bool = False) -> Scratch:
+        if name not in self._made:
+            columns = self._columns[: self._size] if keys else self._columns
+            path = f"{self._reader.path}.{self.table}.{name}"
+            self._made[name] = self._out.add_per_call_scratch(path, (*columns, *more))
+        return self._made[name]
+
+    def _stored_row_atom(self, *row: ir.Expr) -> ir.Atom:
+        return atom(self._reader.state.name(self.table), *row)
+
+    def _row_and_body(self, rule: ir.Rule) -> tuple[tuple[ir.Expr, ...], Body]:
+        """Return the row of a rule's head without aggregates, and the body that derives it."""
+        if not aggregates_of(rule):
+            return per_call_head(rule), self._body_of(rule)  # type: ignore[return-value]
+        rows = self._out.add_per_call_scratch(
+            f"{self._reader.path}.{self.table}.total", self._columns
+        )
+        self._out.add_rewritten_rule(rule, rows(CALL, *per_call_head(rule)), self._body_of(rule))
+        return self._row, [rows(CALL, *self._row)]
+
+    def _compile_drop(self, rule: ir.Rule) -> None:
+        blind = blind_body(self._service, rule)
+        row, body = self._row_and_body(rule if blind is None else replace(rule, body=blind))
+        if blind is None and self._stored_row_atom(*row) not in body:
+            # A value may have a narrower type than its column, such as an int for a Decimal.
+            # Passing it through the head of a scratch converts it.
+            variant = ir.TupleExpr(row[self._size :] if self._service.merges(self.table) else ())
+            named = self._scratch("named", ir.Column("variant", ANY))
+            self._out.rule(named(CALL, *row, variant), *body, source=rule)
+            row = self._row
+            body = [named(CALL, *self._row, WILD), self._stored_row_atom(*self._row)]
+        head = self._scratch("drop", keys=True)(CALL, *row[: self._size])
+        self._out.rule(head, *body, source=rule)
+
+    def _compile_add(self, rule: ir.Rule, number: int) -> None:
+        *key, amount = per_call_head(rule)
+        if not aggregates_of(rule):
+            amount = ir.Aggregate("sum", amount)  # type: ignore[arg-type]
+        terms = self._scratch("terms", ir.Column("rule", INT))
+        head = terms(CALL, *key, amount, ir.Const(number))
+        self._out.add_rewritten_rule(rule, head, self._body_of(rule))
+
+    def _compile_set(self, rule: ir.Rule) -> None:
+        out = self._out
+        path = f"{self._reader.path}.{self.table}"
+        row, body = self._row_and_body(rule)
+        wanted = out.add_per_call_scratch(f"{path}.wanted", self._columns)
+        out.rule(wanted(CALL, *row), *body, source=rule)
+        for place in set_places(rule):
+            column = self._columns[place]
+            if place not in self._cells:
+                columns = (*self._columns[: self._size], column)
+                self._cells[place] = out.add_per_call_scratch(f"{path}.new_{column.name}", columns)
+            out.rule(
+                self._cells[place](CALL, *self.key, self._row[place]), wanted(CALL, *self._row)
+            )
+
+    def _set_rows(self) -> Scratch:
+        """Return the stored rows whose columns are set, with the new values."""
+        path = f"{self._reader.path}.{self.table}"
+        old = self._out.add_per_call_scratch(f"{path}.old", self._columns)
+        for cells in self._cells.values():
+            self._out.rule(
+                old(CALL, *self._row),
+                cells(CALL, *self.key, WILD),
+                self._stored_row_atom(*self._row),
+            )
+        return with_updated_columns(self._out, path, CALL, old, self._size, self._cells)
+
+    def _compile_put(self, rule: ir.Rule, kind: str, number: int) -> None:
+        row, body = self._row_and_body(rule)
+        if kind == "merge":
+            head = self._scratch("merge")(CALL, *row)
+        elif self._service.merges(self.table):
+            # Two puts must not merge, so their values are also part of the key.
+            variant = ir.TupleExpr(row[self._size :])
+            head = self._scratch("variants", ir.Column("variant", ANY))(CALL, *row, variant)
+        else:
+            inserts = rule.op == "<+" and len(row) > self._size
+            head = self._scratch("insert" if inserts else "put")(CALL, *row)
+        self._out.rule(head, *body, source=rule)
+
+    def _derive_changes(self, has_replacements: bool) -> ChangeScratches:
+        """Derive the keys whose rows are removed, and the rows that are added."""
+        out = self._out
+        made = self._made
+        row = self._row
+        key = self.key
+        if "variants" in made:
+            out.rule(self._scratch("put")(CALL, *row), made["variants"](CALL, *row, WILD))
+        if self._cells:
+            made["set"] = self._set_rows()
+        if "terms" in made:
+            total = ir.Aggregate("sum", row[-1])
+            out.rule(self._scratch("add")(CALL, *key, total), made["terms"](CALL, *row, WILD))
+            before = ir.Var("before")
+            added = made["add"](CALL, *row)
+            sums = self._scratch("sum")
+            out.rule(sums(CALL, *row), added, negated_atom(self._stored_row_atom(*key, WILD)))
+            after = ir.Binary("+", before, row[-1])
+            out.rule(sums(CALL, *key, after), added, self._stored_row_atom(*key, before))
+        masking = [name for name in ("put", "add", "set") if name in made and row != key]
+        # Without a key column, as in a counter of one number, `<+-` would find no row to replace.
+        replaces = bool(masking and self._size) and "merge" not in made
+        if masking and (not replaces or "insert" in made or self._service.invariants):
+            masked = self._scratch("masked", keys=True)(CALL, *key)
+            for name in masking:
+                out.rule(masked, made[name](CALL, *row))
+            if "drop" in made:
+                out.rule(masked, made["drop"](CALL, *key))
+        coming = [made[name] for name in ("put", "insert", "merge", "sum", "set") if name in made]
+        if len(coming) > 1:
+            for rows in coming:
+                out.rule(self._scratch("rows")(CALL, *row), rows(CALL, *row))
+        rows_ = made.get("rows") or next(iter(coming), None)
+        dropped = made.get("drop")
+        ended = [[dropped(CALL, *key)]] if dropped else []
+        ended += [[made["put"](CALL, *row)]] if has_replacements and "put" in made else []
+        return ChangeScratches(made.get("masked") or dropped, rows_, dropped, replaces, ended)
+
+    def conflict_bodies(self) -> Iterator[Body]:
+        """Yield bodies that bind `key` to each key with a conflict."""
+        made = self._made
+        row = self._row
+        key = self.key
+        other = (*key, *fresh_variables("w", len(row) - self._size))
+        differ = comparison(
+            "!=", ir.TupleExpr(row[self._size :]), ir.TupleExpr(other[self._size :])
+        )
+        if "variants" in made:
+            yield [made["variants"](CALL, *row, WILD), made["variants"](CALL, *other, WILD), differ]
+        elif row != key and made.keys() & {"put", "insert", "set"} and not self._has_one_value:
+            assert self.changes.rows is not None
+            yield [self.changes.rows(CALL, *row), self.changes.rows(CALL, *other), differ]
+        if "insert" in made:
+            masked = self.changes.masked
+            stays = [] if masked is None else [negated_atom(masked(CALL, *key))]
+            yield [made["insert"](CALL, *row), self._stored_row_atom(*other), differ, *stays]
+        for first_kind, two in _EXCLUSIVE:
+            if first_kind in made and two in made:
+                yield [
+                    made[first_kind](CALL, *row),
+                    made[two](CALL, *(key if two == "drop" else other)),
+                ]
+
+    def overflow_bodies(self, early: bool) -> Iterator[Body]:
+        """Yield bodies that hold if an add is too large."""
+        if "add" not in self._made:
+            return
+        added = self._made["add"](CALL, *self._row)
+        total = ir.Var("total")
+        sums = self._made["sum"](CALL, *self.key, total)
+        amount = self._row[-1]
+        if early:
+            yield [added, exceeds_limit_test(amount, LARGEST_EARLY_ADD)]
+            yield [sums, exceeds_limit_test(total, LARGEST)]
+        else:
+            zero = ir.Const(0)
+            yield [
+                added,
+                sums,
+                comparison(">", total, ir.Const(LARGEST)),
+                comparison(">", amount, zero),
+            ]
+            yield [
+                added,
+                sums,
+                comparison("<", total, ir.Const(-LARGEST)),
+                comparison("<", amount, zero),
+            ]
+
+    def untyped_set_bodies(self) -> Iterator[Body]:
+        """Yield bodies that hold if a write has a set in a column of type `Any`."""
+        made = self._made
+        row = self._row
+        key = self.key
+        written = [(made[name], row) for name in ("put", "insert", "add", "merge") if name in made]
+        written += ((cells, (*key, row[place])) for place, cells in self._cells.items())
+        written += [(made["drop"], key)] if "drop" in made else []
+        untyped = [
+            variable
+            for variable, column in zip(row, self._columns, strict=True)
+            if ANY in leaves(column.type)
+        ]
+        for rows, values in written:
+            if tested := tuple(variable for variable in values if variable in untyped):
+                call = ir.Call(has_an_untyped_set._decl.name, (ir.TupleExpr(tested),))
+                yield [rows(CALL, *values), ir.Condition(call)]
+
+    def counter_decrement(self) -> tuple[ir.Expr, ir.Expr, Body]:
+        """Return the amount by which a call lowers a counter, the value left, and the body."""
+        amount = self._row[-1]
+        left = ir.Var("total")
+        added = self._made["add"](CALL, *self._row)
+        sums = self._made["sum"](CALL, *self.key, left)
+        return ir.Unary("-", amount), left, [added, comparison("<", amount, ir.Const(0)), sums]
+
+    def packed_writes(self, marks: bool) -> Iterator[tuple[ir.Expr, Body]]:
+        """Yield each write as the tuple that a pending call stores, with the body that derives it.
+
+        With `marks`, the sets in columns of `Any` survive a message.
+        """
+        made = self._made
+        row = self._row
+        key = self.key
+        sent = with_set_marks(row, self._columns) if marks else row
+        for name, kind in (("put", "put"), ("insert", "put"), ("add", "add"), ("merge", "merge")):
+            if name in made:
+                yield packed_write(self.table, kind, sent), [made[name](CALL, *row)]  # type: ignore[arg-type]
+        for place, cells in self._cells.items():
+            (value,) = with_set_marks([row[place]], [ir.Column("", ANY)]) if marks else [row[place]]
+            write = packed_write(self.table, "set", (*sent[: self._size], ir.Const(place), value))
+            yield write, [cells(CALL, *key, row[place])]
+        if "drop" in made:
+            rows = self.changes.rows
+            rest = (WILD for _ in row[self._size :])
+            beaten = [] if rows is None else [negated_atom(rows(CALL, *key, *rest))]
+            write = packed_write(self.table, "drop", sent[: self._size])
+            yield write, [made["drop"](CALL, *key), *beaten]

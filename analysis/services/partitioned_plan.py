@@ -1,0 +1,85 @@
+"""The plan of a partitioned service.  It follows from the keys of each call, and needs no proof."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from bloomish import ir
+from bloomish.analysis.services.explanation import Explained, OperationExplanation
+from bloomish.analysis.services.lock_file import Decision
+from bloomish.checks.origins import ARGUMENTS, CALL, Origin, accesses
+from bloomish.checks.partition import UNSPLIT, Partitioning
+from bloomish.ir.service import Written
+from bloomish.ir.text import expr_text
+
+
+def classify_operations(service: Written) -> dict[str, Decision]:
+    """Return the class of each operation, timer and task."""
+    keys = Partitioning(service)
+    calls = (operation for operation in service.operations.values() if operation.kind != "query")
+    return {
+        operation.name: _classify_operation(service, keys, operation.name) for operation in calls
+    }
+
+
+def explain_operations(service: Written) -> Explained:
+    """Return the class of each operation and query, with what makes it slow."""
+    keys = Partitioning(service)
+    found = []
+    for name, operation in service.operations.items():
+        word, reason = _classify_operation(service, keys, name)
+        notes = tuple(_warnings(service, keys, name))
+        span = service.collections[name].span
+        if operation.kind == "query":
+            found.append(OperationExplanation(operation, "query", reason, span, notes=notes))
+        else:
+            found.append(OperationExplanation(operation, word, reason, span, notes=notes))
+    return Explained(service.program, tuple(found))
+
+
+def _classify_operation(service: Written, keys: Partitioning, name: str) -> Decision:
+    reach = keys.reach[name]
+    texts = [_key_text(service, name, key) for key in reach.keys]
+    if reach.several:
+        return Decision(
+            "commit", f"locks its keys if they are in several groups: {', '.join(texts)}"
+        )
+    if reach.keys in ((), (UNSPLIT,)):
+        return Decision("ordered", "passes the log of group 0")
+    return Decision("ordered", f"passes the log of the group of {texts[0]}")
+
+
+def _warnings(service: Written, keys: Partitioning, name: str) -> Iterator[str]:
+    reach = keys.reach[name]
+    if UNSPLIT in reach.keys:
+        tables = {access.table for access in accesses(service, name)}.difference(keys.split)
+        yield (
+            f"the tables that do not begin with `{keys.by}` share one key in group 0, which each "
+            f"call takes for {', '.join(sorted(tables))}; such calls run one after the other"
+        )
+    carried = (rows for rows in reach.rows if not rows.bounded and rows.key != reach.anchor)
+    for table, key in dict.fromkeys((rows.table, rows.key) for rows in carried if reach.several):
+        yield (
+            f"a commit may carry all rows of {table} under {_key_text(service, name, key)} to "
+            "another group, and fails if that is more than 1 MiB"
+        )
+
+
+def _key_text(service: Written, name: str, key: Origin) -> str:
+    """Return a key in the words of the declaration, such as `each(lines)[1]`."""
+    parameters = service.collections[name].columns
+    sources = {range_.items[0]: range_.source for range_ in key.ranging}
+
+    def text(value: ir.Expr) -> str:
+        match value:
+            case ir.Field(whole, place, _) if whole == ARGUMENTS:
+                return parameters[place].name
+            case ir.Field(whole, place, _):
+                return f"{text(whole)}[{place}]"
+            case ir.TupleExpr(items):
+                return f"({', '.join(map(text, items))})"
+        if value in sources:
+            return f"each({text(sources[value])})"
+        return f"{name}.id" if value == CALL else expr_text(value)
+
+    return "the tables that are not split" if key == UNSPLIT else f"`{text(key.value)}`"

@@ -1,0 +1,142 @@
+"""Which calls read which tables stale.
+
+Stale rows may only decide whether a call is refused, and the log checks each refusal again.  So the
+only difference from a single machine is that a call may succeed although newer rows would refuse
+it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Set
+
+from bloomish import ir
+from bloomish.checks.caller import CALLER
+from bloomish.ir.diagnostics import Diagnostic
+from bloomish.ir.service import ANSWER, REFUSE, Written, part
+from bloomish.ir.walk import atoms_of, conjuncts, variables_of
+
+
+def stale_writes(service: Written, operation: str) -> list[str]:
+    """Return the stale tables that an operation writes.
+
+    If there are any, the operation is ordered.
+    """
+    written = {write[0] for write in map(service.write_of, service.rules_of(operation)) if write}
+    return [table for table, _ in service.service.stale if table in written]
+
+
+def stale_reads(service: Written, operation: str) -> dict[str, float]:
+    """Return the tables that a call may read stale, each with its bound in seconds."""
+    declared = service.operations[operation]
+    if declared.kind not in ("operation", "query") or stale_writes(service, operation):
+        return {}
+    rules = service.rules_of(operation)
+    read = _base_tables(service, rules, rules)
+    if declared.kind == "operation":
+        results = (
+            rule for rule in rules if service.write_of(rule) or rule.head == part(operation, ANSWER)
+        )
+        read -= _base_tables(service, rules, results)
+    return {table: seconds for table, seconds in service.service.stale if table in read}
+
+
+def revocation_warnings(service: Written, early: Set[str]) -> Iterator[Diagnostic]:
+    """Yield a warning for each table of permissions that a query may read at any age.
+
+    `early` has the operations that are not ordered now.
+    """
+    for table, names in unbounded_permissions(service).items():
+        writers = ", ".join(
+            name
+            for name in service.operations
+            if name in early and writes_table(service, name, table)
+        )
+        yield Diagnostic(
+            "unbounded-revocation",
+            service.collections[table].span,
+            f"the refusals of {', '.join(names)} depend on caller() and on the table {table}, "
+            "which is not stale. A replica that is cut off answers a revoked user without any "
+            "bound",
+            f"declare `{table} = table(...).stale(seconds=10)`. A replica that is "
+            "cut off then stops answering these queries after 10 s"
+            + f", and all calls of {writers} are then ordered"
+            * bool(writers),
+        )
+
+
+def unbounded_permissions(service: Written) -> dict[str, list[str]]:
+    """Return the tables that grant access to queries and are not stale, each with its queries."""
+    queries: dict[str, list[str]] = {}
+    for name, operation in service.operations.items():
+        # With partitions, each query goes through a log.
+        if operation.kind == "query" and operation.has_caller and not service.service.partition:
+            for table in sorted(_permission_tables(service, name) - {*dict(service.service.stale)}):
+                queries.setdefault(table, []).append(name)
+    return queries
+
+
+def writes_table(service: Written, operation: str, table: str) -> bool:
+    """Return whether an operation writes a table."""
+    written = map(service.write_of, service.rules_of(operation))
+    return any(write and write[0] == table for write in written)
+
+
+def _permission_tables(service: Written, query: str) -> set[str]:
+    """Return the tables that grant access to a query: those in which it looks up its caller.
+
+    Only its `refuse` rules count, with the scratches that they read.  A table that only gives the
+    room of a message holds no permissions.
+    """
+    own = service.rules_of(query)
+    refusals = [rule for rule in own if rule.head == part(query, REFUSE)]
+    read = collections_read(own, refusals)
+    rules = [*refusals, *(rule for rule in own if rule.head in read), *service.rules_below(read)]
+    columns: set[tuple[str, int]] = set()
+    while (
+        more := {column for rule in rules for column in _caller_columns(service, rule, columns)}
+        - columns
+    ):
+        columns |= more
+    return {name for name, _ in columns}.intersection(service.tables)
+
+
+def _caller_columns(
+    service: Written, rule: ir.Rule, known: set[tuple[str, int]]
+) -> Iterator[tuple[str, int]]:
+    """Yield the columns that a rule compares with the caller, or fills with the caller.
+
+    `known` has such columns of other rules, as (collection, place).
+    """
+    cells = [((rule.head, place), arg) for place, arg in enumerate(rule.args)]
+    cells += (
+        ((atom.collection, place), arg)
+        for atom in atoms_of(rule)
+        for place, arg in enumerate(atom.args)
+        if atom.collection not in service.operations
+    )
+    held = (arg for column, arg in cells if column in known and column[0] not in service.tables)
+    names = {CALLER.name}.union(*map(variables_of, held))
+    tests = [
+        variables_of(test)
+        for literal in rule.body
+        if not isinstance(literal, ir.Atom)
+        for test in (conjuncts(literal.test) if isinstance(literal, ir.Condition) else [literal])
+    ]
+    while (more := names.union(*(tested for tested in tests if tested & names))) != names:
+        names = more
+    yield from (column for column, arg in cells if variables_of(arg) & names)
+
+
+def _base_tables(service: Written, own: list[ir.Rule], rules: Iterable[ir.Rule]) -> set[str]:
+    """Return the tables that some rules of an operation depend on.  `own` are all of its rules."""
+    return set[str]().union(*map(service.tables_below, collections_read(own, rules)))
+
+
+def collections_read(own: list[ir.Rule], rules: Iterable[ir.Rule]) -> list[str]:
+    """Return the collections that some rules read, also through scratches of their operation."""
+    names = list(dict.fromkeys(atom.collection for rule in rules for atom in atoms_of(rule)))
+    for name in names:
+        deriving = (rule for rule in own if rule.head == name and rule.op == "<=")
+        read = dict.fromkeys(atom.collection for rule in deriving for atom in atoms_of(rule))
+        names += [read_name for read_name in read if read_name not in names]
+    return names
