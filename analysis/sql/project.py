@@ -15,17 +15,17 @@ from typing import Literal as OneOf
 from sqlglot import exp
 
 from bloomish import ir
-from bloomish.analysis.sql.incremental import incremental
-from bloomish.analysis.sql.schema import Schema
-from bloomish.analysis.sql.writes import (
+from bloomish.analysis.sql.dbt_incremental import judge_incremental_model
+from bloomish.analysis.sql.schema import SqlSchema
+from bloomish.analysis.sql.write_statements import (
     CALLS,
-    Write,
+    WriteAnalysis,
     changed_table,
-    checked,
     fill_parameters,
-    refreshed,
-    refreshes,
-    upsert,
+    full_refresh_deletions,
+    judge_full_refresh,
+    judge_key_conflicts,
+    parse_upsert,
 )
 from bloomish.ir.errors import ProgramError
 from bloomish.readers.sql.builder import Builder
@@ -39,18 +39,18 @@ from bloomish.readers.sql.script import Script, Statement, declares, filled_colu
 from bloomish.readers.sql.tables import table
 
 _CHANGES = (exp.Delete, exp.Update, exp.TruncateTable)
-What = OneOf["view", "query", "table", "insert", "merge", "delete", "update", "statement"]
+StatementKind = OneOf["view", "query", "table", "insert", "merge", "delete", "update", "statement"]
 
 
 @dataclass(frozen=True)
-class Item:
+class JudgedStatement:
     """Something that gets a verdict: a view, a query, or a statement that fills a table."""
 
     name: str
-    what: What
+    what: StatementKind
     span: ir.Span
     collection: str = ""
-    write: Write | None = None
+    write: WriteAnalysis | None = None
     gaps: tuple[Clause, ...] = ()
     target: str = ""
     """The collection that a statement fills."""
@@ -59,7 +59,7 @@ class Item:
     """If false, the item matters only to the statements that read it."""
 
 
-class Project:
+class SqlProject:
     """The program of some texts, and the items in it that get a verdict."""
 
     def __init__(self, scripts: Sequence[Script], unasked: Container[str] = ()) -> None:
@@ -67,15 +67,15 @@ class Project:
 
         The scripts of the files in `unasked` get no verdicts of their own.
         """
-        self.schema = Schema()
+        self.schema = SqlSchema()
         self.tables = self.schema.tables
         self.tables[CALLS.name] = CALLS
-        self.items: list[Item] = []
+        self.items: list[JudgedStatement] = []
         self.assumed: dict[str, ir.Span] = {}
         """Tables that no file declares, and where they are read first."""
         self.collections: dict[str, str] = {}
         """Maps the name of each table to the name of its collection."""
-        self.builder = Builder(Clauses(""), False, query, self.find)
+        self.builder = Builder(Clauses(""), False, query, self.find_relation)
         self.dropped: list[str] = []
         """Views that get no verdict, because a later statement drops them."""
         self._relations: dict[str, SqlRelation] = {}
@@ -93,22 +93,22 @@ class Project:
         self._sources = {name for model in models for name in model.sources}
         statements = [statement for script in scripts for statement in script.statements]
         for script in scripts:
-            self._define(script)
+            self._add_definitions(script)
         for script in scripts:
-            self._deletions |= refreshes(script.statements)
+            self._deletions |= full_refresh_deletions(script.statements)
         self._refreshing = {*map(id, self._deletions.values())}
         for statement in statements:
-            self._announce(statement)
+            self._record_written_table(statement)
         self._views = dict(self.schema.views)
         """The views that are not translated yet."""
         names = {id(statement): name for name, statement in self._views.items()}
         for statement in statements:
             if id(statement) in names:
-                self._with_its_views(names[id(statement)])
+                self._translate_with_dependencies(names[id(statement)])
             elif not declares(statement) and id(statement) not in self.schema.replaced:
-                self._guarded("", statement, self._statement)
+                self._judge_catching_errors("", statement, self._judge_statement)
 
-    def _define(self, script: Script) -> None:
+    def _add_definitions(self, script: Script) -> None:
         """Add the definitions of a script. The only query of a file is a model with its name."""
         queries = [
             statement for statement in script.statements if isinstance(statement.tree, exp.Query)
@@ -126,36 +126,36 @@ class Project:
             else:
                 self.schema.apply(statement, name if is_model and not declares(statement) else "")
 
-    def _announce(self, statement: Statement) -> None:
+    def _record_written_table(self, statement: Statement) -> None:
         """Note which table a statement fills or changes."""
         tree = statement.tree
         if isinstance(tree, exp.Insert | exp.Merge):
-            self._filled.add(self._meant(plain_name(tree.this)))
-            self.schema.names.add(self._meant(plain_name(tree.this)))
-        elif isinstance(tree, _CHANGES) and not self._refreshes(tree):
-            name = self._meant(changed_table(tree))
+            self._filled.add(self._resolve_name(plain_name(tree.this)))
+            self.schema.names.add(self._resolve_name(plain_name(tree.this)))
+        elif isinstance(tree, _CHANGES) and not self._is_full_refresh(tree):
+            name = self._resolve_name(changed_table(tree))
             what = f"{tree.key.upper()[:8]} changes rows of {name}"
             self._changing[name] = Clause("changing table", what, statement.span)
             self.schema.names.add(name)
 
-    def _refreshes(self, tree: exp.Expr) -> bool:
+    def _is_full_refresh(self, tree: exp.Expr) -> bool:
         """Return whether an INSERT refills a table that a DELETE or TRUNCATE has just cleared."""
         return id(tree) in self._refreshing
 
     # --------------------------------------------------------------- relations
 
-    def _meant(self, name: str) -> str:
+    def _resolve_name(self, name: str) -> str:
         """Return the known name that `name` stands for.
 
         A dbt source never stands for a model with the same name.
         """
-        meant = self.schema.names.meant(name)
+        meant = self.schema.names.resolve(name)
         return name if name in self._sources and meant in self._models else meant
 
-    def find(self, name: str, node: exp.Expr, builder: Builder) -> SqlRelation:
+    def find_relation(self, name: str, node: exp.Expr, builder: Builder) -> SqlRelation:
         """Return a table or view. A table that no file declares is assumed to only gain rows."""
-        written, name = name, self._meant(name)
-        self._with_its_views(name)
+        written, name = name, self._resolve_name(name)
+        self._translate_with_dependencies(name)
         if name not in self._relations:
             declared = self.tables.get(name)
             if declared is None:
@@ -170,14 +170,14 @@ class Project:
             self.collections[name] = found.rows[0].body[0].collection  # type: ignore[union-attr]
         return self._relations[name]
 
-    def _target(self, name: str, node: exp.Expr, builder: Builder) -> str:
+    def _target_collection(self, name: str, node: exp.Expr, builder: Builder) -> str:
         """Return the collection for the target table `name`, or "" if the table has none."""
-        body = self.find(name, node, builder).rows[0].body
+        body = self.find_relation(name, node, builder).rows[0].body
         return next((literal.collection for literal in body if isinstance(literal, ir.Atom)), "")
 
     # -------------------------------------------------------------- statements
 
-    def _with_its_views(self, name: str) -> None:
+    def _translate_with_dependencies(self, name: str) -> None:
         """Translate a view after the views that it reads.
 
         This uses a loop, because the chain may be too long for recursion.
@@ -186,20 +186,24 @@ class Project:
         while pending:
             name, statement = pending.pop()
             if statement is not None:
-                self._guarded(name, statement, partial(self._view, name))
+                self._judge_catching_errors(name, statement, partial(self._judge_view, name))
             elif name in self._views:
                 statement = self._views.pop(name)
                 pending.append((name, statement))
-                pending += [(read_name, None) for read_name in self._read(statement)[::-1]]
+                pending += [
+                    (read_name, None) for read_name in self._relations_read_by(statement)[::-1]
+                ]
 
-    def _read(self, statement: Statement) -> list[str]:
+    def _relations_read_by(self, statement: Statement) -> list[str]:
         """Return the tables and views that a statement names."""
         tree = statement.tree
         tree = tree.expression or tree if isinstance(tree, exp.Create) else tree
         names = (plain_name(table_node) for table_node in tree.find_all(exp.Table, bfs=False))
-        return [*dict.fromkeys(map(self._meant, names))]
+        return [*dict.fromkeys(map(self._resolve_name, names))]
 
-    def _guarded(self, name: str, statement: Statement, judge: Callable[[Statement], None]) -> None:
+    def _judge_catching_errors(
+        self, name: str, statement: Statement, judge: Callable[[Statement], None]
+    ) -> None:
         """Judge a statement.
 
         If it is not SQL, or exceeds a limit, only this statement goes unanalysed.
@@ -210,12 +214,14 @@ class Project:
             judge(statement)
         except ProgramError as error:
             gap = Clause("not analysed", error.what, error.span, error.fix)
-            self._add(statement, Item(name, "statement", statement.span, gaps=(gap,)))
+            self._add_item(
+                statement, JudgedStatement(name, "statement", statement.span, gaps=(gap,))
+            )
 
-    def _view(self, name: str, statement: Statement) -> None:
+    def _judge_view(self, name: str, statement: Statement) -> None:
         tree = statement.tree
         builder = self.builder.within(statement, name or "query")
-        what: What = "view"
+        what: StatementKind = "view"
         if isinstance(tree, exp.Create):
             what = "table" if tree.kind == "TABLE" else "view"
             found = defined(tree, builder)
@@ -225,55 +231,57 @@ class Project:
         stored = builder.stored(found, builder.view)
         anew = name.split(" at line ")[0] in self.schema.remade
         anew = anew or bool(tree.args.get("replace") or tree.args.get("refresh"))
-        made = Write("once") if what == "table" and not anew else None
+        made = WriteAnalysis("once") if what == "table" and not anew else None
         if not builder.gaps:  # otherwise it is a table about which nothing is known
             found = stored if what == "table" else found
             self._relations[name] = reduce(builder.keyed, self._keys.get(name, ()), found)
         gone = what == "view" and name in self.schema.dropped and not self.schema.is_read(name)
         self.dropped += [name] * gone
-        item = Item(name, what, statement.span, builder.view, made, tuple(builder.gaps))
-        self._add(statement, replace(item, shown=not gone))
+        item = JudgedStatement(name, what, statement.span, builder.view, made, tuple(builder.gaps))
+        self._add_item(statement, replace(item, shown=not gone))
 
-    def _statement(self, statement: Statement) -> None:
+    def _judge_statement(self, statement: Statement) -> None:
         """Judge a statement that is no view."""
         tree = statement.tree
         span = statement.span
         if isinstance(tree, exp.Insert):
             fill_parameters(tree)
-        if self._refreshes(tree):
+        if self._is_full_refresh(tree):
             return
         if id(statement) in self._incremental:
-            self._increment(statement, self._incremental[id(statement)])
+            self._judge_incremental(statement, self._incremental[id(statement)])
         elif isinstance(tree, exp.Query):
             of = f" of {PurePath(span.file).name}" if self._several else ""
-            self._view(f"query at line {span.line}{of}", statement)
+            self._judge_view(f"query at line {span.line}{of}", statement)
         elif isinstance(tree, exp.Merge) or (
             isinstance(tree, exp.Insert) and isinstance(tree.expression, exp.Query)
         ):
-            self._write(statement, self._deletions.get(id(tree)))
+            self._judge_write(statement, self._deletions.get(id(tree)))
         elif isinstance(tree, _CHANGES):
             name = changed_table(tree)
-            verb: What = "update" if isinstance(tree, exp.Update) else "delete"
+            verb: StatementKind = "update" if isinstance(tree, exp.Update) else "delete"
             what = f"{verb.upper()} only sees the rows that are there when it runs"
-            moment = Write("append", (Clause("moment", what, span),))
-            target = self._target(name, tree, self.builder.within(statement, name))
-            self._add(statement, Item(name, verb, span, write=moment, target=target))
+            moment = WriteAnalysis("append", (Clause("moment", what, span),))
+            target = self._target_collection(name, tree, self.builder.within(statement, name))
+            self._add_item(
+                statement, JudgedStatement(name, verb, span, write=moment, target=target)
+            )
         elif not isinstance(tree, exp.Insert):
             words = " ".join(span.text.split()[:2]).upper()
             gap = Clause("not analysed", f"{words} is not supported, or not SQL", span)
-            self._add(statement, Item("", "statement", span, gaps=(gap,)))
+            self._add_item(statement, JudgedStatement("", "statement", span, gaps=(gap,)))
 
-    def _write(self, statement: Statement, deletion: exp.Expr | None) -> None:
+    def _judge_write(self, statement: Statement, deletion: exp.Expr | None) -> None:
         """Judge INSERT ... SELECT and MERGE."""
         tree = statement.tree
         assert isinstance(tree, exp.Insert | exp.Merge)
         name = plain_name(tree.this)
-        table = self.tables.get(self._meant(name))
+        table = self.tables.get(self._resolve_name(name))
         builder = self.builder.within(statement, f"insert_{name}")
-        made = upsert(tree, table.key if table is not None else ())
+        made = parse_upsert(tree, table.key if table is not None else ())
         if table is not None and table.said == "const":
             builder.gap(tree.this, f"{name} is declared `bloomish: const`, but this fills it")
-        target = self._target(name, tree.this, builder)
+        target = self._target_collection(name, tree.this, builder)
         found = query(made.query, None, builder)
         if isinstance(tree, exp.Insert) and OTHERS not in found.names:
             declared = (
@@ -282,33 +290,38 @@ class Project:
             found = found.named(filled_columns(tree) or declared)
         if table is not None and table.continuous:
             # A continuous table also loses the rows that the query takes back.
-            write = Write("refresh")
+            write = WriteAnalysis("refresh")
         elif deletion is not None or tree.args.get("overwrite"):
-            write = refreshed(deletion or tree, statement.span)
+            write = judge_full_refresh(deletion or tree, statement.span)
         else:
-            found, write = checked(found, made, target, statement.span, builder)
+            found, write = judge_key_conflicts(found, made, target, statement.span, builder)
         builder.stored(found, builder.view)
-        what: What = "merge" if isinstance(tree, exp.Merge) else "insert"
+        what: StatementKind = "merge" if isinstance(tree, exp.Merge) else "insert"
         gaps = tuple(builder.gaps)
-        self._add(statement, Item(name, what, statement.span, builder.view, write, gaps, target))
+        self._add_item(
+            statement,
+            JudgedStatement(name, what, statement.span, builder.view, write, gaps, target),
+        )
 
-    def _increment(self, statement: Statement, model: Model) -> None:
+    def _judge_incremental(self, statement: Statement, model: Model) -> None:
         """Judge an incremental model of dbt, or a snapshot."""
         name = model.name
         span = statement.span
         builder = self.builder.within(statement, f"insert_{name}")
-        target = self._target(name, statement.tree, builder)
+        target = self._target_collection(name, statement.tree, builder)
         found = query(statement.tree, None, builder)
-        found, write = incremental(found, model, statement, target, builder)
+        found, write = judge_incremental_model(found, model, statement, target, builder)
         builder.stored(found, builder.view)
         gaps = tuple(builder.gaps)
-        self._add(statement, Item(name, "insert", span, builder.view, write, gaps, target))
+        self._add_item(
+            statement, JudgedStatement(name, "insert", span, builder.view, write, gaps, target)
+        )
 
-    def _add(self, statement: Statement, item: Item) -> None:
+    def _add_item(self, statement: Statement, item: JudgedStatement) -> None:
         if statement.said != "ignore":
             # The verdicts of the table's readers will list what they assume about it.
             if item.gaps and item.target:
-                self.assumed.setdefault(self._meant(item.name), item.span)
-            known = (name for name in self._read(statement) if name in self._relations)
+                self.assumed.setdefault(self._resolve_name(item.name), item.span)
+            known = (name for name in self._relations_read_by(statement) if name in self._relations)
             shown = item.shown and item.span.file not in self._unasked
             self.items.append(replace(item, reads=tuple(sorted(known)), shown=shown))

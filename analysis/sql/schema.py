@@ -23,7 +23,7 @@ _NO_KEY = re.compile(r"(^|_)(fk|fkey|foreign|ck|chk|check|df|default|not_null|id
 """Names of constraints and indexes that are no keys."""
 
 
-class Names:
+class QualifiedNames:
     """Names with dots. `shop.orders` and `orders` mean the same, if no other schema has one."""
 
     def __init__(self) -> None:
@@ -33,7 +33,7 @@ class Names:
         """Add a name."""
         self._by_last[name.split(".")[-1]].add(name)
 
-    def alike(self, name: str) -> set[str]:
+    def suffix_matches(self, name: str) -> set[str]:
         """Return the names that end in this one, or that this one ends in."""
         same = self._by_last[name.split(".")[-1]]
         return {
@@ -42,20 +42,20 @@ class Names:
             if f".{other_name}".endswith(f".{name}") or name.endswith(f".{other_name}")
         }
 
-    def meant(self, name: str) -> str:
+    def resolve(self, name: str) -> str:
         """Return the known name that a name stands for, or the name itself."""
-        alike = self.alike(name)
+        alike = self.suffix_matches(name)
         return alike.pop() if len(alike) == 1 else name
 
 
-class Schema:
+class SqlSchema:
     """The definitions so far."""
 
     def __init__(self) -> None:
         self.tables: dict[str, Table] = {}
         self.views: dict[str, Statement] = {}
         """The statements that define views, models, and tables by a query."""
-        self.names = Names()
+        self.names = QualifiedNames()
         self.remade: set[str] = set()
         """The names of the tables and views that a script drops at some point."""
         self.dropped: set[str] = set()
@@ -72,45 +72,47 @@ class Schema:
         tree = statement.tree
         found = statement.words
         defines = isinstance(tree, exp.Create) and isinstance(tree.expression, exp.Query)
-        name = model or (self.names.meant(plain_name(tree.this)) if defines else "")
+        name = model or (self.names.resolve(plain_name(tree.this)) if defines else "")
         if name or not found:
             self._note_readers(tree, name if model or tree.args.get("kind") == "VIEW" else "")
         if statement.table is not None:
-            self._create(statement.table, any(word.key == "EXISTS" for word in found[:8]))
+            self._create_table(statement.table, any(word.key == "EXISTS" for word in found[:8]))
         elif name:
-            self._define(name, statement)
+            self._define_view(name, statement)
         elif (altered := changed(found)) is not None:
-            self._alter(self.names.meant(altered[0]), altered[1], statement)
+            self._alter(self.names.resolve(altered[0]), altered[1], statement)
         elif (dropped := after(found, "DROP")) is not None:
             self._drop(without(dropped, "MATERIALIZED", "TEMPORARY", "FOREIGN", "EXTERNAL"))
         for pair in items(after(found, "RENAME TABLE") or ()):
             old, rest = named(pair)
-            self._rename(self.names.meant(old), named(rest[1:])[0])
+            self._rename(self.names.resolve(old), named(rest[1:])[0])
 
     def is_read(self, name: str) -> bool:
         """Return whether `name` has been used by any statement other than a view's definition."""
-        return any(not view for _, view in self._uses(name))
+        return any(not view for _, view in self._references_to(name))
 
     # ------------------------------------------------------------- definitions
 
-    def _create(self, table: Table, if_missing: bool) -> None:
+    def _create_table(self, table: Table, if_missing: bool) -> None:
         exists = table.name in self.tables and table.name not in self.dropped
         if not (exists and if_missing):
-            self._retire(table.name, replaces=True)
+            self._retire_definition(table.name, replaces=True)
             self.tables[table.name] = table
             self.names.add(table.name)
 
-    def _define(self, name: str, statement: Statement) -> None:
+    def _define_view(self, name: str, statement: Statement) -> None:
         args = statement.tree.args
         exists = name in self.views and name not in self.dropped
         if exists and args.get("exists"):
             self.replaced.add(id(statement))
             return
-        self._retire(name, replaces=not exists or bool(args.get("replace") or args.get("refresh")))
+        self._retire_definition(
+            name, replaces=not exists or bool(args.get("replace") or args.get("refresh"))
+        )
         self.views[name] = statement
         self.names.add(name)
 
-    def _retire(self, name: str, replaces: bool) -> None:
+    def _retire_definition(self, name: str, replaces: bool) -> None:
         """Remove or rename the present definition of `name`, to make room for a new one.
 
         If `replaces` is set, the views that read `name` read the new definition.
@@ -123,22 +125,24 @@ class Schema:
         if replaces and is_view and not self.is_read(name):
             self.replaced.add(id(self.views.pop(name)))
         else:
-            self._move(name, unique(f"{name} at line {old.span.line}", self._older), not replaces)
+            self._rename_with_uses(
+                name, unique(f"{name} at line {old.span.line}", self._older), not replaces
+            )
 
     def _rename(self, old: str, new: str) -> None:
         if old != new and (old in self.tables or old in self.views):
             schema, dot, _ = old.rpartition(".")
             new = new if "." in new else f"{schema}{dot}{new}"
-            self._retire(new, replaces=True)
-            self._move(old, new, with_views=True)
+            self._retire_definition(new, replaces=True)
+            self._rename_with_uses(old, new, with_views=True)
 
-    def _move(self, old: str, new: str, with_views: bool) -> None:
+    def _rename_with_uses(self, old: str, new: str, with_views: bool) -> None:
         """Give a definition another name, also where it has been used."""
         if old in self.views:
             self.views[new] = self.views.pop(old)
         if old in self.tables:
             self.tables[new] = replace(self.tables.pop(old), name=new)
-        for node, view in self._uses(old):
+        for node, view in self._references_to(old):
             if with_views or not view:
                 node.set("alias", node.args.get("alias") or exp.TableAlias(this=node.this.copy()))
                 node.set("db", None)
@@ -153,26 +157,26 @@ class Schema:
             if isinstance(node.this, exp.Identifier) and (name := plain_name(node)) not in own:
                 self._readers[name.split(".")[-1]].append((node, view))
 
-    def _uses(self, name: str) -> list[tuple[exp.Table, str]]:
+    def _references_to(self, name: str) -> list[tuple[exp.Table, str]]:
         found = self._readers[name.split(".")[-1]]
         return [
-            candidate for candidate in found if self.names.meant(plain_name(candidate[0])) == name
+            candidate for candidate in found if self.names.resolve(plain_name(candidate[0])) == name
         ]
 
     def _drop(self, found: Words) -> None:
         names = [named(item)[0] for item in items(without(found[1:], *IF))]
         if after(found, "INDEX") is not None:
             on = position(found, "ON")
-            tables = [self.names.meant(named(found[on + 1 :])[0])] if on else [*self.tables]
+            tables = [self.names.resolve(named(found[on + 1 :])[0])] if on else [*self.tables]
             for table in filter(self.tables.__contains__, tables):
                 for name in names:
                     self._drop_key(table, name.split(".")[-1], guess=bool(on))
         elif after(found, "TABLE", "VIEW") is not None:
-            names = [*map(self.names.meant, names)]
+            names = [*map(self.names.resolve, names)]
             for name in names:
                 self.remade.add(name)
                 if name not in self.dropped and position(found, "CASCADE"):
-                    names += [view for _, view in self._uses(name) if view]
+                    names += [view for _, view in self._references_to(name) if view]
                 self.dropped.add(name)
 
     # ------------------------------------------------------------- ALTER TABLE
@@ -189,7 +193,7 @@ class Schema:
                 self._drop_key(name, named(without(gone, *IF))[0], guess=True)
             elif after(action, "DROP PRIMARY KEY", "DROP UNIQUE") is not None:
                 primary = action[1].key == "PRIMARY"
-                self._keep_keys(name, lambda key, primary=primary: key.primary != primary)  # type: ignore[misc]
+                self._filter_keys(name, lambda key, primary=primary: key.primary != primary)  # type: ignore[misc]
             elif gone := after(action, "DROP COLUMN", "DROP"):
                 self._change_column(name, named(without(gone, *IF))[0], "")
             elif (both := after(action, "RENAME COLUMN", "RENAME")) and both[2:]:
@@ -199,7 +203,7 @@ class Schema:
         if (table := self.tables.get(name)) is not None:
             self.tables[name] = extended(table, statement.tree, statement.words, statement.places)
 
-    def _keep_keys(self, name: str, stays: Callable[[Key], bool]) -> None:
+    def _filter_keys(self, name: str, stays: Callable[[Key], bool]) -> None:
         table = self.tables[name]
         self.tables[name] = replace(table, keys=tuple(filter(stays, table.keys)))
 
@@ -211,7 +215,7 @@ class Schema:
         """
         keys = self.tables[table].keys
         if not guess or any(key.name == name for key in keys) or _NO_KEY.search(name):
-            self._keep_keys(table, lambda key: key.name != name)
+            self._filter_keys(table, lambda key: key.name != name)
             return
         unnamed = [key for key in keys if not key.name]
         primary = re.search(r"^pk|pkey|^primary$", name) is not None
@@ -219,7 +223,7 @@ class Schema:
             key for key in unnamed
             if key.primary == primary and (primary or key.columns[0] in name)
         ]  # fmt: skip
-        self._keep_keys(table, lambda key: key not in (fitting or unnamed))
+        self._filter_keys(table, lambda key: key not in (fitting or unnamed))
 
     def _change_column(self, name: str, old: str, new: str) -> None:
         """Rename a column, or drop it if it gets no name.
@@ -232,7 +236,7 @@ class Schema:
             return
         mentioned = (
             identifier
-            for node, _ in self._uses(name)
+            for node, _ in self._references_to(name)
             for identifier in node.root().find_all(exp.Identifier)
         )
         stays = any(identifier.name.lower() == old for identifier in mentioned)

@@ -8,8 +8,8 @@ from typing import Literal as OneOf
 
 from sqlglot import exp
 
-from bloomish.analysis.sql.project import Item, Project, What
-from bloomish.analysis.sql.reasons import DEPENDS, Reasons
+from bloomish.analysis.sql.clause_blame import DEPENDS, ClauseBlame
+from bloomish.analysis.sql.project import JudgedStatement, SqlProject, StatementKind
 from bloomish.ir import Span
 from bloomish.ir.errors import ProgramError
 from bloomish.readers.places import sql_refusal as refusal
@@ -19,7 +19,7 @@ from bloomish.readers.sql.declarations import Table
 from bloomish.readers.sql.limits import deep_recursion
 from bloomish.readers.sql.script import Script, known_dialect, read_script
 
-Verdict = OneOf["append-only", "retracting", "needs coordination", "not analysed"]
+SqlVerdictWord = OneOf["append-only", "retracting", "needs coordination", "not analysed"]
 
 
 @dataclass(frozen=True)
@@ -31,8 +31,8 @@ class SqlVerdict:
     """
 
     name: str
-    what: What
-    verdict: Verdict
+    what: StatementKind
+    verdict: SqlVerdictWord
     mode: str
     span: Span
     reasons: tuple[Clause, ...] = ()
@@ -91,7 +91,7 @@ def check_sql_texts(texts: Iterable[tuple[str, str]], dialect: str = "") -> SqlR
         model = models.get(name)
         try:
             if model is None or model.enabled:
-                scripts.append(_one_query(read_script(text, name, dialect, model=model)))
+                scripts.append(_require_single_query(read_script(text, name, dialect, model=model)))
             elif name not in unasked:
                 left_out.append((model.name, "disabled"))
         except ProgramError as error:  # the other texts still get their verdicts
@@ -99,8 +99,8 @@ def check_sql_texts(texts: Iterable[tuple[str, str]], dialect: str = "") -> SqlR
             shown = model.name if model else name
             verdict = SqlVerdict(shown, "statement", "not analysed", "", error.span, gaps=gaps)
             unread += [verdict] * (name not in unasked)
-    project = Project(scripts, unasked)
-    reasons = Reasons(project)
+    project = SqlProject(scripts, unasked)
+    reasons = ClauseBlame(project)
     verdicts = (_verdict(item, reasons) for item in project.items if item.shown)
     assumed = tuple(project.assumed.items())
     functions = tuple(project.builder.functions)
@@ -124,7 +124,7 @@ def check_sql_texts(texts: Iterable[tuple[str, str]], dialect: str = "") -> SqlR
     return SqlReport(judged, assumed, functions, tuple(left_out), dialects, tables)
 
 
-def _one_query(script: Script) -> Script:
+def _require_single_query(script: Script) -> Script:
     """Return `script` unchanged. Raise an error if it is a dbt model but not exactly one query."""
     if script.model is not None and (script.model.in_project or script.model.storage.strategy):
         for statement in script.statements:
@@ -137,9 +137,9 @@ def _one_query(script: Script) -> Script:
     return script
 
 
-def _verdict(item: Item, reasons: Reasons) -> SqlVerdict:
+def _verdict(item: JudgedStatement, reasons: ClauseBlame) -> SqlVerdict:
     found = reasons.found[id(item)]
-    verdict: Verdict = "retracting" if found else "append-only"
+    verdict: SqlVerdictWord = "retracting" if found else "append-only"
     if any(clause.kind in DEPENDS for clause in found):
         verdict = "needs coordination"
     if item.gaps:
@@ -148,5 +148,5 @@ def _verdict(item: Item, reasons: Reasons) -> SqlVerdict:
     modes = {"retracting": "Flux", "needs coordination": "Nondet", "not analysed": "unknown"}
     mode = modes.get(verdict) or reasons.mode(item.collection).word
     assumes = item.write.assumes if item.write is not None else ()
-    given = (assumes, reasons.assumed(item.collection), item.reads)
+    given = (assumes, reasons.undeclared_source_tables(item.collection), item.reads)
     return SqlVerdict(item.name, item.what, verdict, mode, item.span, found, item.gaps, *given)

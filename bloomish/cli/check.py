@@ -184,7 +184,7 @@ def check(
             _print_warnings(program)
         return check_with_witness(program, asked, states, page)
     if form in FORMATS and not target.coordinate:
-        from bloomish.analysis.sql.files import is_sql
+        from bloomish.analysis.sql.input_files import is_sql
 
         if is_sql(target.text):
             if strict:
@@ -273,12 +273,12 @@ def _coordinated(program: Checkable, target: TargetSpec, replicas: int) -> Check
 
 def _check_sql(targets: tuple[str, ...], explain: bool, form: str, dialect: str) -> int:
     """Print verdicts on views and statements instead of on rules."""
-    from bloomish.analysis.sql.files import texts
-    from bloomish.analysis.sql.text import sql_text
-    from bloomish.analysis.sql.tools import sql_json, sql_sarif
+    from bloomish.analysis.sql.input_files import read_sql_files
+    from bloomish.analysis.sql.json_and_sarif import sql_json, sql_sarif
+    from bloomish.analysis.sql.text_report import sql_text
     from bloomish.analysis.sql.verdicts import check_sql_texts
 
-    report = check_sql_texts(texts(targets), dialect)
+    report = check_sql_texts(read_sql_files(targets), dialect)
     render = {"json": sql_json, "sarif": sql_sarif}.get(form)
     click.echo(render(report) if render else sql_text(report, explain), nl=False)
     return report.status

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from bloomish.analysis.sql.files import texts
+from bloomish.analysis.sql.input_files import read_sql_files
 from bloomish.analysis.sql.verdicts import SqlVerdict, check_sql_texts
 
 
@@ -16,7 +16,7 @@ def write(folder: Path, files: dict[str, str]) -> Path:
 
 
 def judged(*targets: Path, dialect: str = "") -> dict[str, SqlVerdict]:
-    report = check_sql_texts(texts([*map(str, targets)]), dialect)
+    report = check_sql_texts(read_sql_files([*map(str, targets)]), dialect)
     return {one.name: one for one in report.verdicts}
 
 

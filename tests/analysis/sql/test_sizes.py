@@ -5,8 +5,8 @@ from __future__ import annotations
 
 import pytest
 
-from bloomish.analysis.sql.project import Project
-from bloomish.analysis.sql.text import sql_text
+from bloomish.analysis.sql.project import SqlProject
+from bloomish.analysis.sql.text_report import sql_text
 from bloomish.analysis.sql.verdicts import check_sql
 from bloomish.ir.walk import walk
 from bloomish.readers.sql import read_sql
@@ -38,7 +38,7 @@ SHAPES = {
 @pytest.mark.parametrize("shape", SHAPES)
 def test_the_program_grows_as_the_text_does(shape: str) -> None:
     def parts(size: int) -> int:
-        rules = Project([read_script(T + SHAPES[shape](size))]).builder.rules
+        rules = SqlProject([read_script(T + SHAPES[shape](size))]).builder.rules
         return sum(1 for rule in rules for _ in walk(rule))
 
     assert parts(40) < 3 * parts(20)

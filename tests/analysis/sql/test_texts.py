@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from bloomish.analysis.sql.files import texts
+from bloomish.analysis.sql.input_files import read_sql_files
 from bloomish.analysis.sql.verdicts import check_sql, check_sql_texts
 
 STAGING = """{{ config(materialized='view') }}
@@ -41,10 +41,10 @@ def test_what_dbt_has_written_or_installed_is_left_out(tmp_path: Path) -> None:
         file = project / f"{name}.sql"
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(STAGING)
-    assert len(texts([str(tmp_path)])) == 4
+    assert len(read_sql_files([str(tmp_path)])) == 4
     (project / "dbt_project.yml").touch()
     models = str(project / "models" / "a.sql"), str(project / "models" / "target" / "b.sql")
-    assert [name for name, _ in texts([str(tmp_path)])] == list(models)
+    assert [name for name, _ in read_sql_files([str(tmp_path)])] == list(models)
 
 
 @pytest.mark.slow(quick=2)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from bloomish.analysis.sql.tools import KINDS
+from bloomish.analysis.sql.json_and_sarif import KINDS
 from bloomish.cli.main import run
 
 GOOD = "CREATE TABLE t (a INTEGER, b INTEGER);\nCREATE VIEW v AS SELECT a FROM t;\n"

@@ -6,7 +6,7 @@ import os
 from bisect import bisect
 from collections.abc import Iterator, Mapping, Sequence
 
-from bloomish.analysis.sql.reasons import DEPENDS, FIXES
+from bloomish.analysis.sql.clause_blame import DEPENDS, FIXES
 from bloomish.analysis.sql.verdicts import SqlReport, SqlVerdict
 from bloomish.ir import Span
 from bloomish.ir.visible import visible
@@ -21,22 +21,24 @@ def sql_text(report: SqlReport, explain: bool = False) -> str:
 
     `explain` shows all clauses, and not only the worst ones.
     """
-    return "".join(visible(line).replace("\n", "\\n") + "\n" for line in _lines(report, explain))
+    return "".join(
+        visible(line).replace("\n", "\\n") + "\n" for line in _report_lines(report, explain)
+    )
 
 
-def _lines(report: SqlReport, explain: bool) -> Iterator[str]:
+def _report_lines(report: SqlReport, explain: bool) -> Iterator[str]:
     wide = min(max((len(_label(verdict)) for verdict in report.verdicts), default=0), WIDEST_NAME)
     files: dict[str, list[SqlVerdict]] = {}
     named: dict[str, list[SqlVerdict]] = {}
-    for verdict in sorted(report.verdicts, key=_start):
+    for verdict in sorted(report.verdicts, key=_start_position):
         files.setdefault(verdict.span.file, []).append(verdict)
         named.setdefault(verdict.name, []).append(verdict)
     for verdict in report.verdicts:
-        yield f"{_label(verdict):<{wide}}  {said(verdict)}"
-        own = [clause for clause in verdict.reasons if _is_own(clause, verdict, files)]
+        yield f"{_label(verdict):<{wide}}  {verdict_text(verdict)}"
+        own = [clause for clause in verdict.reasons if _is_own_clause(clause, verdict, files)]
         most = len(own) if explain else MOST_REASONS
         for reason in (*verdict.gaps, *own[:most]):
-            yield from _reason(reason)
+            yield from _reason_lines(reason)
         if own[most:]:
             yield f"    and {len(own) - most} more (--explain shows them)"
         read = [
@@ -45,7 +47,7 @@ def _lines(report: SqlReport, explain: bool) -> Iterator[str]:
             for source in named.get(name, ())
             if source is not verdict
         ]
-        yield from _from_elsewhere(
+        yield from _inherited_problem_lines(
             [clause for clause in verdict.reasons if clause not in own], read
         )
     if not report.verdicts:
@@ -70,36 +72,42 @@ def _lines(report: SqlReport, explain: bool) -> Iterator[str]:
     yield ", ".join([f"{len(found)} checked", *parts])
 
 
-def _start(located: SqlVerdict | Clause) -> tuple[int, int]:
+def _start_position(located: SqlVerdict | Clause) -> tuple[int, int]:
     return located.span.line, located.span.column
 
 
-def _is_own(reason: Clause, verdict: SqlVerdict, files: Mapping[str, list[SqlVerdict]]) -> bool:
+def _is_own_clause(
+    reason: Clause, verdict: SqlVerdict, files: Mapping[str, list[SqlVerdict]]
+) -> bool:
     """Return whether a clause belongs to this statement, or to a model that is not shown."""
     if reason.kind == "changing table":
         return False
     found = files.get(reason.span.file, [verdict])
-    return found[max(bisect(found, _start(reason), key=_start) - 1, 0)] is verdict
+    return found[max(bisect(found, _start_position(reason), key=_start_position) - 1, 0)] is verdict
 
 
-def _from_elsewhere(reasons: Sequence[Clause], others: Sequence[SqlVerdict]) -> Iterator[str]:
+def _inherited_problem_lines(
+    reasons: Sequence[Clause], others: Sequence[SqlVerdict]
+) -> Iterator[str]:
     """Yield a line for each table or view from which a statement inherits its problems."""
     for reason in reasons:
         if reason.kind == "changing table":
-            yield f"    {_place(reason.span)}: {reason.what}"
+            yield f"    {_location_text(reason.span)}: {reason.what}"
     views = [verdict for verdict in others if verdict.what not in ("update", "delete")]
     flagged = {verdict.name: verdict for verdict in views if verdict.verdict != "append-only"}
     if reasons:
         for name, other in flagged.items():
-            yield f"    reads {name}, which {said(other)}"
+            yield f"    reads {name}, which {verdict_text(other)}"
 
 
-def said(verdict: SqlVerdict) -> str:
+def verdict_text(verdict: SqlVerdict) -> str:
     """Return a verdict in words for people who write SQL."""
     match verdict.verdict:
         case "append-only":
             verb = "gains" if len(verdict.assumed) == 1 else "gain"
-            tables = [f"{_listed(verdict.assumed)} only {verb} rows"] if verdict.assumed else []
+            tables = (
+                [f"{_name_list_text(verdict.assumed)} only {verb} rows"] if verdict.assumed else []
+            )
             assumed = " and ".join((*verdict.assumes, *tables))
             return "never takes a row back" + (f", if {assumed}" if assumed else "")
         case "retracting":
@@ -109,7 +117,7 @@ def said(verdict: SqlVerdict) -> str:
     return "not analysed"
 
 
-def _listed(names: Sequence[str]) -> str:
+def _name_list_text(names: Sequence[str]) -> str:
     shown = [*names[:2], *([f"{len(names) - 2} more"] if len(names) > 2 else [])]
     return " and ".join(shown) if len(shown) < 3 else f"{shown[0]}, {shown[1]} and {shown[2]}"
 
@@ -120,16 +128,16 @@ def _label(verdict: SqlVerdict) -> str:
     return f"{verb}{verdict.name}" if verdict.name else f"line {verdict.span.line}"
 
 
-def _reason(reason: Clause) -> Iterator[str]:
-    yield f"    {_place(reason.span)}: {reason.what}"
+def _reason_lines(reason: Clause) -> Iterator[str]:
+    yield f"    {_location_text(reason.span)}: {reason.what}"
     if reason.span.text:
-        yield f"        {_short(reason.span.text)}"
+        yield f"        {_truncate(reason.span.text)}"
     fix = reason.fix or FIXES.get(reason.kind)
     if fix:
         yield f"        help: {fix}"
 
 
-def _place(span: Span) -> str:
+def _location_text(span: Span) -> str:
     file = span.file
     if os.path.isabs(file):
         relative = os.path.relpath(file)
@@ -137,5 +145,5 @@ def _place(span: Span) -> str:
     return ":".join(str(part) for part in (file, span.line, span.column) if part)
 
 
-def _short(text: str, most: int = 100) -> str:
+def _truncate(text: str, most: int = 100) -> str:
     return text if len(text) <= most else text[: most - 3] + "..."

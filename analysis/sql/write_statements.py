@@ -22,7 +22,7 @@ from bloomish.readers.sql.model import NULL, OTHERS, Row, SqlRelation, Value
 from bloomish.readers.sql.script import Statement, column_name, plain_name
 from bloomish.readers.sql.values import PARAMETERS
 
-How = OneOf["append", "replace", "refresh", "once"]
+WriteKind = OneOf["append", "replace", "refresh", "once"]
 """Whether a statement adds rows, replaces rows by their key, replaces all of them, or runs once."""
 CALLS = Table("calls_of_it", (SqlColumn(OTHERS),))
 """The arguments with which a program calls a statement."""
@@ -30,14 +30,14 @@ _RISING = (exp.Greatest, exp.Least, exp.And, exp.Or, exp.BitwiseAnd, exp.Bitwise
 
 
 @dataclass(frozen=True)
-class Write:
+class WriteAnalysis:
     """How a statement fills its table, and the problems that this causes whatever the query is.
 
     `keys` names a collection with the keys of the rows. `assumes` lists undeclared facts about the
     data on which the verdict relies.
     """
 
-    how: How
+    how: WriteKind
     clauses: tuple[Clause, ...] = ()
     keys: str = ""
     assumes: tuple[str, ...] = ()
@@ -56,23 +56,23 @@ class Upsert:
     query: exp.Expr
     key: tuple[str, ...]
     rivals: str
-    how: How
+    how: WriteKind
 
 
-def upsert(tree: exp.Insert | exp.Merge, key: tuple[str, ...]) -> Upsert:
+def parse_upsert(tree: exp.Insert | exp.Merge, key: tuple[str, ...]) -> Upsert:
     """Read INSERT and MERGE alike. `key` is the primary key of the table."""
     if isinstance(tree, exp.Merge):
-        return _merge(tree)
+        return _parse_merge(tree)
     if tree.args.get("with_"):
         tree.expression.set("with_", tree.args["with_"])
     conflict = tree.args.get("conflict")
     replaces = str(tree.args.get("alternative") or "").upper() == "REPLACE"
     if conflict is None:
-        return Upsert(tree.expression, key, *_rivalry((), key, replaces))
+        return Upsert(tree.expression, key, *_key_conflict_behaviour((), key, replaces))
     named = tuple(map(column_name, conflict.args.get("conflict_keys") or ()))
     newer = _compares_versions(conflict.args.get("where"))
     key = named or key
-    rivals = _rivalry(conflict.expressions, key, bool(conflict.expressions), newer)
+    rivals = _key_conflict_behaviour(conflict.expressions, key, bool(conflict.expressions), newer)
     return Upsert(tree.expression, key, *rivals)
 
 
@@ -96,7 +96,7 @@ def fill_parameters(tree: exp.Insert) -> None:
     tree.set("expression", query.from_(exp.to_table(CALLS.name)))
 
 
-def _merge(tree: exp.Merge) -> Upsert:
+def _parse_merge(tree: exp.Merge) -> Upsert:
     target = tree.this.alias_or_name.lower()
 
     def is_own(node: exp.Expr) -> bool:
@@ -137,7 +137,7 @@ def _merge(tree: exp.Merge) -> Upsert:
     stars = [exp.Star()] if whole or not shown else []
     query = exp.Select(expressions=[*shown, *stars]).from_(tree.args["using"].copy())
     query.set("with_", tree.args.get("with_"))
-    rivals, how = _rivalry(updates, key, bool(updates), newer)
+    rivals, how = _key_conflict_behaviour(updates, key, bool(updates), newer)
     return Upsert(query, key, "removal" if removes else rivals, "refresh" if mirrors else how)
 
 
@@ -148,26 +148,26 @@ def _compares_versions(node: exp.Expr | None) -> bool:
     return any(isinstance(a, exp.Column) and a.name == b.name != "" for a, b in pairs)
 
 
-def checked(
+def judge_key_conflicts(
     found: SqlRelation, made: Upsert, target: str, span: ir.Span, builder: Builder
-) -> tuple[SqlRelation, Write]:
-    """Judge what a statement does with rows that have equal keys, and return that as a `Write`.
+) -> tuple[SqlRelation, WriteAnalysis]:
+    """Return what a statement does with rows that have equal keys.
 
     Also return the query's rows, without any test that the target table lacks them (see
-    `without_test`).
+    `without_not_exists_test`).
     """
     rows = []
     clauses = []
     assumes = []
     keys = []
     how = made.how
-    keeps = {"window", *(() if _tests_partners(made.query) else ["outer join"])}
+    keeps = {"window", *(() if _may_be_anti_join(made.query) else ["outer join"])}
     for whole in found.rows:
-        row, denied = without_test(whole, target, builder)
+        row, denied = without_not_exists_test(whole, target, builder)
         rows.append(row)
         key = found.columns(row, made.key)
         keys.append(Row(row.body, tuple(map(Value, key))))
-        keeps -= {"window"} if _picks_keys(row, key, builder) else set()
+        keeps -= {"window"} if _window_selects_keys(row, key, builder) else set()
         keeps -= {"outer join"} if NULL in key else set()
         rivalries = [(key, made.key, made.rivals)]
         if denied:  # such a row is stored once, and never computed again
@@ -180,9 +180,9 @@ def checked(
         for values, columns, kind in rivalries:
             names = ", ".join(columns or made.key or ("key",))
             always = kind in ("merge", "repeat", "removal")
-            if not values or not kind or (not always and _decides(values, row, builder)):
+            if not values or not kind or (not always and _key_determines_row(values, row, builder)):
                 continue
-            if kind == "key race" and _undeclared(row, builder):
+            if kind == "key race" and _has_unknown_key(row, builder):
                 assumes.append(f"there is one row for each {names}")
             else:
                 what, fix = _RIVALS[kind]
@@ -194,10 +194,10 @@ def checked(
         columns = tuple(f"k{position}" for position in range(len(keys[0].values)))
         builder.stored(SqlRelation(columns, tuple(keys)), named)
     said = (tuple(dict.fromkeys(clauses)), named, tuple(dict.fromkeys(assumes)))
-    return replace(found, rows=tuple(rows)), Write(how, *said, frozenset(keeps))
+    return replace(found, rows=tuple(rows)), WriteAnalysis(how, *said, frozenset(keeps))
 
 
-def _tests_partners(query: exp.Expr) -> bool:
+def _may_be_anti_join(query: exp.Expr) -> bool:
     """Return whether a query may be an anti-join, which keeps only the rows without a partner."""
     tests = (
         test for where in query.find_all(exp.Where) for test in where.find_all(exp.Is, exp.Coalesce)
@@ -208,7 +208,7 @@ def _tests_partners(query: exp.Expr) -> bool:
     return any(join.kind == "ANTI" or (asks and join.side) for join in query.find_all(exp.Join))
 
 
-def _picks_keys(row: Row, key: Sequence[ir.Expr], builder: Builder) -> bool:
+def _window_selects_keys(row: Row, key: Sequence[ir.Expr], builder: Builder) -> bool:
     """Return whether a window function decides which keys appear in the result.
 
     The harmless case is that it only picks one row for each key.
@@ -246,11 +246,11 @@ _RIVALS = {
 """What happens to rows with the same key, and what to do about it."""
 
 
-def _rivalry(
+def _key_conflict_behaviour(
     updates: Sequence[exp.Expr], key: tuple[str, ...], replaces: bool, newer: bool = False
-) -> tuple[str, How]:
+) -> tuple[str, WriteKind]:
     """Return what a statement does with a second row for a key, and how it fills its table."""
-    effects = {_effect(expr, key) for expr in updates}
+    effects = {_classify_assignment(expr, key) for expr in updates}
     if newer or effects == {"merge"}:
         return "merge", "replace"
     if "repeat" in effects:
@@ -258,7 +258,7 @@ def _rivalry(
     return ("overwrite", "replace") if replaces else ("key race", "append")
 
 
-def _effect(update: exp.Expr, key: tuple[str, ...]) -> str:
+def _classify_assignment(update: exp.Expr, key: tuple[str, ...]) -> str:
     """Classify what an assignment in SET does to the stored row.
 
     `x = GREATEST(x, y)` is a "merge", `x = x + y` is a "repeat", and `x = y` is an "overwrite".
@@ -273,13 +273,13 @@ def _effect(update: exp.Expr, key: tuple[str, ...]) -> str:
     return "repeat" if reads_itself and isinstance(new, exp.Add | exp.Sub) else "overwrite"
 
 
-def _decides(key: Sequence[ir.Expr], row: Row, builder: Builder) -> bool:
+def _key_determines_row(key: Sequence[ir.Expr], row: Row, builder: Builder) -> bool:
     """Return whether `key` determines all values of `row`, so that equal keys mean equal rows."""
     covers = determined(key, row.body, builder.keys)
     return all(covers(value.expr) for value in row.values)
 
 
-def without_test(row: Row, target: str, builder: Builder) -> tuple[Row, list[ir.Expr]]:
+def without_not_exists_test(row: Row, target: str, builder: Builder) -> tuple[Row, list[ir.Expr]]:
     """Remove a row's test that the target table lacks it, such as `NOT EXISTS`.
 
     Return the new row, and the values that the test compares.
@@ -309,7 +309,7 @@ def without_test(row: Row, target: str, builder: Builder) -> tuple[Row, list[ir.
     return replace(row, body=tuple(kept)), denied
 
 
-def _undeclared(row: Row, builder: Builder) -> bool:
+def _has_unknown_key(row: Row, builder: Builder) -> bool:
     """Return whether a row comes from a table without a known key."""
     read = [
         literal.collection
@@ -321,7 +321,7 @@ def _undeclared(row: Row, builder: Builder) -> bool:
     )
 
 
-def refreshes(statements: Sequence[Statement]) -> dict[int, exp.Expr]:
+def full_refresh_deletions(statements: Sequence[Statement]) -> dict[int, exp.Expr]:
     """Return the DELETE or TRUNCATE before an INSERT into the same table, by the INSERT's id.
 
     Together they refresh the table, or a part of it.
@@ -342,15 +342,15 @@ def changed_table(tree: exp.Expr) -> str:
     return plain_name(tree.this or (tree.expressions or tree.args["tables"])[0])
 
 
-def refreshed(deletion: exp.Expr, span: ir.Span) -> Write:
+def judge_full_refresh(deletion: exp.Expr, span: ir.Span) -> WriteAnalysis:
     """Judge an INSERT after a DELETE.
 
     A part of the table that the DELETE spares misses rows that arrive late.
     """
     where = deletion.args.get("where")
     if where is None or not where.find(exp.GT, exp.GTE, exp.LT, exp.LTE, exp.Between):
-        return Write("refresh")
+        return WriteAnalysis("refresh")
     shown = where.this.sql()
     what = f"only rows with {shown} are refreshed, so rows that arrive late for others are lost"
     fix = "refresh each group with new rows: DELETE ... WHERE day IN (SELECT day FROM new_rows)"
-    return Write("refresh", (Clause("late", what, span, fix),))
+    return WriteAnalysis("refresh", (Clause("late", what, span, fix),))

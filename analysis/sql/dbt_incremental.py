@@ -13,7 +13,12 @@ from sqlglot import exp, parse_one
 from sqlglot.errors import SqlglotError
 
 from bloomish import ir
-from bloomish.analysis.sql.writes import Upsert, Write, checked, without_test
+from bloomish.analysis.sql.write_statements import (
+    Upsert,
+    WriteAnalysis,
+    judge_key_conflicts,
+    without_not_exists_test,
+)
 from bloomish.readers.sql.builder import Builder
 from bloomish.readers.sql.clauses import Clause, determined
 from bloomish.readers.sql.dbt.model import Model
@@ -32,18 +37,18 @@ _FIXED = {
 """Strategies that depend on when they run, whatever their query is."""
 
 
-def incremental(
+def judge_incremental_model(
     found: SqlRelation, model: Model, statement: Statement, target: str, builder: Builder
-) -> tuple[SqlRelation, Write]:
-    """Judge how dbt stores the rows of a query in a table, like `writes.checked`."""
+) -> tuple[SqlRelation, WriteAnalysis]:
+    """Judge how dbt stores the rows of a query, like `write_statements.judge_key_conflicts`."""
     storage = model.storage
     span = statement.span
     tree = statement.tree
     if storage.strategy in _FIXED:
         kind, what, fix = _FIXED[storage.strategy]
-        return found, Write("refresh", (Clause(kind, what, span, fix),))
-    key = _key(storage.key, found, tree, builder)
-    tests = [without_test(row, target, builder) for row in found.rows]
+        return found, WriteAnalysis("refresh", (Clause(kind, what, span, fix),))
+    key = _unique_key_columns(storage.key, found, tree, builder)
+    tests = [without_not_exists_test(row, target, builder) for row in found.rows]
     removed = {literal for row in found.rows for literal in row.body} - {
         literal for row, _ in tests for literal in row.body
     }
@@ -52,8 +57,10 @@ def incremental(
         {literal.collection for literal in removed if isinstance(literal, ir.Atom)}
     )
     if storage.strategy == "append":
-        rows, write = checked(found, Upsert(tree, (), "key race", "append"), target, span, builder)
-        write = _appended(write, model, span, all(denied for _, denied in tests), reads_stored)
+        rows, write = judge_key_conflicts(
+            found, Upsert(tree, (), "key race", "append"), target, span, builder
+        )
+        write = _judge_append(write, model, span, all(denied for _, denied in tests), reads_stored)
     else:
         # A dbt test may say that the table's key is unique. That also holds for the query's rows
         # only if the query returns all rows in each run.
@@ -62,15 +69,15 @@ def incremental(
         )
         rivals = "overwrite" if storage.strategy == "merge" and not unique else ""
         made = Upsert(tree, key, rivals, "replace" if key else "refresh")
-        rows, write = checked(found, made, target, span, builder)
-        write = _replaced(write, found, key, model, span, target, builder)
+        rows, write = judge_key_conflicts(found, made, target, span, builder)
+        write = _judge_replace(write, found, key, model, span, target, builder)
     if reads_stored:
         what = "the query reads rows that earlier runs have stored"
         write = replace(write, otherwise=Clause("repeat", what, span, _AS_TABLE))
     return rows, write
 
 
-def _key(
+def _unique_key_columns(
     written: list[str], found: SqlRelation, tree: exp.Expr, builder: Builder
 ) -> tuple[str, ...]:
     """Return the columns in the expressions of a key."""
@@ -87,7 +94,9 @@ def _key(
     return tuple(dict.fromkeys(names))
 
 
-def _appended(write: Write, model: Model, span: ir.Span, missing: bool, filters: bool) -> Write:
+def _judge_append(
+    write: WriteAnalysis, model: Model, span: ir.Span, missing: bool, filters: bool
+) -> WriteAnalysis:
     """Judge the strategy `append`.
 
     `missing` says that the query gives only the rows that the table lacks. `filters` says that it
@@ -105,10 +114,10 @@ def _appended(write: Write, model: Model, span: ir.Span, missing: bool, filters:
     return replace(write, clauses=(*write.clauses, Clause("repeat", what, span, keyed)))
 
 
-def _replaced(
-    write: Write, found: SqlRelation, key: tuple[str, ...], model: Model, span: ir.Span,
+def _judge_replace(
+    write: WriteAnalysis, found: SqlRelation, key: tuple[str, ...], model: Model, span: ir.Span,
     target: str, builder: Builder,
-) -> Write:  # fmt: skip
+) -> WriteAnalysis:  # fmt: skip
     """Judge a strategy that replaces stored rows."""
     storage = model.storage
     clauses = [*write.clauses]
@@ -116,7 +125,7 @@ def _replaced(
     whole = f"select all rows {group} that may have changed, and not only the new ones"
     if storage.strategy != "merge":
         for row in found.rows:
-            row, denied = without_test(row, target, builder)
+            row, denied = without_not_exists_test(row, target, builder)
             covers = determined(found.columns(row, key), row.body, builder.keys)
             if denied and (storage.coarse or not all(map(covers, denied))):
                 what = (

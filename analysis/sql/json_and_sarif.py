@@ -7,8 +7,8 @@ from dataclasses import asdict
 from typing import Any
 
 from bloomish.analysis.report.sarif_log import make_sarif_log, uri
-from bloomish.analysis.sql.reasons import DEPENDS, TAKES_BACK
-from bloomish.analysis.sql.text import said
+from bloomish.analysis.sql.clause_blame import DEPENDS, TAKES_BACK
+from bloomish.analysis.sql.text_report import verdict_text
 from bloomish.analysis.sql.verdicts import SqlReport, SqlVerdict
 from bloomish.deprecated import json_keys
 from bloomish.readers.sql.clauses import Clause
@@ -30,7 +30,9 @@ def sql_json(report: SqlReport) -> str:
             verdict.verdict == "needs coordination" for verdict in report.verdicts
         ),
         "status": report.status,
-        "verdicts": [asdict(verdict) | {"says": said(verdict)} for verdict in report.verdicts],
+        "verdicts": [
+            asdict(verdict) | {"says": verdict_text(verdict)} for verdict in report.verdicts
+        ],
         "functions": report.functions,
         "left_out": [{"name": name, "why": why} for name, why in report.left_out],
         "assumed": [{"name": name, "span": asdict(span)} for name, span in report.assumed],
@@ -45,26 +47,29 @@ def sql_sarif(report: SqlReport) -> str:
     clause that could not be analysed is an error.
     """
     results = [
-        _result(verdict, clause)
+        _sarif_result(verdict, clause)
         for verdict in report.verdicts
         for clause in (*verdict.gaps, *verdict.reasons)
     ]
-    rules = [{"id": _id(kind), "shortDescription": {"text": text}} for kind, text in KINDS.items()]
+    rules = [
+        {"id": _sarif_rule_id(kind), "shortDescription": {"text": text}}
+        for kind, text in KINDS.items()
+    ]
     whole = make_sarif_log(
         rules, results, {verdict.name: verdict.verdict for verdict in report.verdicts}
     )
     return json.dumps(whole, indent=2, ensure_ascii=False) + "\n"
 
 
-def _id(kind: str) -> str:
+def _sarif_rule_id(kind: str) -> str:
     return f"sql-{kind.replace(' ', '-')}"
 
 
-def _result(verdict: SqlVerdict, clause: Clause) -> dict[str, Any]:
+def _sarif_result(verdict: SqlVerdict, clause: Clause) -> dict[str, Any]:
     level = "warning" if verdict.verdict == "needs coordination" else "note"
     level = "error" if clause.kind == "not analysed" else level
     lines = [
-        f"{verdict.name} {said(verdict)}: {clause.what}.",
+        f"{verdict.name} {verdict_text(verdict)}: {clause.what}.",
         *([f"Help: {clause.fix}."] if clause.fix else []),
     ]
     region = {
@@ -74,7 +79,7 @@ def _result(verdict: SqlVerdict, clause: Clause) -> dict[str, Any]:
     }
     place = {"artifactLocation": {"uri": uri(clause.span.file)}, "region": region}
     return {
-        "ruleId": _id(clause.kind),
+        "ruleId": _sarif_rule_id(clause.kind),
         "ruleIndex": list(KINDS).index(clause.kind),
         "level": level,
         "message": {"text": "\n".join(lines)},

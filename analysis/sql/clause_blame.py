@@ -14,8 +14,8 @@ from bloomish.analysis.inference_rules.rule_context import ProvedProperties, Rul
 from bloomish.analysis.mode_inference import apply_inference_rules, infer_modes
 from bloomish.analysis.mode_read_tracking import ReadTrackingModes
 from bloomish.analysis.modes import CONST, GROW, Mode
-from bloomish.analysis.sql.project import Item, Project
-from bloomish.analysis.sql.writes import Write
+from bloomish.analysis.sql.project import JudgedStatement, SqlProject
+from bloomish.analysis.sql.write_statements import WriteAnalysis
 from bloomish.analysis.verdicts.evidence import Evidence
 from bloomish.ir.walk import variables_of
 from bloomish.readers.sql.clauses import Clause
@@ -67,19 +67,19 @@ _REPLACING = {
 """Like `FIXES`, for statements in which a test for missing rows would not help."""
 
 
-class Reasons:
+class ClauseBlame:
     """The clauses to blame for each item of a project."""
 
-    def __init__(self, project: Project) -> None:
+    def __init__(self, project: SqlProject) -> None:
         self.project = project
         builder = self.builder = project.builder
         parts = (tuple(builder.collections), tuple(builder.rules))
         self.system = AnalysisGraph(ir.Program("Views", *parts, functions=(sql_value._decl,)))
-        proved = self._for_all()
+        proved = self._proved_double_negations()
         self.inference = infer_modes(self.system, prove=proved.get, doubted=proved)
         self._ids = {node.collection.name: id for id, node in self.system.nodes.items()}
         self._cases: dict[int, RuleContext] = {}
-        self._fillers: dict[str, list[Item]] = {}
+        self._fillers: dict[str, list[JudgedStatement]] = {}
         """Maps the collection of a table to the statements that fill it."""
         for item in project.items:
             if item.target and item.collection:
@@ -90,9 +90,9 @@ class Reasons:
         while self.found != before:  # a table may depend on itself
             before = dict(self.found)
             for item in project.items:
-                self.found[id(item)] = self._reasons(item)
+                self.found[id(item)] = self._blamed_clauses(item)
 
-    def _for_all(self) -> dict[str, ProvedProperties]:
+    def _proved_double_negations(self) -> dict[str, ProvedProperties]:
         """Return the views with a double negation that are proved to keep their rows."""
         system = self.system
         denying = system.downstream(unit.head for unit in system.units if unit.negatives)
@@ -111,7 +111,7 @@ class Reasons:
         """Return the mode of a collection."""
         return self.inference.modes[self._ids[collection]] if collection else CONST
 
-    def assumed(self, collection: str) -> tuple[str, ...]:
+    def undeclared_source_tables(self, collection: str) -> tuple[str, ...]:
         """Return the undeclared tables from which a collection gets its rows."""
         found = set[str]()
         pending = [collection] if collection else []
@@ -119,29 +119,33 @@ class Reasons:
             name = pending.pop()
             if name not in found:
                 found.add(name)
-                pending += self._sources(name)
+                pending += self._collections_read_for(name)
                 pending += [filler.collection for filler in self._fillers.get(name, ())]
         made = self.project.collections
         return tuple(name for name in self.project.assumed if made.get(name) in found)
 
-    def _reasons(self, item: Item) -> tuple[Clause, ...]:
+    def _blamed_clauses(self, item: JudgedStatement) -> tuple[Clause, ...]:
         """Return the clauses to blame for an item, given what is known of the others."""
-        found = self._why(item.collection, item.target) if item.collection else []
+        found = (
+            self._why_collection_changes(item.collection, item.target) if item.collection else []
+        )
         if item.write is not None:
-            found = self._written(item, item.write, found)
+            found = self._write_reasons(item, item.write, found)
         order = [*DEPENDS, *TAKES_BACK]
         worst: dict[tuple[ir.Span, str], Clause] = {}
         for clause in sorted(found, key=lambda clause: order.index(clause.kind)):
             worst.setdefault((clause.span, clause.kind if clause.span == item.span else ""), clause)
         return tuple(worst.values())
 
-    def _written(self, item: Item, write: Write, found: list[Clause]) -> list[Clause]:
+    def _write_reasons(
+        self, item: JudgedStatement, write: WriteAnalysis, found: list[Clause]
+    ) -> list[Clause]:
         """Return the reasons of a statement that stores the rows of its query."""
         kinds = {clause.kind for clause in found}
         taken = kinds & TAKES_BACK.keys() - {"merge"}
         if write.how == "replace":
             if not kinds & {"late", "clock"}:  # the next run replaces each row that has a key
-                lost = self._why(write.keys, item.target) if write.keys else []
+                lost = self._why_collection_changes(write.keys, item.target) if write.keys else []
                 taken = {clause.kind for clause in lost} & TAKES_BACK.keys() - write.keeps_keys
             else:  # only rows that arrive late change the aggregates
                 taken -= {"aggregate"}
@@ -165,7 +169,7 @@ class Reasons:
 
     # ------------------------------------------------------------------- rules
 
-    def _why(self, collection: str, target: str) -> list[Clause]:
+    def _why_collection_changes(self, collection: str, target: str) -> list[Clause]:
         """Return why a collection changes; `target` is the table that the statement fills.
 
         If a clause only counts or negates the rows of an inner clause, the inner clause matters
@@ -183,9 +187,9 @@ class Reasons:
                 found += self.builder.notes.get(unit.rule.name, ())
                 for use in unit.uses:
                     own = self.builder.clauses.get(use.atom.collection)
-                    moves = self._moves(unit, use)
+                    moves = self._retracts_on_change(unit, use)
                     if own is not None and moves:
-                        own = self._tested(own, unit, use, target)
+                        own = self._clause_to_blame(own, unit, use, target)
                         found += [own] if own and (whole or own.kind in DEPENDS) else []
                     further = whole and moves and own is None and not use.atom.negated
                     pending.append((use.atom.collection, further))
@@ -195,7 +199,7 @@ class Reasons:
                     found += [clause for clause in known if whole or clause.kind in DEPENDS]
         return found
 
-    def _moves(self, unit: RuleNode, use: BodyAtom) -> bool:
+    def _retracts_on_change(self, unit: RuleNode, use: BodyAtom) -> bool:
         """Return whether a rule takes rows back when the collection that it reads changes."""
         if unit.id not in self._cases:
             modes = ReadTrackingModes(self.inference.modes)
@@ -208,7 +212,9 @@ class Reasons:
             return not excused and self.inference.modes[use.node] is not CONST
         return case.effective[use.index] not in (CONST, GROW)
 
-    def _tested(self, clause: Clause, unit: RuleNode, use: BodyAtom, target: str) -> Clause | None:
+    def _clause_to_blame(
+        self, clause: Clause, unit: RuleNode, use: BodyAtom, target: str
+    ) -> Clause | None:
         """Return the clause to blame: `clause`, or a condition that tests the value of `clause`.
 
         Return None if the real cause is a table that loses the tested rows.
@@ -219,10 +225,13 @@ class Reasons:
         if clause.kind not in ("aggregate", "subquery") or not tests or shows:
             return clause
         span = tests[0].span
-        if target and target in self._sources(use.atom.collection):
+        if target and target in self._collections_read_for(use.atom.collection):
             what = f"only rows with {span.text} are added, so rows that arrive late are lost"
-            return Clause("late", what, span, self._instead(unit, target))
-        below = (self.builder.clauses.get(source) for source in self._sources(use.atom.collection))
+            return Clause("late", what, span, self._anti_join_advice(unit, target))
+        below = (
+            self.builder.clauses.get(source)
+            for source in self._collections_read_for(use.atom.collection)
+        )
         if any(
             lower_clause is not None and lower_clause.kind == "changing table"
             for lower_clause in below
@@ -230,7 +239,7 @@ class Reasons:
             return None
         return Clause("threshold", f"{span.text} can turn false again", span)
 
-    def _instead(self, unit: RuleNode, target: str) -> str:
+    def _anti_join_advice(self, unit: RuleNode, target: str) -> str:
         """Return the advice to select the missing rows, instead of only the new ones."""
         key = ["id"]
         for use in unit.positives:
@@ -242,7 +251,7 @@ class Reasons:
         test = f"{tested} NOT IN (SELECT {names} FROM {target})"
         return f"add the rows that are missing: WHERE {test}"
 
-    def _sources(self, collection: str) -> set[str]:
+    def _collections_read_for(self, collection: str) -> set[str]:
         """Return the collections that the rules for `collection` read."""
         units = self.system.producers[self._ids[collection]]
         return {use.atom.collection for unit in units for use in unit.uses}

@@ -21,7 +21,7 @@ def is_sql(target: str) -> bool:
     return path.is_dir() and any(suffix(file) == ".sql" for file in path.rglob("*"))
 
 
-def texts(targets: Sequence[str]) -> list[tuple[str, str]]:
+def read_sql_files(targets: Sequence[str]) -> list[tuple[str, str]]:
     """Return the name and text of each file."""
     found: dict[str, str] = {}
     for target in targets:
@@ -64,10 +64,10 @@ def _files_in(folder: Path) -> list[Path]:
         undoes = _UNDOES.fullmatch(file.name) and forward in names
         return suffix(file) == ".sql" and others.isdisjoint(absolute(file).parents) and not undoes
 
-    return sorted(filter(is_wanted, inside), key=_in_order)
+    return sorted(filter(is_wanted, inside), key=_migration_sort_key)
 
 
-def _in_order(file: Path) -> tuple[bool, list[str]]:
+def _migration_sort_key(file: Path) -> tuple[bool, list[str]]:
     """Return a key by which `V2` comes before `V10`, and repeatable migrations come last."""
     padded = (re.sub(r"\d+", lambda found: found[0].zfill(20), part) for part in file.parts)
     return file.name.startswith("R__"), [part.replace("__", " ") for part in padded]
