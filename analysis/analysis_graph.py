@@ -26,7 +26,7 @@ from bloomish.analysis.dependency_graph import (
     reachable_from,
 )
 from bloomish.analysis.ghost_collections import without_ghosts
-from bloomish.analysis.streams.batch import as_batch
+from bloomish.analysis.streams.batch_form import as_batch
 from bloomish.checks.ephemeral import output_views
 from bloomish.checks.growth import tolerated
 from bloomish.ir.binding import is_positive

@@ -7,7 +7,12 @@ from pathlib import Path
 import pytest
 
 from bloomish import ir
-from bloomish.analysis.streams.survey import MixesWindows, NoTime, Untimed, _most_telling
+from bloomish.analysis.streams.window_analysis import (
+    CannotWait,
+    MixesWindows,
+    NoTime,
+    _most_specific_reason,
+)
 from bloomish.ir.errors import BloomishError, Message, ProgramError
 from bloomish.runtime.client.errors import RequestFailed, TimedOut
 from bloomish.runtime.store.errors import StoreDamaged
@@ -46,9 +51,9 @@ def test_http_answers_with_the_fields():
 
 
 def test_a_reason_is_ranked_by_its_kind():
-    reasons = [NoTime("a"), MixesWindows("b"), Untimed("there is no time in this one")]
-    assert _most_telling(reasons) is reasons[2]
-    assert _most_telling(reasons[:2]) is reasons[1]
+    reasons = [NoTime("a"), MixesWindows("b"), CannotWait("there is no time in this one")]
+    assert _most_specific_reason(reasons) is reasons[2]
+    assert _most_specific_reason(reasons[:2]) is reasons[1]
 
 
 def searches_for_a_cure(source):

@@ -14,8 +14,8 @@ from typing import NamedTuple
 
 from bloomish.analysis.coordination.plan_attempt import PlanAttempt
 from bloomish.analysis.dependency_graph import RuleNode
-from bloomish.analysis.streams.flow import Flow, Name
-from bloomish.analysis.streams.watermarks import marked_columns, with_watermarks
+from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
+from bloomish.analysis.streams.watermarks import watermarked_columns, with_watermarks
 from bloomish.ir.walk import atoms_of
 
 
@@ -23,12 +23,12 @@ class Lookup(NamedTuple):
     """A rule that reads a changing `table` when a row of `event` arrives, for a final `output`."""
 
     unit: RuleNode
-    event: Name
-    table: Name
-    output: Name
+    event: CollectionName
+    table: CollectionName
+    output: CollectionName
 
 
-def final_lookups(flow: Flow) -> Iterator[Lookup]:
+def final_lookups(flow: StreamGraph) -> Iterator[Lookup]:
     """Yield each lookup that leads to a final output, in any role."""
     outputs = [name for name, collection in flow.declared.items() if collection.final]
     for output in outputs:
@@ -37,7 +37,7 @@ def final_lookups(flow: Flow) -> Iterator[Lookup]:
             if flow.head(unit) not in feeding:
                 continue
             reads = zip(atoms_of(unit.rule), flow.reads(unit), strict=True)
-            changing = {name: atom for atom, name in reads if name in flow.changing}
+            changing = {name: atom for atom, name in reads if name in flow.changing_collections}
             events = [name for name, atom in changing.items() if flow.is_event(unit.role, atom)]
             tables = [name for name in changing if name not in events]
             if events and tables:
@@ -49,8 +49,8 @@ def impatient_lookups(attempt: PlanAttempt) -> Iterator[str]:
 
     Outside a stream, a queue or a log makes the order that counts, so its lookups miss nothing.
     """
-    flow = Flow(attempt.start.deployed.deployment)
-    stream = flow.downstream(column.of for column in marked_columns(flow))
+    flow = StreamGraph(attempt.start.deployed.deployment)
+    stream = flow.downstream(column.of for column in watermarked_columns(flow))
     words = {verdict.collection: verdict.word for verdict in attempt.result.whole.verdicts}
     in_time = {
         insertion.role for insertion in attempt.insertions if insertion.mechanism == "time order"

@@ -28,18 +28,28 @@ from bloomish.analysis.coordination.plan_attempt import (
 )
 from bloomish.analysis.coordination.program_editing import added_rule_names
 from bloomish.analysis.dependency_graph import RuleNode
-from bloomish.analysis.streams.checked_keys import with_checked_keys
-from bloomish.analysis.streams.earliest import with_earliest_rows
-from bloomish.analysis.streams.expressions import choice_names
-from bloomish.analysis.streams.flow import Flow, Name
-from bloomish.analysis.streams.guards import Guarded
-from bloomish.analysis.streams.ordered import ordering_rules
-from bloomish.analysis.streams.rest import with_merging_channels, with_rest
-from bloomish.analysis.streams.rounds import END, with_rounds
-from bloomish.analysis.streams.splice import Waiting
-from bloomish.analysis.streams.survey import Column, Queue, Survey, Untimed, Wait
-from bloomish.analysis.streams.time_order import keys_of
-from bloomish.analysis.streams.watermarks import marked_columns, survey_of, with_watermarks
+from bloomish.analysis.streams.keys_as_invariants import with_checked_keys
+from bloomish.analysis.streams.min_time_rewrite import with_earliest_rows
+from bloomish.analysis.streams.monotone_time_functions import choice_names
+from bloomish.analysis.streams.order_dependent_rules import order_dependent_rules
+from bloomish.analysis.streams.quiescence import with_merging_channels, with_quiescence_waits
+from bloomish.analysis.streams.round_barriers import END, with_rounds
+from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
+from bloomish.analysis.streams.time_order_queue import entry_key_columns
+from bloomish.analysis.streams.wait_insertion import DeploymentWithWaits
+from bloomish.analysis.streams.watermarks import (
+    analyse_windows,
+    watermarked_columns,
+    with_watermarks,
+)
+from bloomish.analysis.streams.window_analysis import (
+    CannotWait,
+    ColumnRef,
+    TimeOrderQueue,
+    WindowAnalysis,
+    WindowedRule,
+)
+from bloomish.analysis.streams.window_guards import GuardedWaitInserter
 from bloomish.analysis.verdicts.evidence import FLAGGED
 from bloomish.checks.watermarks import is_time, watermarks
 from bloomish.ir.text import expr_text, type_text
@@ -111,15 +121,17 @@ def with_windows(empty: PlanAttempt, search: Search) -> PlanAttempt:
     start = empty.start
     request = empty.request
     is_narrow = empty.request.earlier_windows
-    flow = Flow(start.deployed.deployment)
+    flow = StreamGraph(start.deployed.deployment)
     unordered = dict[str, str]()
-    survey = survey_of(flow, marked_columns(flow))
+    survey = analyse_windows(flow, watermarked_columns(flow))
     if not is_narrow and (earliest := with_earliest_rows(start.deployed, survey)):
-        changed = Flow(earliest.deployment)
-        if len(survey_of(changed, marked_columns(changed)).waits()) > len(survey.waits()):
+        changed = StreamGraph(earliest.deployment)
+        if len(analyse_windows(changed, watermarked_columns(changed)).waits()) > len(
+            survey.waits()
+        ):
             start = replace(start, deployed=earliest)
             flow = changed
-    stream = flow.downstream(column.of for column in marked_columns(flow))
+    stream = flow.downstream(column.of for column in watermarked_columns(flow))
 
     def best_with(ordered: Sequence[str]) -> PlanAttempt:
         attempts = []
@@ -175,7 +187,9 @@ def _add_refusal_reasons(attempt: PlanAttempt, reasons: Mapping[str, str]) -> No
             )
 
 
-def _roles_needing_order(flow: Flow, stream: Set[Name], flagged: Set[tuple[str, str]]) -> list[str]:
+def _roles_needing_order(
+    flow: StreamGraph, stream: Set[CollectionName], flagged: Set[tuple[str, str]]
+) -> list[str]:
     """Return the roles whose rules depend on order, if a flagged rule shows that this matters."""
 
     def matters(unit: RuleNode) -> bool:
@@ -185,7 +199,9 @@ def _roles_needing_order(flow: Flow, stream: Set[Name], flagged: Set[tuple[str, 
         )
         return any((other.role, other.rule.name) in flagged for other in rules)
 
-    return [*dict.fromkeys(unit.role for unit in ordering_rules(flow, stream) if matters(unit))]
+    return [
+        *dict.fromkeys(unit.role for unit in order_dependent_rules(flow, stream) if matters(unit))
+    ]
 
 
 def with_rounds_if_better(best: PlanAttempt, search: Search) -> PlanAttempt:
@@ -253,14 +269,14 @@ def with_quiescence_if_better(best: PlanAttempt, search: Search) -> PlanAttempt:
     )
     try:
         # A rewrite may change a view, so it must come before the copies of that view.
-        waits = analyse_deployment(with_rest(deployed).deployed)
+        waits = analyse_deployment(with_quiescence_waits(deployed).deployed)
         rewrites = []
         while found := apply_one_rewrite(deployed, waits.inference.system, waits.report):
-            deployed, waits = found[0], analyse_deployment(with_rest(found[0]).deployed)
+            deployed, waits = found[0], analyse_deployment(with_quiescence_waits(found[0]).deployed)
             rewrites.append(found[1])
         start = replace(start, deployed=deployed)
         attempts = []
-        for waiting, keys in _programs_with_waits(start, with_rest):
+        for waiting, keys in _programs_with_waits(start, with_quiescence_waits):
             attempts.append(_best_attempt_after_waits(start, waiting, request, search, keys))
             if not attempts[-1].result.whole.status:
                 break
@@ -276,7 +292,7 @@ def with_quiescence_if_better(best: PlanAttempt, search: Search) -> PlanAttempt:
         ) and _final_outputs_with_verdict(best.result, FLAGGED):
             return rest  # it is not proved either, but it hands out no row too early
         why = "; ".join(f"{point.rule}: {point.why}" for point in rest.unguarded) + IN_A_CYCLE
-    except Untimed as fault:
+    except CannotWait as fault:
         why = str(fault)
     _add_refusal_reasons(best, {role.name: f"{NO_REST}: {why}" for role in roles})
     return best
@@ -289,17 +305,17 @@ def _with_end_of_stream_inputs(
 
     So a client ends its input in the same way, whichever of the two mechanisms is inserted.
     """
-    splice = Guarded(deployed, Flow(deployed.deployment))
+    splice = GuardedWaitInserter(deployed, StreamGraph(deployed.deployment))
     for role in sealed.deployment.roles:
         declared = {collection.name: collection for collection in role.program.collections}
         for assumption in role.program.assumptions:
             if (
                 assumption.kind == "ends"
                 and not assumption.key
-                and not splice.has(role.name, assumption.collection)
+                and not splice.has_collection(role.name, assumption.collection)
             ):
                 splice.declare(role.name, declared[assumption.collection])
-                splice.state(role.name, assumptions=(assumption,))
+                splice.add_facts_or_assumptions(role.name, assumptions=(assumption,))
     return splice.deployed
 
 
@@ -314,8 +330,8 @@ def _count_remaining_races(attempt: PlanAttempt) -> tuple[int, int]:
 
 
 def _programs_with_waits(
-    start: AnalysedDeployment, insert: Callable[[CompiledCluster], Waiting | None]
-) -> Iterator[tuple[Waiting, list[Name]]]:
+    start: AnalysedDeployment, insert: Callable[[CompiledCluster], DeploymentWithWaits | None]
+) -> Iterator[tuple[DeploymentWithWaits, list[CollectionName]]]:
     """Yield the program with its waits, and the keys that were turned into invariants.
 
     The first form keeps all keys.  The second checks the keys of intermediate collections by
@@ -330,10 +346,10 @@ def _programs_with_waits(
 
 def _best_attempt_after_waits(
     start: AnalysedDeployment,
-    waiting: Waiting,
+    waiting: DeploymentWithWaits,
     request: PlanRequest,
     search: Search,
-    keys: list[Name],
+    keys: list[CollectionName],
 ) -> PlanAttempt:
     """Return the best attempt that starts from the program with the waits of `waiting`."""
     ordered = (unit for queue in waiting.queues for unit in queue.rules)
@@ -351,7 +367,7 @@ def _best_attempt_after_waits(
         if why := refused.get(at := (point.role, point.rule)):
             best.refusals[at] = InsertionRefusal(point.id, point.rule, point.span, why)
     if waiting.mechanism == "watermark":
-        flow = Flow(start.deployed.deployment)
+        flow = StreamGraph(start.deployed.deployment)
         live = (maker for view in waiting.live_views for maker in flow.makers[view])
         endless = dict.fromkeys(rule for wait in waiting.waits for rule in wait.endless_reads)
         best.proposals += (Proposal("", unit.rule.name, LIVE) for unit in live)
@@ -359,20 +375,22 @@ def _best_attempt_after_waits(
     return best
 
 
-def _time_order_insertion(start: AnalysedDeployment, waiting: Waiting, queue: Queue) -> Insertion:
+def _time_order_insertion(
+    start: AnalysedDeployment, waiting: DeploymentWithWaits, queue: TimeOrderQueue
+) -> Insertion:
     """Describe a queue in the order of time."""
-    flow = Flow(start.deployed.deployment)
+    flow = StreamGraph(start.deployed.deployment)
     role = queue.role
     rules = [unit.rule.name for unit in flow.rules if unit in queue.rules]
     points = [
         point for point in start.report.unguarded if point.role == role and point.rule in rules
     ]
-    entries = [flow.local(role, name) for name in queue.entries]
+    entries = [flow.local_declaration(role, name) for name in queue.entries]
     times = (
         f"{entry.name}.{entry.columns[queue.times[name]].name}"
         for entry, name in zip(entries, queue.entries, strict=True)
     )
-    keys = keys_of(flow, queue)
+    keys = entry_key_columns(flow, queue)
     arriving = (name for name in queue.entries if not name.role and name not in queue.timers)
     pairs = sum(
         _count_producer_consumer_pairs(start.inference.system, flow, channel)
@@ -398,16 +416,18 @@ def _time_order_insertion(start: AnalysedDeployment, waiting: Waiting, queue: Qu
     )
 
 
-def _wait_insertion(start: AnalysedDeployment, waiting: Waiting, keys: list[Name]) -> Insertion:
+def _wait_insertion(
+    start: AnalysedDeployment, waiting: DeploymentWithWaits, keys: list[CollectionName]
+) -> Insertion:
     system = start.inference.system
     stated = [(wait.stated.role, wait.stated.rule.name) for wait in waiting.waits]
     points = (point.id for point in start.report.unguarded if (point.role, point.rule) in stated)
     rules = tuple(dict.fromkeys(rule for _, rule in stated))
     who = f"{', '.join(rules)} {'waits' if len(rules) == 1 else 'wait'}"
     ends = " and ".join(f"{role}:{name}" for role, name in waiting.ends)
-    flow = Flow(start.deployed.deployment)
+    flow = StreamGraph(start.deployed.deployment)
 
-    def named(names: Iterable[Name]) -> tuple[str, ...]:
+    def named(names: Iterable[CollectionName]) -> tuple[str, ...]:
         return tuple(flow.ids[name] for name in names)
 
     windows = map(
@@ -445,7 +465,7 @@ def _wait_insertion(start: AnalysedDeployment, waiting: Waiting, keys: list[Name
     )
 
 
-def _window_text(flow: Flow, wait: Wait) -> str:
+def _window_text(flow: StreamGraph, wait: WindowedRule) -> str:
     """Return a rule's window.  For a mere variable, add how it follows from a table."""
     text = f"{wait.stated.rule.name} by `{expr_text(wait.window)}`"
     if not (isinstance(wait.window, ir.Var) and wait.paths):
@@ -454,10 +474,12 @@ def _window_text(flow: Flow, wait: Wait) -> str:
         wait.paths, key=lambda path: (path.rise.is_endless, len(path.rise.choices))
     )
     column = ir.Var(f"{table.name}.{flow.declared[table].columns[place].name}")
-    return f"{text}, from `{expr_text(rise.at(column, choice_names()).value)}`"
+    return f"{text}, from `{expr_text(rise.apply_to(column, choice_names()).value)}`"
 
 
-def _count_producer_consumer_pairs(system: AnalysisGraph, flow: Flow, channel: Name) -> int:
+def _count_producer_consumer_pairs(
+    system: AnalysisGraph, flow: StreamGraph, channel: CollectionName
+) -> int:
     """Count the pairs of a producer and a consumer of a channel."""
     sides = (flow.makers[channel], flow.readers[channel])
     producers, consumers = (
@@ -471,12 +493,12 @@ def _with_watermark_hint(insertion: Insertion, start: AnalysedDeployment) -> Ins
     if insertion.mechanism != "seal" or not insertion.entries or insertion.gate:
         return insertion
     warning = "it waits for the end of all input, so it gives no result while a stream goes on"
-    flow = Flow(start.deployed.deployment)
+    flow = StreamGraph(start.deployed.deployment)
     inputs = {
         name: collection for name, collection in flow.declared.items() if collection.kind == "input"
     }
     columns = [
-        (Column(name, i), column)
+        (ColumnRef(name, i), column)
         for name, collection in inputs.items()
         for i, column in enumerate(collection.columns)
     ]
@@ -484,7 +506,7 @@ def _with_watermark_hint(insertion: Insertion, start: AnalysedDeployment) -> Ins
         replace(column, key=False) for _, column in columns if is_time(column.type)
     ):
         marked = [at for at, other in columns if replace(other, key=False) == column]
-        if _has_windows(survey_of(flow, marked), insertion):
+        if _has_windows(analyse_windows(flow, marked), insertion):
             warning += (
                 f". If the rows come roughly in the order of `{column.name}`, declare `watermark = "
                 f'input({column.name}={type_text(column.type)})` and `assume("ends", watermark, '
@@ -494,9 +516,11 @@ def _with_watermark_hint(insertion: Insertion, start: AnalysedDeployment) -> Ins
     return replace(insertion, warning=warning)
 
 
-def _has_windows(survey: Survey, seal: Insertion) -> bool:
+def _has_windows(survey: WindowAnalysis, seal: Insertion) -> bool:
     """Return whether the rules of a seal could wait for windows, or some table has windows."""
     if {wait.stated.rule.name for wait in survey.waits()} >= {*seal.rules}:
         return True
     stored = (column for column in survey.timed if survey.flow.kind(column.of) == "table")
-    return any(feeder.rise.shift is None for column in stored for feeder in survey.feeders(column))
+    return any(
+        feeder.rise.shift is None for column in stored for feeder in survey.time_sources(column)
+    )

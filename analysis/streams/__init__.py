@@ -5,23 +5,23 @@ emits the rows of each window once, when no row can change that window any more.
 
 | file | what it answers |
 |---|---|
-| `flow.py` | which rule derives and reads which collection, in all roles? |
-| `expressions.py` | is a value a non-decreasing function of a time? |
-| `intervals.py` | which times do the conditions of a rule keep near each other? |
-| `delays.py` | which of several windows closes first? |
-| `survey.py` | which columns follow the time, which rules wait, and which rows can go? |
-| `earliest.py` | rewrites a minimum over a time, so that it has a window |
-| `splice.py` | inserts the wait of one rule, and the deletions |
-| `guards.py` | lets that rule and its views compute only the windows that close |
-| `unguarded.py` | the waits in files that earlier releases have printed |
+| `stream_graph.py` | which rule derives and reads which collection, in all roles? |
+| `monotone_time_functions.py` | is a value a non-decreasing function of a time? |
+| `time_intervals.py` | which times do the conditions of a rule keep near each other? |
+| `window_latency.py` | which of several windows closes first? |
+| `window_analysis.py` | which columns follow the time, which rules wait, and which rows can go? |
+| `min_time_rewrite.py` | rewrites a minimum over a time, so that it has a window |
+| `wait_insertion.py` | inserts the wait of one rule, and the deletions |
+| `window_guards.py` | lets that rule and its views compute only the windows that close |
+| `legacy_waits.py` | the waits in files that earlier releases have printed |
 | `watermarks.py` | inserts marks and frontiers for `assume("ends", ..., below=...)` |
-| `ordered.py` | which rules need an order of rows, and can a queue give one? |
+| `order_dependent_rules.py` | which rules need an order of rows, and can a queue give one? |
 | `time_order_cost.py` | inserts the queue that delivers these rows in the order of time |
-| `rounds.py` | inserts a barrier for a cycle of messages that counts its rounds |
-| `rest.py` | lets the rules behind a final output wait until the cluster is at rest |
-| `checked_keys.py` | turns a key that cannot be proved into an invariant |
-| `advice.py` | what does `check` propose for a rule behind a watermark? |
-| `batch.py` | recognises the waits, and gives the prover the program over finished windows |
+| `round_barriers.py` | inserts a barrier for a cycle of messages that counts its rounds |
+| `quiescence.py` | lets the rules behind a final output wait until the cluster is at rest |
+| `keys_as_invariants.py` | turns a key that cannot be proved into an invariant |
+| `watermark_advice.py` | what does `check` propose for a rule behind a watermark? |
+| `batch_form.py` | recognises the waits, and gives the prover the program over finished windows |
 
 A green verdict on such a program trusts these files, and the modules in
 `programs/protocols/streams.py`.

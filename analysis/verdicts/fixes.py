@@ -11,7 +11,7 @@ from bloomish.analysis.findings import CHOOSING, OrderFinding, PointKind, Retrac
 from bloomish.analysis.fixes.declaration_edits import with_durability, with_lattices
 from bloomish.analysis.fixes.monotone_rewrites import is_refilled
 from bloomish.analysis.result import COSTS, Edit, Fix
-from bloomish.analysis.streams.advice import CANNOT, advice
+from bloomish.analysis.streams.watermark_advice import CANNOT, watermark_advice
 from bloomish.checks.ephemeral import is_ephemeral
 from bloomish.ir.text import type_text
 from bloomish.ir.walk import mentions, variables_of
@@ -23,7 +23,7 @@ def fixes(
     """Return all fixes that apply, ordered by cost; those that change the program come last."""
     unit = system.units[finding.unit]
     candidates = [*dict.fromkeys(_fixes(system, unit, finding, origin))]
-    if text := advice((*system.roles.values(),)).get((unit.role, unit.rule.name)):
+    if text := watermark_advice((*system.roles.values(),)).get((unit.role, unit.rule.name)):
         cheaper = (fix for fix in candidates if COSTS.index(fix.cost) < COSTS.index("watermark"))
         candidates = [Fix("watermark", text), *(cheaper if text.startswith(CANNOT) else ())]
     return tuple(sorted(candidates, key=lambda fix: (fix.changes, COSTS.index(fix.cost))))

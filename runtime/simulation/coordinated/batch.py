@@ -128,10 +128,13 @@ class Batch:
     @cached_property
     def _windows(self) -> dict[tuple[str, ir.Rule], ir.Expr]:
         """The window of each waiting rule that the plan has not rewritten."""
-        from bloomish.analysis.streams.batch import waits_in  # late: most runs need no window
+        from bloomish.analysis.streams.batch_form import (
+            waiting_rules_in,  # late: most runs need no window
+        )
 
         waits = {
-            (wait.stated.role, wait.stated.rule.name): wait for wait in waits_in(self._coordinated)
+            (wait.stated.role, wait.stated.rule.name): wait
+            for wait in waiting_rules_in(self._coordinated)
         }
         return {
             (role, rule): wait.window

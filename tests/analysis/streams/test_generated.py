@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from bloomish import coordinate, ir
-from bloomish.analysis.streams.batch import without_waits
-from bloomish.analysis.streams.unguarded import Unguarded
+from bloomish.analysis.streams.batch_form import without_waits
+from bloomish.analysis.streams.legacy_waits import LegacyWaitInserter
 from bloomish.analysis.streams.watermarks import with_watermarks
 from bloomish.runtime.node.step.suspended import SuspendedViews
 from bloomish.runtime.simulation.coordinated.load import judged, verdicts_of
@@ -18,7 +18,7 @@ from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
 from bloomish.runtime.simulation.world.workload import random_inserts
 from bloomish.targets.spec import TargetSpec
 from tests.analysis.streams.generator import generated
-from tests.analysis.streams.test_guards import RATE
+from tests.analysis.streams.test_window_guards import RATE
 from tests.analysis.streams.test_windows import written
 from tests.analysis.streams.trials import outcome
 from tests.programs.worlds import streams
@@ -133,7 +133,7 @@ def as_in_release_0_7(deployed):
     """Replace the waits by those that compute open windows, and delete constant rows."""
     roles = (replace(one, program=without_waits(one.program)) for one in deployed.deployment.roles)
     bare = replace(deployed, deployment=replace(deployed.deployment, roles=tuple(roles)))
-    return with_watermarks(bare, True, Unguarded).deployed
+    return with_watermarks(bare, True, LegacyWaitInserter).deployed
 
 
 @pytest.mark.slow

@@ -8,7 +8,7 @@ import pytest
 
 from bloomish import launch
 from bloomish.cli.main import run
-from tests.analysis.streams import test_rest
+from tests.analysis.streams import test_quiescence
 from tests.analysis.streams.test_windows import written
 from tests.runtime.node.support import async_test, until
 
@@ -32,7 +32,7 @@ def at_rest(folder):
     """Stop when one loader has ended.  The other one then joins two components."""
     before = [("loader-0", "pair", [(1, 2), (3, 4), (7, 8)]), ("loader-0", "done", [(True,)])]
     after = [("loader-1", "pair", [(2, 3)]), ("loader-1", "done", [(True,)])]
-    path = test_rest.program(folder, *test_rest.PROGRAMS[test_rest.components])
+    path = test_quiescence.program(folder, *test_quiescence.PROGRAMS[test_quiescence.components])
     return path, before, after, "master-0", [(1, 4), (7, 2)]
 
 

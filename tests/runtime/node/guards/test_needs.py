@@ -9,7 +9,7 @@ from bloomish.programs.protocols import streams
 from bloomish.runtime.node.guards.needs import REMEMBERING, fixed_rosters, needs_its_disk
 from bloomish.targets.roles import roles
 from bloomish.targets.spec import TargetSpec
-from tests.analysis.streams.test_rest import PROGRAMS, busiest, program
+from tests.analysis.streams.test_quiescence import PROGRAMS, busiest, program
 
 SENDER = """
 from bloomish import *

@@ -16,7 +16,7 @@ from bloomish.cli.main import run
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.pipes.reading import QUEUED
 from bloomish.runtime.web.console.monitor import Monitor
-from tests.analysis.streams import test_rest
+from tests.analysis.streams import test_quiescence
 from tests.pages import ROOT
 from tests.runtime.node.replicas import free_port
 from tests.runtime.operate.pipes.pipeline import NODES, Pipeline, block, busiest, clicks, wait_until
@@ -254,8 +254,8 @@ def test_a_slow_sink_slows_the_source(tmp_path):
 
 
 def test_a_source_ends_a_batch_that_waits_for_rest(tmp_path):
-    shard, master = test_rest.PROGRAMS[test_rest.components]
-    program = test_rest.HEAD.format(shard=shard, master=master).replace("final=", "sink=")
+    shard, master = test_quiescence.PROGRAMS[test_quiescence.components]
+    program = test_quiescence.HEAD.format(shard=shard, master=master).replace("final=", "sink=")
     with Pipeline(tmp_path, program, ["loader-0", "shard-0", "shard-1", "master-0"]) as pipeline:
         pipeline.append("pairs.csv", ["b,a", "1,2", "3,2", "7,8"])
         pipeline.run("source", "pair=pairs.csv", "--end")

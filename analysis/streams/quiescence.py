@@ -21,42 +21,58 @@ import networkx as nx
 from bloomish import ir
 from bloomish.analysis.coordination.program_editing import replace_rules, with_channels
 from bloomish.analysis.dependency_graph import RuleNode
-from bloomish.analysis.streams.flow import Flow, Name
-from bloomish.analysis.streams.guards import Guarded
-from bloomish.analysis.streams.rounds import FIRST, PATH, Barrier, Stamps
-from bloomish.analysis.streams.splice import YES, Waiting, any_row, finished, merges
-from bloomish.analysis.streams.survey import WHOLE, Survey, Untimed, Wait
+from bloomish.analysis.streams.round_barriers import FIRST, PATH, Barrier, RoundStamps
+from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
+from bloomish.analysis.streams.wait_insertion import (
+    YES,
+    DeploymentWithWaits,
+    finish_insertion,
+    has_lattice_column,
+    wildcard_atom,
+)
+from bloomish.analysis.streams.window_analysis import (
+    WHOLE,
+    CannotWait,
+    WindowAnalysis,
+    WindowedRule,
+)
+from bloomish.analysis.streams.window_guards import GuardedWaitInserter
 from bloomish.ir.walk import atoms_of, mentions, walk
 from bloomish.notation.cluster import CompiledCluster
 
 
-def with_rest(deployed: CompiledCluster) -> Waiting:
+def with_quiescence_waits(deployed: CompiledCluster) -> DeploymentWithWaits:
     """Let each rule that needs all rows wait for rest, if a final output depends on it.
 
     Raise Untimed if the rules before these outputs may never come to rest.
     """
     deployed = _without_delays_in_cycles(deployed)
-    flow = Flow(deployed.deployment)
+    flow = StreamGraph(deployed.deployment)
     if any(program.guards for program in flow.programs.values()):
-        raise Untimed("a protocol never comes to rest")
-    region = _behind_finals(flow)
-    survey = Survey(flow, set(), settled=region)
+        raise CannotWait("a protocol never comes to rest")
+    region = _final_output_dependencies(flow)
+    survey = WindowAnalysis(flow, set(), settled=region)
     sinks = [unit for unit in flow.rules if flow.head(unit) in region and survey.is_sink(unit)]
-    strata = _strata(flow, [unit for unit in sinks if _needs_all_rows(flow, unit)])
+    strata = _stratum_by_rule(flow, [unit for unit in sinks if _needs_all_rows(flow, unit)])
     if not strata:
-        raise Untimed("no rule needs all rows")
-    feeding = flow.upstream(name for unit in strata for name in flow.reads(unit)) & flow.changing
+        raise CannotWait("no rule needs all rows")
+    feeding = (
+        flow.upstream(name for unit in strata for name in flow.reads(unit))
+        & flow.changing_collections
+    )
     rules = [
         *dict.fromkeys([*(unit for unit in flow.rules if flow.head(unit) in feeding), *strata])
     ]
-    splice = Guarded(deployed, flow)
+    splice = GuardedWaitInserter(deployed, flow)
     barrier = Barrier(splice, survey)
     for unit in rules:
-        barrier.check(unit, may_replace=True)
-        if unit.rule.op == "<+-" and not flow.is_prompted(unit) and unit not in strata:
-            raise Untimed(f"{unit.rule.name} replaces rows in a cycle")
-    stamps = Stamps(
-        1, {Wait(unit, WHOLE): FIRST + stratum_unit for unit, stratum_unit in strata.items()}, {}
+        barrier.check_rule(unit, may_replace=True)
+        if unit.rule.op == "<+-" and not flow.reads_event(unit) and unit not in strata:
+            raise CannotWait(f"{unit.rule.name} replaces rows in a cycle")
+    stamps = RoundStamps(
+        1,
+        {WindowedRule(unit, WHOLE): FIRST + stratum_unit for unit, stratum_unit in strata.items()},
+        {},
     )
     ends = barrier.insert("Resting", rules, feeding, stamps, sorted({*stamps.offsets.values()}))
     channels = sorted(name for name in feeding if not name.role)
@@ -68,8 +84,10 @@ def with_rest(deployed: CompiledCluster) -> Waiting:
             if channel.name not in read:
                 continue
             if channel.kind == "channel":
-                splice.rule(role, f"{PATH}.stirred", [YES], any_row(channel.name, channel))
-    found = finished(splice, survey, [*stamps.offsets], channels)
+                splice.add_rule(
+                    role, f"{PATH}.stirred", [YES], wildcard_atom(channel.name, channel)
+                )
+    found = finish_insertion(splice, survey, [*stamps.offsets], channels)
     found.ends = ends
     found.mechanism = "rest"
     found.growing = ()
@@ -83,13 +101,13 @@ def with_merging_channels(deployed: CompiledCluster) -> CompiledCluster:
 
     No result changes.  But the prover can then see that a sender's earlier values do not matter.
     """
-    flow = Flow(deployed.deployment)
-    for name in sorted(name for name in _behind_finals(flow) if not name.role):
+    flow = StreamGraph(deployed.deployment)
+    for name in sorted(name for name in _final_output_dependencies(flow) if not name.role):
         *others, last = flow.declared[name].columns
-        lattices = {_merged_into(flow, reader, name) for reader in flow.readers[name]}
-        is_cyclic = any(_feeds(flow, maker, maker) for maker in flow.makers[name])
+        lattices = {_merge_target_type(flow, reader, name) for reader in flow.readers[name]}
+        is_cyclic = any(_is_upstream_of(flow, maker, maker) for maker in flow.makers[name])
         extremes = [{ir.Lattice(lattice_name, (last.type,))} for lattice_name in ("Min", "Max")]
-        is_plain = not merges(others) and not any(column.key for column in others)
+        is_plain = not has_lattice_column(others) and not any(column.key for column in others)
         if is_cyclic and is_plain and lattices in extremes:
             keys = tuple(replace(column, key=True) for column in others)
             columns = (*keys, ir.Column(last.name, lattices.pop() or last.type))
@@ -97,7 +115,9 @@ def with_merging_channels(deployed: CompiledCluster) -> CompiledCluster:
     return deployed
 
 
-def _merged_into(flow: Flow, reader: RuleNode, channel: Name) -> ir.Type | None:
+def _merge_target_type(
+    flow: StreamGraph, reader: RuleNode, channel: CollectionName
+) -> ir.Type | None:
     """Return the type of the table's column to which a rule only copies a channel's last value."""
     rule = reader.rule
     head = flow.declared[flow.head(reader)]
@@ -109,15 +129,15 @@ def _merged_into(flow: Flow, reader: RuleNode, channel: Name) -> ir.Type | None:
     return head.columns[rule.args.index(value)].type if is_copied and is_merged else None
 
 
-def _behind_finals(flow: Flow) -> set[Name]:
+def _final_output_dependencies(flow: StreamGraph) -> set[CollectionName]:
     """Return the final outputs, and all changing collections that feed them."""
     return (
         flow.upstream(name for name, collection in flow.declared.items() if collection.final)
-        & flow.changing
+        & flow.changing_collections
     )
 
 
-def _feeds(flow: Flow, unit: RuleNode, other: RuleNode) -> bool:
+def _is_upstream_of(flow: StreamGraph, unit: RuleNode, other: RuleNode) -> bool:
     return not flow.downstream([flow.head(unit)]).isdisjoint(flow.reads(other))
 
 
@@ -127,35 +147,35 @@ def _without_delays_in_cycles(deployed: CompiledCluster) -> CompiledCluster:
     Such a rule only adds rows, so its end is the same.  And a node then has no work left after a
     tick in which nothing has arrived.
     """
-    flow = Flow(deployed.deployment)
-    region = _behind_finals(flow)
+    flow = StreamGraph(deployed.deployment)
+    region = _final_output_dependencies(flow)
     for unit in flow.rules:
         is_stored = flow.head(unit) in region and flow.kind(flow.head(unit)) == "table"
-        if is_stored and unit.rule.op == "<+" and not flow.is_prompted(unit):
-            if _feeds(flow, unit, unit):
-                if _may_take_back(flow, unit, lattices=False):
-                    raise Untimed(f"{unit.rule.name} negates or aggregates in a cycle")
+        if is_stored and unit.rule.op == "<+" and not flow.reads_event(unit):
+            if _is_upstream_of(flow, unit, unit):
+                if _may_retract(flow, unit, lattices=False):
+                    raise CannotWait(f"{unit.rule.name} negates or aggregates in a cycle")
                 changed = {unit.rule.name: [replace(unit.rule, op="<=")]}
                 deployed = replace_rules(deployed, unit.role, changed)
     return deployed
 
 
-def _needs_all_rows(flow: Flow, sink: RuleNode) -> bool:
+def _needs_all_rows(flow: StreamGraph, sink: RuleNode) -> bool:
     """Return whether a sink must wait.  A rule in a cycle cannot, because it causes more rows."""
-    if flow.changing.isdisjoint(flow.reads(sink)) or _feeds(flow, sink, sink):
+    if flow.changing_collections.isdisjoint(flow.reads(sink)) or _is_upstream_of(flow, sink, sink):
         return False
-    return sink.rule.op in ("<+", "<+-") or _may_take_back(flow, sink, lattices=True)
+    return sink.rule.op in ("<+", "<+-") or _may_retract(flow, sink, lattices=True)
 
 
-def _may_take_back(flow: Flow, last: RuleNode, lattices: bool) -> bool:
+def _may_retract(flow: StreamGraph, last: RuleNode, lattices: bool) -> bool:
     """Return whether a rule, or a view that it reads, may lose a row when more rows arrive."""
     rules = [last]
     for unit in rules:
         for atom, name in zip(atoms_of(unit.rule), flow.reads(unit), strict=True):
-            if name not in flow.changing:
+            if name not in flow.changing_collections:
                 continue
             is_replaced = any(maker.rule.op in ("<-", "<+-") for maker in flow.makers[name])
-            is_merged = lattices and merges(flow.declared[name].columns)
+            is_merged = lattices and has_lattice_column(flow.declared[name].columns)
             if atom.negated or is_replaced or is_merged or mentions(unit.rule, ir.Aggregate):
                 return True
             if flow.kind(name) == "scratch":
@@ -163,11 +183,11 @@ def _may_take_back(flow: Flow, last: RuleNode, lattices: bool) -> bool:
     return False
 
 
-def _strata(flow: Flow, waiting: list[RuleNode]) -> Mapping[RuleNode, int]:
+def _stratum_by_rule(flow: StreamGraph, waiting: list[RuleNode]) -> Mapping[RuleNode, int]:
     """Return a number for each rule that is greater than those of the rules that feed it."""
     graph = nx.DiGraph()
     graph.add_nodes_from(waiting)
-    graph.add_edges_from((a, b) for a in waiting for b in waiting if _feeds(flow, a, b))
+    graph.add_edges_from((a, b) for a in waiting for b in waiting if _is_upstream_of(flow, a, b))
     numbers = {
         member: level
         for level, part in enumerate(nx.topological_generations(graph), 1)

@@ -25,24 +25,28 @@ from functools import lru_cache
 from typing import Any
 
 from bloomish import ir
-from bloomish.analysis.streams.flow import Flow
-from bloomish.analysis.streams.guards import Guarded, as_stated, originals
-from bloomish.analysis.streams.rest import with_rest
-from bloomish.analysis.streams.rounds import with_rounds
-from bloomish.analysis.streams.splice import (
+from bloomish.analysis.streams.legacy_waits import LegacyWaitInserter
+from bloomish.analysis.streams.quiescence import with_quiescence_waits
+from bloomish.analysis.streams.round_barriers import with_rounds
+from bloomish.analysis.streams.stream_graph import StreamGraph
+from bloomish.analysis.streams.time_order_queue import without_queue
+from bloomish.analysis.streams.wait_insertion import (
     BOOL,
     TIMELY,
     WILD,
-    Waiting,
+    DeploymentWithWaits,
     atom,
-    cells,
-    path_of,
-    unkeyed,
+    column_variables,
+    wait_path,
+    without_key,
 )
-from bloomish.analysis.streams.survey import Queue, Untimed, Wait
-from bloomish.analysis.streams.time_order import without_queue
-from bloomish.analysis.streams.unguarded import Unguarded
 from bloomish.analysis.streams.watermarks import with_watermarks
+from bloomish.analysis.streams.window_analysis import CannotWait, TimeOrderQueue, WindowedRule
+from bloomish.analysis.streams.window_guards import (
+    GuardedWaitInserter,
+    original_views,
+    without_guards,
+)
 from bloomish.ir.binding import UnboundVariables
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
@@ -61,21 +65,21 @@ def as_batch(target: ir.Program | ir.Deployment) -> ir.Program | ir.Deployment:
     inserts.
     """
     if isinstance(target, ir.Deployment):
-        for insert in _inserters(target):
-            if batch := _verified(target, *insert):
+        for insert in _candidate_inserters(target):
+            if batch := _batch_form_if_reproduced(target, *insert):
                 return batch
     return target
 
 
-def waits_in(target: ir.Deployment) -> Sequence[Wait]:
+def waiting_rules_in(target: ir.Deployment) -> Sequence[WindowedRule]:
     """Return the waiting rules of a coordinated deployment, with the windows that a plan prints."""
-    for insert in _inserters(target):
-        if found := _inserted_anew(target, *insert):
+    for insert in _candidate_inserters(target):
+        if found := _reinsert_waits(target, *insert):
             return found[1].waits
     return ()
 
 
-def _inserters(target: ir.Deployment) -> Iterator[tuple[Any, ...]]:
+def _candidate_inserters(target: ir.Deployment) -> Iterator[tuple[Any, ...]]:
     """Yield each function that may have inserted a target's waits, with its further arguments."""
 
     def roles_with(module: str) -> tuple[str, ...]:
@@ -89,39 +93,39 @@ def _inserters(target: ir.Deployment) -> Iterator[tuple[Any, ...]]:
 
     insert = with_rounds if roles_with("Rounds") else with_watermarks
     if ordered := roles_with("InTimeOrder"):
-        yield with_watermarks, False, Guarded, ordered
+        yield with_watermarks, False, GuardedWaitInserter, ordered
     elif roles_with("Resting"):
-        yield (with_rest,)
+        yield (with_quiescence_waits,)
     elif roles_with("Closing"):
-        yield insert, True, Unguarded
+        yield insert, True, LegacyWaitInserter
     elif roles_with("Spans"):
-        yield from ((insert, is_narrow, Guarded) for is_narrow in (False, True))
+        yield from ((insert, is_narrow, GuardedWaitInserter) for is_narrow in (False, True))
 
 
-def _inserted_anew(
-    target: ir.Deployment, insert: Callable[..., Waiting | None], *options: object
-) -> tuple[ir.Deployment, Waiting] | None:
+def _reinsert_waits(
+    target: ir.Deployment, insert: Callable[..., DeploymentWithWaits | None], *options: object
+) -> tuple[ir.Deployment, DeploymentWithWaits] | None:
     """Return a deployment without its waits, and with those that `insert` gives it."""
     try:
         roles = tuple(replace(role, program=without_waits(role.program)) for role in target.roles)
         bare = replace(target, roles=roles)
         again = insert(CompiledCluster(bare, {role.name: Externals() for role in roles}), *options)
-    except (BloomishError, KeyError, UnboundVariables, Untimed):  # the file was edited
+    except (BloomishError, KeyError, UnboundVariables, CannotWait):  # the file was edited
         return None
     return None if again is None else (bare, again)
 
 
 @lru_cache(8)
-def _verified(
-    target: ir.Deployment, insert: Callable[..., Waiting | None], *options: object
+def _batch_form_if_reproduced(
+    target: ir.Deployment, insert: Callable[..., DeploymentWithWaits | None], *options: object
 ) -> ir.Deployment | None:
-    found = _inserted_anew(target, insert, *options)
-    if found is None or _content(found[1].deployed.deployment) != _content(target):
+    found = _reinsert_waits(target, insert, *options)
+    if found is None or _comparable_form(found[1].deployed.deployment) != _comparable_form(target):
         return None
-    return _batch_of(*found)
+    return _build_batch_form(*found)
 
 
-def _content(deployment: ir.Deployment) -> list[object]:
+def _comparable_form(deployment: ir.Deployment) -> list[object]:
     """Return a deployment in a form for comparison, which ignores the order and names of rules."""
     programs = [role.program for role in deployment.roles]
     return [
@@ -143,7 +147,7 @@ def without_waits(program: ir.Program) -> ir.Program:
         return path_in(name) not in paths
 
     inserted = {rule.head: rule for rule in program.rules if not is_own(rule.head)}
-    renamed = originals(program) | {
+    renamed = original_views(program) | {
         name: atoms[0].collection
         for name, rule in inserted.items()
         if name.startswith(TIMELY) and (atoms := atoms_of(rule))
@@ -162,7 +166,7 @@ def without_waits(program: ir.Program) -> ir.Program:
             rule = replace(rule, args=result.args, body=result.body)
         elif name == "over" and rule.op == "<-":
             continue
-        rules.append(as_stated(program, rule, renamed))
+        rules.append(without_guards(program, rule, renamed))
     return replace(
         program,
         collections=tuple(
@@ -177,8 +181,8 @@ def without_waits(program: ir.Program) -> ir.Program:
     )
 
 
-def _batch_of(bare: ir.Deployment, waiting: Waiting) -> ir.Deployment:
-    flow = Flow(bare)
+def _build_batch_form(bare: ir.Deployment, waiting: DeploymentWithWaits) -> ir.Deployment:
+    flow = StreamGraph(bare)
     programs = dict(flow.programs)
     for wait in waiting.waits:
         programs[wait.stated.role] = _with_results(programs[wait.stated.role], wait, flow)
@@ -192,10 +196,10 @@ def _batch_of(bare: ir.Deployment, waiting: Waiting) -> ir.Deployment:
     return replace(bare, roles=tuple(roles))
 
 
-def _with_results(program: ir.Program, wait: Wait, flow: Flow) -> ir.Program:
+def _with_results(program: ir.Program, wait: WindowedRule, flow: StreamGraph) -> ir.Program:
     """Let the head of a waiting rule read its final rows, which a table keeps."""
     rule = wait.stated.rule
-    path = path_of(wait)
+    path = wait_path(wait)
     head = flow.declared[flow.head(wait.stated)]
     keys = [column.key for column in head.columns]
     if mentions(rule, ir.Aggregate) and not any(
@@ -207,7 +211,7 @@ def _with_results(program: ir.Program, wait: Wait, flow: Flow) -> ir.Program:
         for column, key in zip(head.columns, keys, strict=True)
     )
     opened, final, kept = (f"{path}.{name}" for name in (OPEN, FINAL, "kept"))
-    row = cells(head)
+    row = column_variables(head)
     taken = (atom(final, *row),)
     added = (
         ir.Collection(opened, "scratch", columns, span=head.span),
@@ -228,7 +232,9 @@ def _with_results(program: ir.Program, wait: Wait, flow: Flow) -> ir.Program:
     )
 
 
-def _with_ordered_results(program: ir.Program, queue: Queue, flow: Flow) -> ir.Program:
+def _with_ordered_results(
+    program: ir.Program, queue: TimeOrderQueue, flow: StreamGraph
+) -> ir.Program:
     """Replace the rules behind a queue by their results, which depend only on the queue's rows.
 
     A table whose rows are replaced becomes a view that may lose any row.
@@ -238,9 +244,11 @@ def _with_ordered_results(program: ir.Program, queue: Queue, flow: Flow) -> ir.P
     stated = list[ir.Assume]()
 
     def copy(head: str, op: ir.Operator, source: ir.Collection, *more: ir.Literal) -> None:
-        body = (atom(source.name, *cells(source)), *more)
+        body = (atom(source.name, *column_variables(source)), *more)
         rules.append(
-            ir.Rule(f"{head}_in_order", head, cells(source), op, body, ORIGIN, source.span)
+            ir.Rule(
+                f"{head}_in_order", head, column_variables(source), op, body, ORIGIN, source.span
+            )
         )
 
     def stored(name: str, source: ir.Collection, columns: tuple[ir.Column, ...]) -> ir.Collection:
@@ -253,15 +261,19 @@ def _with_ordered_results(program: ir.Program, queue: Queue, flow: Flow) -> ir.P
         stated.append(ir.Assume("final", name, (), tuple(collection.name for collection in held)))
         return input
 
-    entries = (flow.local(queue.role, name) for name in queue.entries if name not in queue.timers)
+    entries = (
+        flow.local_declaration(queue.role, name)
+        for name in queue.entries
+        if name not in queue.timers
+    )
     held = [
-        stored(f"{ORDER}.held_{flat(entry.name)}", entry, unkeyed(entry.columns))
+        stored(f"{ORDER}.held_{flat(entry.name)}", entry, without_key(entry.columns))
         for entry in entries
     ]
     behind = [unit for unit in flow.rules if unit in queue.rules]
     replaced = {unit.rule.head for unit in behind if unit.rule.op in ("<-", "<+-")}
     for name in dict.fromkeys(flow.head(unit) for unit in behind):
-        head = flow.local(queue.role, name)
+        head = flow.local_declaration(queue.role, name)
         if head.kind == "scratch" or name in queue.timers:
             continue
         final = result(f"{ORDER}.{FINAL}_{flat(head.name)}", head)

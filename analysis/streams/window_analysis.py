@@ -20,10 +20,10 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.dependency_graph import RuleNode
-from bloomish.analysis.streams.delays import Scale, delay, scale_of
-from bloomish.analysis.streams.expressions import Rise, rise_of
-from bloomish.analysis.streams.flow import Flow, Name
-from bloomish.analysis.streams.intervals import ordered_columns
+from bloomish.analysis.streams.monotone_time_functions import MonotoneFunction, as_monotone_function
+from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
+from bloomish.analysis.streams.time_intervals import ordered_columns
+from bloomish.analysis.streams.window_latency import TimeScale, estimated_delay, scale_of
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.checks.watermarks import is_time
 from bloomish.ir.text import expr_text
@@ -43,20 +43,20 @@ WHOLE = ir.Const(0)
 """The window of a rule that has only one."""
 
 
-class Untimed(Exception):
+class CannotWait(Exception):
     """Why a rule cannot wait for its windows."""
 
     dullness = 0
     """Of several reasons, the least dull one is shown."""
 
 
-class MixesWindows(Untimed):
+class MixesWindows(CannotWait):
     """A value is not computed from the time alone."""
 
     dullness = 1
 
 
-class NoTime(Untimed):
+class NoTime(CannotWait):
     """A collection or a rule has no time.  Each column that is not a window gives this reason."""
 
     dullness = 2
@@ -66,50 +66,50 @@ class NoTimeWithAdvice(NoTime):
     """A `NoTime` that already says how to keep the time."""
 
 
-class Column(NamedTuple):
-    of: Name
+class ColumnRef(NamedTuple):
+    of: CollectionName
     place: int
 
 
-class Path(NamedTuple):
+class TimePath(NamedTuple):
     """Says that a value depends on stored or arriving rows only through `rise(column)`."""
 
-    column: Column
-    rise: Rise
+    column: ColumnRef
+    rise: MonotoneFunction
 
 
-class Read(NamedTuple):
+class TimedRead(NamedTuple):
     """Says that a value in a rule is `rise(column)` for the rows that one atom reads."""
 
     position: int
     """The place of the atom in the body."""
     atom: ir.Atom
-    column: Column
-    rise: Rise
-    makers: tuple[Trace, ...]
+    column: ColumnRef
+    rise: MonotoneFunction
+    makers: tuple[TimeDerivation, ...]
     """For a view: how its rules compute the column.  Empty if the view reads itself here."""
 
 
-class Trace(NamedTuple):
+class TimeDerivation(NamedTuple):
     """How a value in a rule follows from the atoms that read the stream, and from the bases."""
 
     stated: RuleNode
     value: ir.Expr
-    reads: tuple[Read, ...]
-    paths: tuple[Path, ...]
+    reads: tuple[TimedRead, ...]
+    paths: tuple[TimePath, ...]
 
 
 @dataclass(frozen=True)
-class Wait:
+class WindowedRule:
     """A rule that emits its rows window by window."""
 
     stated: RuleNode
     window: ir.Expr
-    trace: Trace | None = field(default=None, compare=False)
+    trace: TimeDerivation | None = field(default=None, compare=False)
     """None if the window is `WHOLE`."""
 
     @property
-    def paths(self) -> tuple[Path, ...]:
+    def paths(self) -> tuple[TimePath, ...]:
         """How the window follows from the tables that the rule reads."""
         return self.trace.paths if self.trace else ()
 
@@ -119,7 +119,7 @@ class Wait:
         return [*_endless_reads(self.trace)] if self.trace else []
 
 
-def _endless_reads(trace: Trace) -> Iterator[RuleNode]:
+def _endless_reads(trace: TimeDerivation) -> Iterator[RuleNode]:
     for read in trace.reads:
         if read.rise.is_endless:
             yield trace.stated
@@ -128,31 +128,31 @@ def _endless_reads(trace: Trace) -> Iterator[RuleNode]:
 
 
 @dataclass(frozen=True)
-class Queue:
+class TimeOrderQueue:
     """Delivers the rows of a role's `entries` in the order of time: see `time_order_cost.py`."""
 
     role: str
-    entries: tuple[Name, ...]
+    entries: tuple[CollectionName, ...]
     """The inputs and channels, in the order that their rows have at equal times."""
-    timers: frozenset[Name]
+    timers: frozenset[CollectionName]
     """The entries that the rules behind the queue send to their own node."""
     rules: frozenset[RuleNode]
     """The rules that a delivered row triggers, and those that store or send what it changes."""
-    times: Mapping[Name, int] = field(default_factory=dict, compare=False)
-    """The time column of each entry; empty until a first survey has found them."""
-    early: frozenset[Name] = frozenset()
+    times: Mapping[CollectionName, int] = field(default_factory=dict, compare=False)
+    """The time column of each entry; empty until a first analysis has found them."""
+    early: frozenset[CollectionName] = frozenset()
     """The timers whose rows may have an earlier time than their causes."""
 
 
-class Feeder(NamedTuple):
+class TimeSource(NamedTuple):
     """A source of a column's values: an input, a channel, a rule's window, or a queue."""
 
     role: str
-    source: Column | Wait | Queue
-    rise: Rise
+    source: ColumnRef | WindowedRule | TimeOrderQueue
+    rise: MonotoneFunction
 
 
-class Survey:
+class WindowAnalysis:
     """Finds the timed columns and the waiting rules of a stream.
 
     `stream` has the collections of the stream, and `marked` the input columns with a watermark.
@@ -160,19 +160,19 @@ class Survey:
     Rules may also read the `settled` collections, which do not change while the stream runs.  Only
     the columns in `allowed` may be timed, if it is given.
 
-    A survey that `is_narrow` finds the waits of release 0.7, which stores and printed files keep.
+    With `is_narrow`, it finds the waits of release 0.7, which stores and printed files keep.
     It takes the first window of a rule, and knows only the intervals whose two ends are stated.
     """
 
     def __init__(
         self,
-        flow: Flow,
-        stream: Set[Name],
-        marked: Set[Column] = frozenset(),
-        settled: Set[Name] = frozenset(),
-        allowed: Set[Column] | None = None,
+        flow: StreamGraph,
+        stream: Set[CollectionName],
+        marked: Set[ColumnRef] = frozenset(),
+        settled: Set[CollectionName] = frozenset(),
+        allowed: Set[ColumnRef] | None = None,
         is_narrow: bool = False,
-        queues: Sequence[Queue] = (),
+        queues: Sequence[TimeOrderQueue] = (),
     ) -> None:
         self.queues = {queue.role: queue for queue in queues}
         self._ordered = {rule for queue in queues for rule in queue.rules}
@@ -181,20 +181,22 @@ class Survey:
         self._settled = settled
         self._has_watermarks = bool(marked)
         self._is_narrow = is_narrow
-        self._rise = cache(self._find_rise)
-        self._implied = cache(self._find_implied)
+        self._rise = cache(self._find_monotone_function)
+        self._implied = cache(self._implied_time_order)
         bases = [name for name in stream if flow.kind(name) in ("table", "channel")]
         self.timed = set(marked) | {
-            Column(name, place)
+            ColumnRef(name, place)
             for name in bases
             for place, column in enumerate(flow.declared[name].columns)
-            if is_time(column.type) and (allowed is None or Column(name, place) in allowed)
+            if is_time(column.type) and (allowed is None or ColumnRef(name, place) in allowed)
         }
-        self._why_not: dict[Name, Untimed] = {}
+        self._why_not: dict[CollectionName, CannotWait] = {}
         """For each base: the most informative reason why one of its columns is not timed."""
         # A rule chooses its window among the timed columns.  So first remove all columns that are
         # untimed whatever the windows are.
-        while lost := self._untimed(marked, by_window=False) or self._untimed(marked, True):
+        while lost := self._disproved_columns(marked, by_window=False) or self._disproved_columns(
+            marked, True
+        ):
             self.timed.difference_update(lost)
 
     # -- waiting rules
@@ -209,9 +211,9 @@ class Survey:
         """Return whether a rule turns state into rows that cannot be taken back."""
         head = self.flow.declared[self.flow.head(unit)]
         lasts = head.kind in ("table", "channel") or head.final
-        return lasts and unit.rule.op != "<-" and not self.flow.is_prompted(unit)
+        return lasts and unit.rule.op != "<-" and not self.flow.reads_event(unit)
 
-    def wait(self, unit: RuleNode) -> Wait:
+    def windowed_rule_for(self, unit: RuleNode) -> WindowedRule:
         """Return how a sink waits.  Raise Untimed if it has no window.
 
         Every window is right.  The best one lets rows be deleted, and closes first.
@@ -222,23 +224,25 @@ class Survey:
         candidates = [arg for arg in rule.args if not isinstance(arg, ir.Aggregate)]
         if not mentions(rule, ir.Aggregate):
             candidates += (arg for atom in atoms_of(rule) if not atom.negated for arg in atom.args)
-        self.check(unit)
+        self.check_arrival_independence(unit)
         for window in dict.fromkeys(candidates):
             if not mentions(window, ir.Wild) and is_time(self.flow.type_of(unit, window)):
                 try:
-                    found.append(Wait(unit, window, self._trace(unit, window, ())))
-                except Untimed as why:
+                    found.append(WindowedRule(unit, window, self._derive_time(unit, window, ())))
+                except CannotWait as why:
                     reasons.append(why)
         if found:
-            return found[0] if self._is_narrow or len(found) == 1 else min(found, key=self._cost)
-        best = _most_telling(reasons) or NoTime(f"{NO_TIME}the head of {rule.name}")
-        if best.dullness and (advice := self._dropped_time(unit, set())):
+            return (
+                found[0] if self._is_narrow or len(found) == 1 else min(found, key=self._wait_cost)
+            )
+        best = _most_specific_reason(reasons) or NoTime(f"{NO_TIME}the head of {rule.name}")
+        if best.dullness and (advice := self._dropped_time_advice(unit, set())):
             raise NoTime(advice)
         if isinstance(best, NoTime) and not isinstance(best, NoTimeWithAdvice):
             raise NoTimeWithAdvice(f"{best}. {KEEP_TIME} {rule.head}. {AT_THE_END}")
         raise best
 
-    def _dropped_time(self, reader: RuleNode, seen: set[Name]) -> str:
+    def _dropped_time_advice(self, reader: RuleNode, seen: set[CollectionName]) -> str:
         """Return advice for the first view before a rule that has a time, and does not keep it."""
         flow = self.flow
         for view in flow.reads(reader):
@@ -246,7 +250,7 @@ class Survey:
                 continue
             seen.add(view)
             for maker in flow.makers[view]:
-                if advice := self._dropped_time(maker, seen):
+                if advice := self._dropped_time_advice(maker, seen):
                     return advice
                 values = [arg for arg in maker.rule.args if not isinstance(arg, ir.Aggregate)]
                 read = (
@@ -269,54 +273,56 @@ class Survey:
         """Return whether a bound on the times to come is a bound on a value in a rule."""
         try:
             return is_time(self.flow.type_of(unit, value)) and bool(
-                self._trace(unit, value, ()).paths
+                self._derive_time(unit, value, ()).paths
             )
-        except Untimed:
+        except CannotWait:
             return False
 
-    def _cost(self, wait: Wait) -> tuple[int, float]:
-        return len(wait.endless_reads), delay([self._scale(path, ()) for path in wait.paths])
+    def _wait_cost(self, wait: WindowedRule) -> tuple[int, float]:
+        return len(wait.endless_reads), estimated_delay(
+            [self._path_scale(path, ()) for path in wait.paths]
+        )
 
-    def scale(self, column: Column) -> Scale:
+    def scale(self, column: ColumnRef) -> TimeScale:
         """Return how a timed column follows the time of the inputs."""
-        return self._scale(Path(column, Rise()), ())
+        return self._path_scale(TimePath(column, MonotoneFunction()), ())
 
-    def why_not(self, name: Name) -> str:
+    def why_untimed(self, name: CollectionName) -> str:
         """Return why no column of a table or a channel is timed."""
         return str(self._why_not.get(name, f"{NO_TIME}its columns"))
 
-    def _scale(self, path: Path, above: tuple[Column, ...]) -> Scale:
+    def _path_scale(self, path: TimePath, above: tuple[ColumnRef, ...]) -> TimeScale:
         """Return how a value follows the time of the inputs."""
         column = path.column
-        sources = list[Scale]()
+        sources = list[TimeScale]()
         if self.flow.kind(column.of) != "input" and column not in above:
-            with suppress(Untimed):
+            with suppress(CannotWait):
                 sources = [
-                    self._scale(Path(feeder.source, feeder.rise), (*above, column))
-                    for feeder in self.feeders(column, by_window=False)
-                    if isinstance(feeder.source, Column)
+                    self._path_scale(TimePath(feeder.source, feeder.rise), (*above, column))
+                    for feeder in self.time_sources(column, by_window=False)
+                    if isinstance(feeder.source, ColumnRef)
                 ]
-        return scale_of(path.rise, max(sources, key=attrgetter("step"), default=Scale()))
+        return scale_of(path.rise, max(sources, key=attrgetter("step"), default=TimeScale()))
 
-    def hindrances(self) -> Iterator[tuple[RuleNode, str]]:
+    def rules_unable_to_wait(self) -> Iterator[tuple[RuleNode, str]]:
         """Yield each rule that would need to wait and cannot, with the reason."""
         for unit in self.flow.rules:
             try:
                 if unit in self.sinks:
-                    self.wait(unit)
+                    self.windowed_rule_for(unit)
                 elif self._reads_stream(unit) and mentions(unit.rule, ir.Aggregate):
-                    self.check(unit)
-            except Untimed as why:
+                    self.check_arrival_independence(unit)
+            except CannotWait as why:
                 yield unit, str(why)
 
-    def waits(self) -> list[Wait]:
+    def waits(self) -> list[WindowedRule]:
         """Return the sinks that can wait."""
-        hindered = {unit for unit, _ in self.hindrances()}
-        return [self.wait(unit) for unit in self.sinks if unit not in hindered]
+        hindered = {unit for unit, _ in self.rules_unable_to_wait()}
+        return [self.windowed_rule_for(unit) for unit in self.sinks if unit not in hindered]
 
     # -- timed columns
 
-    def feeders(self, column: Column, by_window: bool = True) -> list[Feeder]:
+    def time_sources(self, column: ColumnRef, by_window: bool = True) -> list[TimeSource]:
         """Return the sources of the values in a column of a table or channel.
 
         May raise Untimed.
@@ -324,10 +330,10 @@ class Survey:
         Unless `by_window` is set, a sink counts as a rule that does not wait.
         """
         flow = self.flow
-        found = list[Feeder]()
+        found = list[TimeSource]()
         declared = flow.declared[column.of]
         if declared.kind == "channel" and not flow.makers[column.of]:
-            raise Untimed(f"{column.of} comes from outside the cluster, without a watermark")
+            raise CannotWait(f"{column.of} comes from outside the cluster, without a watermark")
         for maker in flow.makers[column.of]:
             rule = maker.rule
             is_sink = maker in self.sinks
@@ -337,40 +343,43 @@ class Survey:
             )
             replaces = rule.op == "<+-" and not stays_in_window
             if rule.op == "<-" or replaces:
-                raise Untimed(
+                raise CannotWait(
                     f"{rule.name} deletes or replaces rows of {declared.name}, so {LOOK_UP}"
                 )
             value = self._head_value(maker, column)
             if is_sink and by_window:
-                wait = self.wait(maker)
+                wait = self.windowed_rule_for(maker)
                 if (rise := self._rise(maker, value, wait.window)) is None:
-                    raise self._mixing(maker, value, "its window")
-                found.append(Feeder(maker.role, wait, rise))
+                    raise self._mixed_windows_error(maker, value, "its window")
+                found.append(TimeSource(maker.role, wait, rise))
             else:
-                found += (Feeder(maker.role, *path) for path in self._trace(maker, value, ()).paths)
+                found += (
+                    TimeSource(maker.role, *path)
+                    for path in self._derive_time(maker, value, ()).paths
+                )
         silent = {maker.role for maker in flow.makers[column.of]} - {
             feeder.role for feeder in found
         }
         if silent and self._has_watermarks and declared.kind == "channel":
-            raise Untimed(f"{min(silent)} sends on {column.of}, and has no watermark")
+            raise CannotWait(f"{min(silent)} sends on {column.of}, and has no watermark")
         return found
 
-    def _untimed(self, marked: Set[Column], by_window: bool) -> list[Column]:
+    def _disproved_columns(self, marked: Set[ColumnRef], by_window: bool) -> list[ColumnRef]:
         """Return the columns that are still in `timed`, but turn out not to be timed."""
         lost = []
         for column in sorted(self.timed - marked):
             try:
-                self.feeders(column, by_window)
-            except Untimed as why:
+                self.time_sources(column, by_window)
+            except CannotWait as why:
                 known = self._why_not.get(column.of, why)
-                self._why_not[column.of] = _most_telling([known, why]) or why
+                self._why_not[column.of] = _most_specific_reason([known, why]) or why
                 lost.append(column)
         return lost
 
     def _reads_stream(self, unit: RuleNode) -> bool:
         return not self.stream.isdisjoint(self.flow.reads(unit))
 
-    def _head_value(self, unit: RuleNode, column: Column) -> ir.Expr:
+    def _head_value(self, unit: RuleNode, column: ColumnRef) -> ir.Expr:
         """Return the expression that a rule puts into a column, if it may be a time."""
         value = unit.rule.args[column.place]
         declared = self.flow.declared[column.of]
@@ -379,42 +388,44 @@ class Survey:
             raise NoTime(f"{NO_TIME}{own.name} of {declared.name}")
         return value
 
-    def _trace(self, unit: RuleNode, value: ir.Expr, above: tuple[Column, ...]) -> Trace:
+    def _derive_time(
+        self, unit: RuleNode, value: ir.Expr, above: tuple[ColumnRef, ...]
+    ) -> TimeDerivation:
         """Return how a value in a rule follows from timed columns.
 
         `above` has the columns that the recursion has already visited.
         """
-        self.check(unit)
+        self.check_arrival_independence(unit)
         for rank in unit.rule.args:
             if not isinstance(rank, ir.Aggregate):
                 continue
             groups = rank.by.items if isinstance(rank.by, ir.TupleExpr) else (rank.by,)
             if rank.name == "index" and value not in groups and self._reads_stream(unit):
-                raise Untimed(
+                raise CannotWait(
                     f"{unit.rule.name} ranks the rows of all windows; give `index` a `per`"
                 )
         reads = []
-        paths = list[Path]()
-        faults = list[tuple[ir.Atom, Untimed]]()
+        paths = list[TimePath]()
+        faults = list[tuple[ir.Atom, CannotWait]]()
         for position, atom in self._stream_atoms(unit):
             try:
-                column, rise, makers, below = self._through(unit, value, atom, above)
-            except Untimed as why:
+                column, rise, makers, below = self._time_through_atom(unit, value, atom, above)
+            except CannotWait as why:
                 faults.append((atom, why))
                 continue
-            reads.append(Read(position, atom, column, rise, makers))
+            reads.append(TimedRead(position, atom, column, rise, makers))
             # The complete rows of a view are kept, so the rows below it need not be.
             is_kept = rise.is_endless and self.flow.kind(column.of) == "scratch"
             for base, inner in below:
                 outer = rise.bounded if is_kept and base not in above else rise
-                paths.append(Path(base, outer.after(inner)))
+                paths.append(TimePath(base, outer.compose_after(inner)))
         is_ordered = unit in self._ordered
         if is_ordered and not (reads or faults):
             raise NoTime(f"{NO_TIME}{unit.rule.name}, which no row triggers")
         if not is_ordered or not reads:
             for atom, fault in faults:
                 if reads and fault.dullness:
-                    raise Untimed(
+                    raise CannotWait(
                         f"in {unit.rule.name}, it mixes windows: rows of {atom.collection} of any "
                         f"later time may change the result for `{expr_text(value)}`. Give "
                         f"{atom.collection} a column for the time, if it has none. Read it with "
@@ -422,7 +433,7 @@ class Survey:
                         "being later"
                     )
                 raise fault
-        return Trace(unit, value, tuple(reads), tuple(dict.fromkeys(paths)))
+        return TimeDerivation(unit, value, tuple(reads), tuple(dict.fromkeys(paths)))
 
     def _stream_atoms(self, unit: RuleNode) -> Iterator[tuple[int, ir.Atom]]:
         """Yield the atoms whose rows have times.  Behind a queue, only the delivered row counts."""
@@ -433,10 +444,10 @@ class Survey:
                 if is_delivered or unit not in self._ordered:
                     yield position, atom
 
-    def _through(
-        self, unit: RuleNode, value: ir.Expr, atom: ir.Atom, above: tuple[Column, ...]
-    ) -> tuple[Column, Rise, tuple[Trace, ...], list[Path]]:
-        """Return the column of an atom that a value follows, the function, and `_paths` of it."""
+    def _time_through_atom(
+        self, unit: RuleNode, value: ir.Expr, atom: ir.Atom, above: tuple[ColumnRef, ...]
+    ) -> tuple[ColumnRef, MonotoneFunction, tuple[TimeDerivation, ...], list[TimePath]]:
+        """Return the atom's column that a value follows, the function, and its paths to tables."""
         reasons = []
         rises = []
         name = self.flow.name(unit.role, atom.collection)
@@ -445,48 +456,54 @@ class Survey:
             if queue and (queue.times.get(name, place) != place or name in queue.early):
                 continue
             if is_time(column.type) and (rise := self._rise(unit, value, atom.args[place])):
-                rises.append((Column(name, place), rise))
+                rises.append((ColumnRef(name, place), rise))
         for timed, rise in sorted(rises, key=lambda pair: pair[1].is_endless):
             try:
-                return timed, rise, *self._paths(timed, above)
-            except Untimed as why:
+                return timed, rise, *self._paths_to_base_columns(timed, above)
+            except CannotWait as why:
                 reasons.append(why)
-        raise _most_telling(reasons) or self._mixing(unit, value, f"a time in {atom.collection}")
+        raise _most_specific_reason(reasons) or self._mixed_windows_error(
+            unit, value, f"a time in {atom.collection}"
+        )
 
-    def _paths(
-        self, column: Column, above: tuple[Column, ...]
-    ) -> tuple[tuple[Trace, ...], list[Path]]:
+    def _paths_to_base_columns(
+        self, column: ColumnRef, above: tuple[ColumnRef, ...]
+    ) -> tuple[tuple[TimeDerivation, ...], list[TimePath]]:
         """Return how the rules of a view compute a column, and how it follows from the bases."""
         kind = self.flow.kind(column.of)
         name = self.flow.declared[column.of].name
         if column in self.timed or column in above:
-            return (), [Path(column, Rise())]
+            return (), [TimePath(column, MonotoneFunction())]
         if kind in ("table", "channel", "input"):
             if (known := self._why_not.get(column.of)) is not None:
                 raise copy(known)  # without its old traceback
             raise NoTime(f"{NO_TIME}the columns of {name} that it reads")
         if kind != "scratch":
-            raise Untimed(f"a rule reads the {kind} {name}; derive both from one scratch")
+            raise CannotWait(f"a rule reads the {kind} {name}; derive both from one scratch")
         makers = []
         for maker in self.flow.makers[column.of]:
             if maker.rule.op != "<=":
-                raise Untimed(f"{maker.rule.name} delays its rows by a tick; write `<=`")
-            makers.append(self._trace(maker, self._head_value(maker, column), (*above, column)))
+                raise CannotWait(f"{maker.rule.name} delays its rows by a tick; write `<=`")
+            makers.append(
+                self._derive_time(maker, self._head_value(maker, column), (*above, column))
+            )
         paths = [path for maker in makers for path in maker.paths]
-        if any(path.column == column and path.rise != Rise() for path in paths):
-            raise Untimed(f"the recursion of {name} leads from one window into another")
+        if any(path.column == column and path.rise != MonotoneFunction() for path in paths):
+            raise CannotWait(f"the recursion of {name} leads from one window into another")
         return tuple(makers), [path for path in paths if path.column != column]
 
-    def _find_rise(self, unit: RuleNode, value: ir.Expr, time: ir.Expr) -> Rise | None:
+    def _find_monotone_function(
+        self, unit: RuleNode, value: ir.Expr, time: ir.Expr
+    ) -> MonotoneFunction | None:
         def is_constant(atom: ir.Atom) -> bool:
-            return self.flow.name(unit.role, atom.collection) not in self.flow.changing
+            return self.flow.name(unit.role, atom.collection) not in self.flow.changing_collections
 
         type_of = partial(self.flow.type_of, unit)
         implied = () if self._is_narrow else self._implied(unit)
         rule = replace(unit.rule, body=(*unit.rule.body, *implied))
-        return rise_of(rule, value, time, is_constant, type_of, self._is_narrow)
+        return as_monotone_function(rule, value, time, is_constant, type_of, self._is_narrow)
 
-    def _find_implied(self, unit: RuleNode) -> list[ir.Condition]:
+    def _implied_time_order(self, unit: RuleNode) -> list[ir.Condition]:
         """Return the order of two times that a rule reads from a view, if the view ensures it."""
         flow = self.flow
         found = []
@@ -505,40 +522,40 @@ class Survey:
                     found.append(ir.Condition(ir.Binary("<=", atom.args[low], atom.args[high])))
         return found
 
-    def _mixing(self, unit: RuleNode, value: ir.Expr, time: str) -> Untimed:
+    def _mixed_windows_error(self, unit: RuleNode, value: ir.Expr, time: str) -> CannotWait:
         return MixesWindows(
             f"it mixes windows: in {unit.rule.name}, `{expr_text(value)}` is not computed from "
             f"{time} by +, -, * and // with constants"
             + (". Write that arithmetic in place of the call" if mentions(value, ir.Call) else "")
         )
 
-    def check(self, unit: RuleNode) -> None:
+    def check_arrival_independence(self, unit: RuleNode) -> None:
         """Raise Untimed if the rows of a rule depend on when other rows arrive."""
         flow = self.flow
         rule = unit.rule
         if unit in self._ordered:
             return
         if is_volatile(rule):
-            raise Untimed(f"{rule.name} asks for the clock or for chance")
+            raise CannotWait(f"{rule.name} asks for the clock or for chance")
         pairs = zip(atoms_of(rule), flow.reads(unit), strict=True)
-        changing = [(atom, name) for atom, name in pairs if name in flow.changing]
+        changing = [(atom, name) for atom, name in pairs if name in flow.changing_collections]
         for atom, name in changing:
             if name not in self.stream and name not in self._settled:
-                raise Untimed(
+                raise CannotWait(
                     f"{rule.name} reads {atom.collection}, which changes without a watermark. Make "
                     "it a const. Or give its input a time, insert it where the watermark is, and "
                     f"{LOOK_UP}"
                 )
         events = [atom for atom, _ in changing if flow.is_event(unit.role, atom)]
         if events and (len(changing) > 1 or events[0].negated or mentions(rule, ir.Aggregate)):
-            raise Untimed(
+            raise CannotWait(
                 f"{rule.name} sees only the rows of {events[0].collection} that come in one tick; "
                 "store them in a table first"
             )
 
     # -- reclaiming
 
-    def other_readers(self, table: Name, waits: Iterable[Wait]) -> list[RuleNode]:
+    def other_readers(self, table: CollectionName, waits: Iterable[WindowedRule]) -> list[RuleNode]:
         """Return the rules that need the rows of a table for longer than their windows are open."""
         flow = self.flow
         windowed = {wait.stated for wait in waits if wait.paths}
@@ -550,9 +567,11 @@ class Survey:
         readers = dict.fromkeys(reader for name in views for reader in flow.readers[name])
         return [reader for reader in readers if not is_view(reader) and reader not in windowed]
 
-    def reclaimed(self, waits: Sequence[Wait]) -> dict[Name, list[tuple[Wait, Path]]]:
+    def reclaimable_tables(
+        self, waits: Sequence[WindowedRule]
+    ) -> dict[CollectionName, list[tuple[WindowedRule, TimePath]]]:
         """Map each table that only these `waits` need, for a while, to its paths to them."""
-        found: dict[Name, list[tuple[Wait, Path]]] = {}
+        found: dict[CollectionName, list[tuple[WindowedRule, TimePath]]] = {}
         for wait in waits:
             for path in wait.paths:
                 found.setdefault(path.column.of, []).append((wait, path))
@@ -564,6 +583,6 @@ class Survey:
         }
 
 
-def _most_telling(reasons: list[Untimed]) -> Untimed | None:
+def _most_specific_reason(reasons: list[CannotWait]) -> CannotWait | None:
     """Return the first of the least dull reasons."""
     return min(reasons, key=attrgetter("dullness"), default=None)

@@ -28,22 +28,28 @@ from bloomish.analysis.coordination.program_editing import (
 )
 from bloomish.analysis.coordination.template_instantiation import unused_variables
 from bloomish.analysis.dependency_graph import RuleNode
-from bloomish.analysis.streams.expressions import Rise, choice_names
-from bloomish.analysis.streams.flow import Name
-from bloomish.analysis.streams.splice import (
+from bloomish.analysis.streams.monotone_time_functions import MonotoneFunction, choice_names
+from bloomish.analysis.streams.stream_graph import CollectionName
+from bloomish.analysis.streams.wait_insertion import (
     BOOL,
     WILD,
     YES,
-    Splice,
-    any_row,
+    WaitInserter,
     atom,
     cast,
-    cells,
-    path_of,
-    test,
-    unkeyed,
+    column_variables,
+    comparison,
+    wait_path,
+    wildcard_atom,
+    without_key,
 )
-from bloomish.analysis.streams.survey import Column, Read, Trace, Untimed, Wait
+from bloomish.analysis.streams.window_analysis import (
+    CannotWait,
+    ColumnRef,
+    TimeDerivation,
+    TimedRead,
+    WindowedRule,
+)
 from bloomish.ir.binding import assignments, is_positive, ranged
 from bloomish.ir.text import Writer
 from bloomish.ir.waits import flat, is_inserted
@@ -58,21 +64,23 @@ OLD = ir.Var("old_bound")
 NEW = ir.Var("new_bound")
 
 
-class Guarded(Splice):
+class GuardedWaitInserter(WaitInserter):
     """Inserts waits whose rules see only whole windows."""
 
-    def results(self, wait: Wait) -> None:
-        self.embed(wait.stated.role, path_of(wait), "Spans")
-        _Guards(self, wait).insert()
+    def derive_results(self, wait: WindowedRule) -> None:
+        self.embed(wait.stated.role, wait_path(wait), "Spans")
+        _WindowGuardBuilder(self, wait).insert()
 
-    def list_windows(self, wait: Wait) -> None:
+    def list_windows(self, wait: WindowedRule) -> None:
         role = wait.stated.role
-        name = f"{path_of(wait)}.windows"
+        name = f"{wait_path(wait)}.windows"
         self.scratch(role, name, ir.Column("window", self.flow.type_of(wait.stated, wait.window)))
-        for window, body in _Guards(self, wait).possible_windows(wait.trace, Rise()):
-            self.rule(role, name, [window], *body)
+        for window, body in _WindowGuardBuilder(self, wait).possible_windows(
+            wait.trace, MonotoneFunction()
+        ):
+            self.add_rule(role, name, [window], *body)
 
-    def rest_views(self, waits: Sequence[Wait]) -> None:
+    def disable_copied_views(self, waits: Sequence[WindowedRule]) -> None:
         """Switch off each view that is read only through its copies.  Its rules stay, as a record.
 
         A view that a live output reads goes on showing open windows.
@@ -88,24 +96,24 @@ class Guarded(Splice):
             }:
                 idle -= needed
             never = atom(
-                f"{next(path_of(wait) for wait in waits if wait.stated.role == role)}.never", WILD
+                f"{next(wait_path(wait) for wait in waits if wait.stated.role == role)}.never", WILD
             )
             rules = (rule for rule in program.rules if rule.head in idle)
             changed = {rule.name: [replace(rule, body=(never, *rule.body))] for rule in rules}
             self.deployed = replace_rules(self.deployed, role, changed)
 
 
-class _Guards:
+class _WindowGuardBuilder:
     """Inserts the guarded rules of one wait."""
 
-    def __init__(self, splice: Splice, wait: Wait) -> None:
+    def __init__(self, splice: WaitInserter, wait: WindowedRule) -> None:
         self._splice = splice
         self._flow = splice.flow
         self._wait = wait
         self._role = wait.stated.role
-        self._path = path_of(wait)
+        self._path = wait_path(wait)
         self._copies: dict[object, str] = {}
-        self._kept: dict[str, Rise] = {}
+        self._kept: dict[str, MonotoneFunction] = {}
         self._numbers = count(1)
         self._never = atom(f"{self._path}.never", WILD)
 
@@ -114,15 +122,19 @@ class _Guards:
         wait = self._wait
         result = f"{self._path}.result"
         if wait.trace:
-            self._guard(result, wait.trace, Rise())
-            self._state_reads()
+            self._derive_guarded(result, wait.trace, MonotoneFunction())
+            self._record_window_reads()
         else:
-            self._at_once(result, wait.stated, self._due(wait.window, [], [], Rise()))
+            self._derive_single_window(
+                result,
+                wait.stated,
+                self._closing_window_atom(wait.window, [], [], MonotoneFunction()),
+            )
         head = self._flow.declared[self._flow.head(wait.stated)]
         failing = f"{self._path}.failing"
-        self._splice.rule(self._role, failing, [YES], self._never, any_row(result, head))
+        self._splice.add_rule(self._role, failing, [YES], self._never, wildcard_atom(result, head))
 
-    def _state_reads(self) -> None:
+    def _record_window_reads(self) -> None:
         """Record which rows each window needs, so that a store can refuse another version."""
         writer = Writer()
         rows = set()
@@ -131,15 +143,15 @@ class _Guards:
             (path.rise, path.column.of.name, path.rise.is_endless) for path in self._wait.paths
         ]
         for rise, table, is_endless in (*bases, *kept):
-            own = rise.at(ir.Var("time"), choice_names())
+            own = rise.apply_to(ir.Var("time"), choice_names())
             text = " & ".join([writer.expr(own.value), *map(writer.literal, own.choices)])
             rows.add((table, text, is_endless))
         facts = ir.Facts(f"{self._path}.reads", tuple(sorted(rows)))
-        self._splice.state(self._role, facts=(facts,))
+        self._splice.add_facts_or_assumptions(self._role, facts=(facts,))
 
     # -- copies of views
 
-    def _declare_copy(self, key: object, view: Name) -> str:
+    def _declare_copy(self, key: object, view: CollectionName) -> str:
         declared = self._flow.declared[view]
         stem = f"{self._path}.{COPY}{flat(view.name)}"
         names = (stem if number == 1 else f"{stem}_copy{number}" for number in count(1))
@@ -149,73 +161,75 @@ class _Guards:
         self._splice.scratch(self._role, name, *declared.columns)
         self._splice.copied.setdefault(self._role, {})[view.name] = None
         facts = (replace(view_facts, collection=name) for view_facts in self._facts(view))
-        self._splice.state(self._role, facts=tuple(facts))
+        self._splice.add_facts_or_assumptions(self._role, facts=tuple(facts))
         return name
 
-    def _facts(self, view: Name) -> list[ir.Facts]:
+    def _facts(self, view: CollectionName) -> list[ir.Facts]:
         return [
             facts
             for facts in self._flow.programs[self._role].facts
             if facts.collection == view.name
         ]
 
-    def _add(self, head: str, rule: ir.Rule) -> None:
-        self._splice.rule(self._role, head, rule.args, *rule.body, span=rule.span)
+    def _add_rule(self, head: str, rule: ir.Rule) -> None:
+        self._splice.add_rule(self._role, head, rule.args, *rule.body, span=rule.span)
 
-    def _at_once(self, head: str, unit: RuleNode, guard: ir.Atom) -> None:
+    def _derive_single_window(self, head: str, unit: RuleNode, guard: ir.Atom) -> None:
         """Derive `head` by a rule that has a single window.  All its views get the same guard."""
         flow = self._flow
         views = {}
         for name in flow.reads(unit):
-            if flow.kind(name) == "scratch" and name in flow.changing:
+            if flow.kind(name) == "scratch" and name in flow.changing_collections:
                 if name not in self._copies:
                     copy = self._declare_copy(name, name)
                     for maker in flow.makers[name]:
-                        self._at_once(copy, maker, guard)
+                        self._derive_single_window(copy, maker, guard)
                 views[name.name] = self._copies[name]
         rule = with_renamed_reads(unit.rule, views)
-        self._add(head, replace(rule, body=(guard, *rule.body)))
+        self._add_rule(head, replace(rule, body=(guard, *rule.body)))
 
-    def _guard(self, head: str, trace: Trace, outer: Rise) -> None:
+    def _derive_guarded(self, head: str, trace: TimeDerivation, outer: MonotoneFunction) -> None:
         """Derive `head` by a rule whose rows belong to the windows `outer(trace.value)`."""
         body = [*trace.stated.rule.body]
         more = list[ir.Literal]()
         for read in trace.reads:
             if not self._is_view(read):
                 continue
-            rise = outer.after(read.rise.bounded)
+            rise = outer.compose_after(read.rise.bounded)
             name = self._copy(read, rise)
             if read.rise.is_endless:
-                name, lacking = self._keep(read.column, rise, name)
+                name, lacking = self._accumulate_copy(read.column, rise, name)
                 more.append(lacking)
             body[read.position] = replace(read.atom, collection=name)
         if not any(map(self._is_guard, trace.reads)):
             names = sorted(variables_of(trace.value))
-            binders = _binders(trace, body)
+            binders = _time_binding_literals(trace, body)
             typed = [
                 ir.Column(column_name, self._flow.type_of(trace.stated, ir.Var(column_name)))
                 for column_name in names
             ]
-            body.insert(0, self._wanted(trace, typed, binders, outer))
-        self._add(head, replace(trace.stated.rule, body=(*body, *dict.fromkeys(more))))
+            body.insert(0, self._window_guard_atom(trace, typed, binders, outer))
+        self._add_rule(head, replace(trace.stated.rule, body=(*body, *dict.fromkeys(more))))
 
-    def _is_view(self, read: Read) -> bool:
+    def _is_view(self, read: TimedRead) -> bool:
         return self._flow.kind(read.column.of) == "scratch"
 
-    def _is_guard(self, read: Read) -> bool:
+    def _is_guard(self, read: TimedRead) -> bool:
         """Return whether an atom reads a copy that has only rows for which its rule is wanted."""
         is_exact = not (read.rise.choices or read.rise.is_endless or read.atom.negated)
         return is_exact and self._is_view(read) and not self._facts(read.column.of)
 
-    def _copy(self, read: Read, rise: Rise) -> str:
+    def _copy(self, read: TimedRead, rise: MonotoneFunction) -> str:
         """Return a view with the rows that belong to the closing windows, by `rise`."""
         if (key := (read.column, rise)) not in self._copies:
             name = self._declare_copy(key, read.column.of)
             for maker in read.makers:
-                self._guard(name, maker, rise)
+                self._derive_guarded(name, maker, rise)
         return self._copies[key]
 
-    def _keep(self, column: Column, rise: Rise, copy: str) -> tuple[str, ir.Atom]:
+    def _accumulate_copy(
+        self, column: ColumnRef, rise: MonotoneFunction, copy: str
+    ) -> tuple[str, ir.Atom]:
         """Return a table with all rows that a copy has had, and a literal that its readers need.
 
         The literal always holds.  It suspends the reader together with the copy.
@@ -225,21 +239,25 @@ class _Guards:
         declared = self._flow.declared[column.of]
         name = copy.replace(f".{COPY}", f".{KEPT}", 1)
         failing = copy.replace(f".{COPY}", ".failing_", 1)
-        row = cells(declared)
+        row = column_variables(declared)
         if name not in self._kept:
             self._kept[name] = rise
-            table = ir.Collection(name, "table", unkeyed(declared.columns), durable=True)
+            table = ir.Collection(name, "table", without_key(declared.columns), durable=True)
             splice.declare(role, table)
-            splice.rule(role, name, row, atom(copy, *row))
+            splice.add_rule(role, name, row, atom(copy, *row))
             splice.scratch(role, failing, ir.Column("yes", BOOL))
-            splice.rule(role, failing, [YES], self._never, any_row(copy, declared))
+            splice.add_rule(role, failing, [YES], self._never, wildcard_atom(copy, declared))
             splice.kept_views[column.of] = None
         return name, atom(failing, WILD, negated=True)
 
     # -- guards
 
-    def _wanted(
-        self, trace: Trace, columns: Sequence[ir.Column], binders: Sequence[ir.Literal], outer: Rise
+    def _window_guard_atom(
+        self,
+        trace: TimeDerivation,
+        columns: Sequence[ir.Column],
+        binders: Sequence[ir.Literal],
+        outer: MonotoneFunction,
     ) -> ir.Atom:
         """Return a guard on the variables of a rule's time, which are the `columns`.
 
@@ -250,14 +268,14 @@ class _Guards:
         own = [ir.Var(column.name) for column in columns]
         tables = {read.atom.collection for read in trace.reads if not self._is_view(read)}
         if not any(is_positive(literal) and literal.collection in tables for literal in binders):
-            return self._due(trace.value, columns, binders, outer)
+            return self._closing_window_atom(trace.value, columns, binders, outer)
         if outer.choices:
             value = trace.value
             type_ = self._flow.type_of(trace.stated, trace.value)
         else:
-            value = outer.at(trace.value, iter(())).value
-            type_ = self._type
-            outer = Rise()
+            value = outer.apply_to(trace.value, iter(())).value
+            type_ = self._window_type
+            outer = MonotoneFunction()
         number = next(self._numbers)
         group = next(unused_variables(trace.stated.rule, "group"))
         times, groups, wanted = (
@@ -265,56 +283,60 @@ class _Guards:
         )
         column = ir.Column(group.name, type_)
         splice.scratch(role, groups, column)
-        due = self._due(group, [column], [atom(groups, group)], outer)
+        due = self._closing_window_atom(group, [column], [atom(groups, group)], outer)
         if own == [value]:
-            splice.rule(role, groups, own, *binders)
+            splice.add_rule(role, groups, own, *binders)
             return atom(due.collection, value)
         splice.scratch(role, times, column, *columns)
         splice.scratch(role, wanted, *columns)
-        splice.rule(role, times, [value, *own], *binders)
-        splice.rule(role, groups, [group], atom(times, group, *[WILD] * len(own)))
-        splice.rule(role, wanted, own, due, atom(times, group, *own))
+        splice.add_rule(role, times, [value, *own], *binders)
+        splice.add_rule(role, groups, [group], atom(times, group, *[WILD] * len(own)))
+        splice.add_rule(role, wanted, own, due, atom(times, group, *own))
         return atom(wanted, *own)
 
     @property
-    def _type(self) -> ir.Type:
+    def _window_type(self) -> ir.Type:
         return self._flow.type_of(self._wait.stated, self._wait.window)
 
-    def _due(
+    def _closing_window_atom(
         self,
         value: ir.Expr,
         columns: Sequence[ir.Column],
         binders: Sequence[ir.Literal],
-        rise: Rise,
+        rise: MonotoneFunction,
     ) -> ir.Atom:
         """Return an atom with the matches of `binders` for which a window of `value` closes."""
         splice = self._splice
         role = self._role
         name = f"{self._path}.due_{next(self._numbers)}"
         taken = {variable for part in (value, *binders) for variable in variables_of(part)}
-        first, old, new = (_unused(variable, taken) for variable in (FIRST, OLD, NEW))
-        windows = rise.at(
+        first, old, new = (_fresh_variable(variable, taken) for variable in (FIRST, OLD, NEW))
+        windows = rise.apply_to(
             value, (n for number in count(1) if (n := f"choice_{number}") not in taken)
         )
         span = atom(f"{self._path}.span", first, old, new)
-        is_closed = test(windows.value, "<", cast(new, self._type))
-        is_new = test(first, "or", ir.Binary(">=", windows.value, cast(old, self._type)))
+        is_closed = comparison(windows.value, "<", cast(new, self._window_type))
+        is_new = comparison(
+            first, "or", ir.Binary(">=", windows.value, cast(old, self._window_type))
+        )
         own: list[ir.Expr] = [ir.Var(column.name) for column in columns] or [YES]
         columns = columns or [ir.Column("yes", BOOL)]
         splice.scratch(role, name, *columns)
         if windows.choices:  # the first of the windows must be closed, and the last must be new
             complete = atom(f"{name}_complete", *own)
             splice.scratch(role, complete.collection, *columns)
-            splice.rule(role, complete.collection, own, span, *binders, *windows.choices, is_closed)
-            splice.rule(role, name, own, span, complete, *windows.choices, is_new)
+            splice.add_rule(
+                role, complete.collection, own, span, *binders, *windows.choices, is_closed
+            )
+            splice.add_rule(role, name, own, span, complete, *windows.choices, is_new)
         else:
-            splice.rule(role, name, own, span, *binders, is_closed, is_new)
+            splice.add_rule(role, name, own, span, *binders, is_closed, is_new)
         return atom(name, *own)
 
     # -- rounds
 
     def possible_windows(
-        self, trace: Trace | None, outer: Rise
+        self, trace: TimeDerivation | None, outer: MonotoneFunction
     ) -> Iterator[tuple[ir.Expr, Sequence[ir.Literal]]]:
         """Yield the value and body of rules that list each round in which a rule may have rows.
 
@@ -326,31 +348,35 @@ class _Guards:
             return
         near = (read for read in trace.reads if not (read.atom.negated or read.rise.is_endless))
         if read := next((view_read for view_read in near if self._is_view(view_read)), None):
-            rise = outer.after(read.rise)
+            rise = outer.compose_after(read.rise)
             for maker in read.makers:
                 yield from self.possible_windows(maker, rise)
             for facts in self._facts(read.column.of):
                 for row in facts.rows:
-                    yield _applied(rise, ir.Const(row[read.column.place])), begun
+                    yield _apply_round_function(rise, ir.Const(row[read.column.place])), begun
             return
-        binders = _binders(trace, trace.stated.rule.body)
+        binders = _time_binding_literals(trace, trace.stated.rule.body)
         views = {view_read.atom.collection for view_read in trace.reads if self._is_view(view_read)}
         if any(is_positive(literal) and literal.collection in views for literal in binders):
-            raise Untimed(f"the round of {trace.stated.rule.name} is known only afterwards")
-        yield _applied(outer, trace.value), binders or begun
+            raise CannotWait(f"the round of {trace.stated.rule.name} is known only afterwards")
+        yield _apply_round_function(outer, trace.value), binders or begun
 
 
-def _applied(rise: Rise, value: ir.Expr) -> ir.Expr:
+def _apply_round_function(rise: MonotoneFunction, value: ir.Expr) -> ir.Expr:
     if rise.choices:
-        raise Untimed("a round does not rise by a constant")
-    return rise.at(value, iter(())).value
+        raise CannotWait("a round does not rise by a constant")
+    return rise.apply_to(value, iter(())).value
 
 
-def _unused(variable: ir.Var, taken: set[str]) -> ir.Var:
-    return variable if variable.name not in taken else _unused(ir.Var(f"{variable.name}_"), taken)
+def _fresh_variable(variable: ir.Var, taken: set[str]) -> ir.Var:
+    return (
+        variable
+        if variable.name not in taken
+        else _fresh_variable(ir.Var(f"{variable.name}_"), taken)
+    )
 
 
-def _binders(trace: Trace, body: Sequence[ir.Literal]) -> list[ir.Literal]:
+def _time_binding_literals(trace: TimeDerivation, body: Sequence[ir.Literal]) -> list[ir.Literal]:
     """Return few literals that bind the variables of a rule's time, to their values and to more.
 
     Atoms over rows near the time are preferred, because they have the fewest rows.
@@ -406,7 +432,7 @@ def _binders(trace: Trace, body: Sequence[ir.Literal]) -> list[ir.Literal]:
     ]
 
 
-def as_stated(program: ir.Program, rule: ir.Rule, views: dict[str, str]) -> ir.Rule:
+def without_guards(program: ir.Program, rule: ir.Rule, views: dict[str, str]) -> ir.Rule:
     """Return a guarded rule as its author wrote it.  `views` maps copies to their originals."""
     body = with_renamed_reads(rule, views).body
     own = (
@@ -417,7 +443,7 @@ def as_stated(program: ir.Program, rule: ir.Rule, views: dict[str, str]) -> ir.R
     return replace(rule, body=tuple(own))
 
 
-def originals(program: ir.Program) -> dict[str, str]:
+def original_views(program: ir.Program) -> dict[str, str]:
     """Map each copy of a view, and each table with the complete rows of one, to that view."""
     views = {
         flat(collection.name): collection.name

@@ -19,42 +19,51 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.analysis.coordination.program_editing import replace_rules
 from bloomish.analysis.dependency_graph import RuleNode
-from bloomish.analysis.streams.flow import Flow
-from bloomish.analysis.streams.guards import Guarded
-from bloomish.analysis.streams.splice import atom, cells, merges, test
-from bloomish.analysis.streams.survey import Survey
+from bloomish.analysis.streams.stream_graph import StreamGraph
+from bloomish.analysis.streams.wait_insertion import (
+    atom,
+    column_variables,
+    comparison,
+    has_lattice_column,
+)
+from bloomish.analysis.streams.window_analysis import WindowAnalysis
+from bloomish.analysis.streams.window_guards import GuardedWaitInserter
 from bloomish.ir.waits import flat
 from bloomish.notation.cluster import CompiledCluster
 
 ORIGIN = "coordination: earliest time"
 
 
-def with_earliest_rows(deployed: CompiledCluster, survey: Survey) -> CompiledCluster | None:
+def with_earliest_rows(deployed: CompiledCluster, survey: WindowAnalysis) -> CompiledCluster | None:
     """Rewrite each minimum over a time that keeps a rule from waiting.  Return None if none."""
     flow = survey.flow
-    hindered = {flow.head(unit) for unit, _ in survey.hindrances()}
-    splice = Guarded(deployed, flow)
+    hindered = {flow.head(unit) for unit, _ in survey.rules_unable_to_wait()}
+    splice = GuardedWaitInserter(deployed, flow)
     before = flow.upstream(hindered) & survey.stream
     for unit in flow.rules:
         if flow.head(unit) not in before:
             continue
-        if (time := _minimum(flow, unit)) is not None and _lacks_a_window(survey, unit, time):
-            _rewrite(splice, unit, time)
+        if (time := _deciding_minimum(flow, unit)) is not None and _lacks_a_window(
+            survey, unit, time
+        ):
+            _rewrite_minimum(splice, unit, time)
     return None if splice.deployed is deployed else splice.deployed
 
 
-def _minimum(flow: Flow, unit: RuleNode) -> ir.Expr | None:
+def _deciding_minimum(flow: StreamGraph, unit: RuleNode) -> ir.Expr | None:
     """Return the value whose minimum over stored rows decides all aggregates of a rule."""
     found = {
         {"min": arg.value, "argmin": arg.by}.get(arg.name)
         for arg in unit.rule.args
         if isinstance(arg, ir.Aggregate)
     }
-    is_plain = not flow.is_prompted(unit) and not merges(flow.declared[flow.head(unit)].columns)
+    is_plain = not flow.reads_event(unit) and not has_lattice_column(
+        flow.declared[flow.head(unit)].columns
+    )
     return found.pop() if is_plain and len(found) == 1 else None
 
 
-def _lacks_a_window(survey: Survey, unit: RuleNode, time: ir.Expr) -> bool:
+def _lacks_a_window(survey: WindowAnalysis, unit: RuleNode, time: ir.Expr) -> bool:
     """Return whether the minimum of a rule follows the time, and its groups do not."""
     groups = (arg for arg in unit.rule.args if not isinstance(arg, ir.Aggregate))
     return survey.follows_time(unit, time) and not any(
@@ -62,17 +71,17 @@ def _lacks_a_window(survey: Survey, unit: RuleNode, time: ir.Expr) -> bool:
     )
 
 
-def _rewrite(splice: Guarded, unit: RuleNode, time: ir.Expr) -> None:
+def _rewrite_minimum(splice: GuardedWaitInserter, unit: RuleNode, time: ir.Expr) -> None:
     role = unit.role
     rule = unit.rule
     head = splice.flow.declared[splice.flow.head(unit)]
     every, later, picked = (f"{flat(rule.name)}_{suffix}" for suffix in ("all", "later", "picked"))
-    if any(splice.has(role, name) for name in (every, later, picked)):
+    if any(splice.has_collection(role, name) for name in (every, later, picked)):
         return
     span = replace(rule.span, text="")
     own = ir.Var("own")
     other = ir.Var("other")
-    args = dict(zip(cells(head), rule.args, strict=True))
+    args = dict(zip(column_variables(head), rule.args, strict=True))
     groups = {variable: arg for variable, arg in args.items() if not isinstance(arg, ir.Aggregate)}
     chosen = {
         variable: arg
@@ -95,7 +104,7 @@ def _rewrite(splice: Guarded, unit: RuleNode, time: ir.Expr) -> None:
     first = atom(every, *groups, own)
     rules = [
         view(every, keys, [*groups.values(), time], *rule.body),
-        view(later, keys, keys, first, atom(every, *groups, other), test(other, "<", own)),
+        view(later, keys, keys, first, atom(every, *groups, other), comparison(other, "<", own)),
     ]
     if chosen:
         values = [*groups.values(), time, *chosen.values()]

@@ -21,21 +21,28 @@ import networkx as nx
 
 from bloomish import ir
 from bloomish.analysis.dependency_graph import RuleNode
-from bloomish.analysis.streams.flow import Flow, Name
-from bloomish.analysis.streams.guards import Guarded
-from bloomish.analysis.streams.splice import (
+from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
+from bloomish.analysis.streams.wait_insertion import (
     INT,
     WILD,
     YES,
-    Splice,
-    Waiting,
-    any_row,
+    DeploymentWithWaits,
+    WaitInserter,
     atom,
     cast,
-    finished,
-    path_of,
+    finish_insertion,
+    wait_path,
+    wildcard_atom,
 )
-from bloomish.analysis.streams.survey import WHOLE, Column, Path, Survey, Untimed, Wait
+from bloomish.analysis.streams.window_analysis import (
+    WHOLE,
+    CannotWait,
+    ColumnRef,
+    TimePath,
+    WindowAnalysis,
+    WindowedRule,
+)
+from bloomish.analysis.streams.window_guards import GuardedWaitInserter
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.ir.waits import PREFIX
 from bloomish.notation.cluster import CompiledCluster
@@ -51,91 +58,97 @@ there."""
 
 
 @dataclass(frozen=True)
-class Stamps:
+class RoundStamps:
     """Round r of a waiting rule has the stamp r * `width` + its offset."""
 
     width: int
-    offsets: Mapping[Wait, int]
-    steps: Mapping[Wait, int]
+    offsets: Mapping[WindowedRule, int]
+    steps: Mapping[WindowedRule, int]
     """For each rule that feeds other rules: the smallest gap between its own stamp and theirs."""
 
 
 def with_rounds(
-    deployed: CompiledCluster, is_narrow: bool = False, splice: type[Splice] = Guarded
-) -> Waiting | None:
+    deployed: CompiledCluster,
+    is_narrow: bool = False,
+    splice: type[WaitInserter] = GuardedWaitInserter,
+) -> DeploymentWithWaits | None:
     """Let the rules in and behind a cycle of messages wait for their rounds, if they can."""
-    flow = Flow(deployed.deployment)
+    flow = StreamGraph(deployed.deployment)
     if any(program.guards for program in flow.programs.values()):
         return None
     cycle = sorted(name for name in flow.declared if not name.role and _is_in_cycle(flow, name))
     stream = flow.downstream(cycle)
     settled = flow.upstream(stream) - stream
-    widest = Survey(flow, stream, settled=settled, is_narrow=is_narrow)
+    widest = WindowAnalysis(flow, stream, settled=settled, is_narrow=is_narrow)
     for seed in sorted(column for column in widest.timed if column.of in cycle):
-        allowed = _following(widest, seed)
-        survey = Survey(flow, stream, settled=settled, allowed=allowed, is_narrow=is_narrow)
+        allowed = _round_columns_from(widest, seed)
+        survey = WindowAnalysis(flow, stream, settled=settled, allowed=allowed, is_narrow=is_narrow)
         try:
-            return _Rounds(splice(deployed, flow), survey, cycle).insert()
-        except Untimed:
+            return _RoundInserter(splice(deployed, flow), survey, cycle).insert()
+        except CannotWait:
             continue
     return None if is_narrow else with_rounds(deployed, True, splice)
 
 
-def _is_in_cycle(flow: Flow, channel: Name) -> bool:
+def _is_in_cycle(flow: StreamGraph, channel: CollectionName) -> bool:
     return channel in flow.downstream(map(flow.head, flow.readers[channel]))
 
 
-def _following(survey: Survey, seed: Column) -> set[Column]:
+def _round_columns_from(survey: WindowAnalysis, seed: ColumnRef) -> set[ColumnRef]:
     """Return `seed`, and the timed columns whose round numbers are derived from it."""
     graph = nx.DiGraph()
     graph.add_node(seed)
     for column in survey.timed:
-        for feeder in survey.feeders(column):
+        for feeder in survey.time_sources(column):
             source = feeder.source
             sources = (
-                [path.column for path in source.paths] if isinstance(source, Wait) else [source]
+                [path.column for path in source.paths]
+                if isinstance(source, WindowedRule)
+                else [source]
             )
             graph.add_edges_from((source_name, column) for source_name in sources)
     return {seed, *nx.descendants(graph, seed)}
 
 
-class _Rounds:
-    def __init__(self, splice: Splice, survey: Survey, cycle: Sequence[Name]) -> None:
+class _RoundInserter:
+    def __init__(
+        self, splice: WaitInserter, survey: WindowAnalysis, cycle: Sequence[CollectionName]
+    ) -> None:
         self._splice = splice
         self._survey = survey
         self._flow = survey.flow
         self._in_cycle = survey.flow.upstream(cycle) & survey.stream
 
-    def insert(self) -> Waiting:
+    def insert(self) -> DeploymentWithWaits:
         """Return the deployment with its barrier.  Raise Untimed if its rounds cannot be closed."""
         flow = self._flow
         survey = self._survey
         splice = self._splice
         counted = survey.waits()
-        after = [unit for unit, _ in survey.hindrances() if unit in survey.sinks]
+        after = [unit for unit, _ in survey.rules_unable_to_wait() if unit in survey.sinks]
         if not counted or any(flow.head(unit) in self._in_cycle for unit in after):
-            raise Untimed("a rule of the cycle has no round")
+            raise CannotWait("a rule of the cycle has no round")
         read = (
             name
             for unit in (*(wait.stated for wait in counted), *after)
             for name in flow.reads(unit)
         )
-        feeding = flow.upstream(read) & flow.changing
+        feeding = flow.upstream(read) & flow.changing_collections
         rules = [unit for unit in flow.rules if flow.head(unit) in feeding]
         barrier = Barrier(splice, survey)
         for unit in (*rules, *after):
-            barrier.check(unit)
+            barrier.check_rule(unit)
         before = [
             unit
             for unit in rules
             if survey.is_sink(unit) and unit not in survey.sinks
-            if not flow.changing.isdisjoint(flow.reads(unit))
+            if not flow.changing_collections.isdisjoint(flow.reads(unit))
         ]
-        stamps = self._stamps(counted)
-        early = self._depths(before, feeding - survey.stream)
-        late = self._depths(after, set())
-        whole = {Wait(unit, WHOLE): FIRST + early[unit] for unit in before}
-        whole |= {Wait(unit, WHOLE): LAST + late[unit] for unit in after}
+        stamps = self._assign_stamps(counted)
+        early = self._barrier_depths(before, feeding - survey.stream)
+        late = self._barrier_depths(after, set())
+        whole = {WindowedRule(unit, WHOLE): FIRST + early[unit] for unit in before}
+        whole |= {WindowedRule(unit, WHOLE): LAST + late[unit] for unit in after}
         stamps = replace(stamps, offsets={**stamps.offsets, **whole})
         waits = [*stamps.offsets]
         # These stamps are always closed, even without any rows, so that all rows in transit have
@@ -144,14 +157,14 @@ class _Rounds:
         always += (LAST + level for level in range(1, 1 + max(late.values(), default=0)))
         ends = barrier.insert("Rounds", rules, feeding, stamps, always)
         channels = sorted(name for name in feeding if not name.role)
-        found = finished(splice, survey, waits, channels)
+        found = finish_insertion(splice, survey, waits, channels)
         found.ends = ends
         found.mechanism = "rounds"
         return found
 
-    def _stamps(self, waits: Sequence[Wait]) -> Stamps:
+    def _assign_stamps(self, waits: Sequence[WindowedRule]) -> RoundStamps:
         """Return stamps that rise along each dependence between the rules."""
-        shifts = [*self._shifts(waits)]
+        shifts = [*self._round_increments(waits)]
         for width in range(1, len(waits) + 1):
             graph = nx.MultiDiGraph()
             graph.add_weighted_edges_from((START, wait, 0) for wait in waits)
@@ -159,30 +172,34 @@ class _Rounds:
             if not nx.negative_edge_cycle(graph):
                 lengths = nx.single_source_bellman_ford_path_length(graph, START)
                 offsets = {wait: -lengths[wait] for wait in waits}
-                steps = dict[Wait, int]()
+                steps = dict[WindowedRule, int]()
                 for source, wait, shift in shifts:
                     step = shift * width + offsets[wait] - offsets[source]
                     steps[source] = min(step, steps.get(source, step))
-                return Stamps(width, offsets, steps)
-        raise Untimed("a cycle does not count its rounds")
+                return RoundStamps(width, offsets, steps)
+        raise CannotWait("a cycle does not count its rounds")
 
-    def _shifts(self, waits: Sequence[Wait]) -> Iterator[tuple[Wait, Wait, int]]:
+    def _round_increments(
+        self, waits: Sequence[WindowedRule]
+    ) -> Iterator[tuple[WindowedRule, WindowedRule, int]]:
         """Yield `(feeding rule, fed rule, increase of the round number)` for each dependence."""
         for wait in waits:
             if self._flow.type_of(wait.stated, wait.window) != INT:
-                raise Untimed("a round is an int")
+                raise CannotWait("a round is an int")
             queue = [*wait.paths]
             for column, outer in queue:
-                for _, source, inner in self._survey.feeders(column):
-                    rise = outer.after(inner)
-                    if isinstance(source, Column):
-                        queue.append(Path(source, rise))
+                for _, source, inner in self._survey.time_sources(column):
+                    rise = outer.compose_after(inner)
+                    if isinstance(source, ColumnRef):
+                        queue.append(TimePath(source, rise))
                     elif rise.shift is None:
-                        raise Untimed("a round does not rise by a constant")
-                    elif isinstance(source, Wait):
+                        raise CannotWait("a round does not rise by a constant")
+                    elif isinstance(source, WindowedRule):
                         yield source, wait, rise.shift
 
-    def _depths(self, sinks: Sequence[RuleNode], region: set[Name]) -> dict[RuleNode, int]:
+    def _barrier_depths(
+        self, sinks: Sequence[RuleNode], region: set[CollectionName]
+    ) -> dict[RuleNode, int]:
         """Map each rule to the number of barriers on the longest path to it, its own included.
 
         The rules are `sinks`, and each sending rule that reads a collection in `region`.
@@ -200,7 +217,7 @@ class _Rounds:
                 (unit, step) for step in steps if not fed.isdisjoint(flow.reads(step))
             )
         if not nx.is_directed_acyclic_graph(graph):
-            raise Untimed("a rule without a round feeds itself")
+            raise CannotWait("a rule without a round feeds itself")
         return {
             member: level
             for level, part in enumerate(nx.topological_generations(graph), 1)
@@ -211,44 +228,44 @@ class _Rounds:
 class Barrier:
     """Lets all nodes close the same stamps, and each waiting rule emit its rows at its stamps."""
 
-    def __init__(self, splice: Splice, survey: Survey) -> None:
+    def __init__(self, splice: WaitInserter, survey: WindowAnalysis) -> None:
         self._splice = splice
         self._survey = survey
         self._flow = survey.flow
 
-    def check(self, unit: RuleNode, may_replace: bool = False) -> None:
+    def check_rule(self, unit: RuleNode, may_replace: bool = False) -> None:
         """Raise Untimed unless a rule derives its rows at once, and takes none back.
 
         With `may_replace`, any rule may replace the rows of a table.
         """
         flow = self._flow
         rule = unit.rule
-        self._survey.check(unit)
-        is_stored = flow.kind(flow.head(unit)) == "table" and flow.is_prompted(unit)
+        self._survey.check_arrival_independence(unit)
+        is_stored = flow.kind(flow.head(unit)) == "table" and flow.reads_event(unit)
         may_stage = self._survey.is_sink(unit) or (is_stored and (rule.op == "<+" or may_replace))
         if is_volatile(rule) or rule.op == "<-" or (rule.op in ("<+", "<+-") and not may_stage):
-            raise Untimed(f"{rule.name} delays or deletes rows")
+            raise CannotWait(f"{rule.name} delays or deletes rows")
         if rule.op == "<+-" and unit not in self._survey.sinks and not may_replace:
-            raise Untimed(f"{rule.name} replaces rows")
+            raise CannotWait(f"{rule.name} replaces rows")
         for name in flow.reads(unit):
             from_outside = flow.kind(name) == "channel" and not flow.makers[name]
             if from_outside or flow.kind(name) in ("periodic", "output"):
-                raise Untimed(f"{rule.name} reads {name}, which never ends")
+                raise CannotWait(f"{rule.name} reads {name}, which never ends")
         if (
             rule.op == "<~"
-            and flow.is_prompted(unit)
+            and flow.reads_event(unit)
             and not self._survey.stream.isdisjoint(flow.reads(unit))
         ):
-            raise Untimed(f"{rule.name} passes rows on without storing them")
+            raise CannotWait(f"{rule.name} passes rows on without storing them")
 
     def insert(
         self,
         module: str,
         rules: Sequence[RuleNode],
-        feeding: Set[Name],
-        stamps: Stamps,
+        feeding: Set[CollectionName],
+        stamps: RoundStamps,
         always: Sequence[int],
-    ) -> list[Name]:
+    ) -> list[CollectionName]:
         """Insert the barrier and the waits.  Return the inputs that say when the input has ended.
 
         `rules` derive the collections in `feeding`.  The stamps in `always` are closed in any case.
@@ -260,19 +277,24 @@ class Barrier:
         for role in roles:
             splice.embed(role, PATH, module)
             splice.list_nodes(role, f"{PATH}.peers", roles)
-            splice.state(
+            splice.add_facts_or_assumptions(
                 role, facts=(ir.Facts(f"{PATH}.always", tuple((level,) for level in always)),)
             )
-        ends = [self._begin(role, [name for name in inputs if name.role == role]) for role in roles]
+        ends = [
+            self._add_start_rules(role, [name for name in inputs if name.role == role])
+            for role in roles
+        ]
         for wait in stamps.offsets:
-            self._wait(wait, stamps)
+            self._add_round_wait(wait, stamps)
         return [end for end in ends if end]
 
-    def _begin(self, role: str, inputs: Sequence[Name]) -> Name | None:
+    def _add_start_rules(
+        self, role: str, inputs: Sequence[CollectionName]
+    ) -> CollectionName | None:
         """Let a node begin when its inputs have ended.  Return the input that says so, if any."""
         splice = self._splice
         if not inputs:
-            splice.rule(role, f"{PATH}.may_begin", [YES], atom(f"{PATH}.peers", WILD))
+            splice.add_rule(role, f"{PATH}.may_begin", [YES], atom(f"{PATH}.peers", WILD))
             return None
         stated = self._flow.programs[role].assumptions
         end = next(
@@ -286,24 +308,24 @@ class Barrier:
         if not end:
             end = END
             splice.declare(role, ir.Collection(end, "input", (ir.Column("yes", ir.Plain("bool")),)))
-            splice.state(role, assumptions=(ir.Assume("ends", end, ()),))
-        declared = self._flow.declared.get(Name(role, end))
+            splice.add_facts_or_assumptions(role, assumptions=(ir.Assume("ends", end, ()),))
+        declared = self._flow.declared.get(CollectionName(role, end))
         ended = atom(end, *[WILD] * (len(declared.columns) if declared else 1))
         path = f"{PATH}_input"
         passed = atom(f"{path}.passed", WILD, WILD)
         splice.embed(role, path, "Rising")
-        splice.rule(role, f"{path}.given", [WHOLE], ended)
-        splice.rule(role, f"{PATH}.may_begin", [YES], passed)
+        splice.add_rule(role, f"{path}.given", [WHOLE], ended)
+        splice.add_rule(role, f"{PATH}.may_begin", [YES], passed)
         for input in inputs:
             if input.name != end:
                 splice.refuse_late(input, passed, None)
-        return Name(role, end)
+        return CollectionName(role, end)
 
-    def _wait(self, wait: Wait, stamps: Stamps) -> None:
+    def _add_round_wait(self, wait: WindowedRule, stamps: RoundStamps) -> None:
         """Let a rule emit each round when its stamp is closed."""
         splice = self._splice
         role = wait.stated.role
-        path = path_of(wait)
+        path = wait_path(wait)
         round_ = ir.Var("round")
         stamp = ir.Var("stamp")
         width = ir.Const(stamps.width)
@@ -312,30 +334,32 @@ class Barrier:
         def stamp_of(value: ir.Expr, later: int = 0) -> ir.Expr:
             return ir.Binary("+", ir.Binary("*", value, width), ir.Const(offset + later))
 
-        splice.wait(wait)
+        splice.insert_wait(wait)
         splice.list_windows(wait)
         last = ir.Binary("//", ir.Binary("-", stamp, ir.Const(offset)), width)
         bound = ir.Binary("+", last, ir.Const(1))
-        splice.rule(role, f"{path}.given", [bound], atom(f"{PATH}.closing", stamp))
+        splice.add_rule(role, f"{path}.given", [bound], atom(f"{PATH}.closing", stamp))
         waiting = atom(f"{path}.windows", round_)
-        splice.rule(role, f"{PATH}.pending", [stamp_of(cast(round_, INT))], waiting)
+        splice.add_rule(role, f"{PATH}.pending", [stamp_of(cast(round_, INT))], waiting)
         step = stamps.steps.get(wait)
-        if isinstance(splice, Guarded):
+        if isinstance(splice, GuardedWaitInserter):
             self._report_results(wait, step)
         elif step is not None:
             caused = stamp_of(round_, step)
-            splice.rule(role, f"{PATH}.pending", [caused], atom(f"{path}.closed", round_))
+            splice.add_rule(role, f"{PATH}.pending", [caused], atom(f"{path}.closed", round_))
 
-    def _report_results(self, wait: Wait, step: int | None) -> None:
+    def _report_results(self, wait: WindowedRule, step: int | None) -> None:
         """Report the stamp that a rule's results may cause, and report nothing while it fails."""
         splice = self._splice
         role = wait.stated.role
-        path = path_of(wait)
+        path = wait_path(wait)
         stamp = ir.Var("stamp")
-        result = any_row(f"{path}.result", self._flow.declared[self._flow.head(wait.stated)])
+        result = wildcard_atom(f"{path}.result", self._flow.declared[self._flow.head(wait.stated)])
         if step is not None:
             caused = ir.Binary("+", stamp, ir.Const(step))
-            splice.rule(role, f"{PATH}.pending", [caused], atom(f"{PATH}.closing", stamp), result)
+            splice.add_rule(
+                role, f"{PATH}.pending", [caused], atom(f"{PATH}.closing", stamp), result
+            )
         # All rules of the node wait together, so that the report can still count their results.
-        splice.rule(role, f"{PATH}.failing", [YES], atom(f"{path}.never", WILD), result)
-        splice.rule(role, f"{path}.failing", [YES], atom(f"{PATH}.failing", WILD))
+        splice.add_rule(role, f"{PATH}.failing", [YES], atom(f"{path}.never", WILD), result)
+        splice.add_rule(role, f"{path}.failing", [YES], atom(f"{PATH}.failing", WILD))

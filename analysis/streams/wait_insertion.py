@@ -7,8 +7,8 @@ becomes
     stream_total_1.result(ad, w, count()) <= stream_total_1.due_2(w) & views(_, ad, w)
     total(ad, w, n) <= stream_total_1.result(ad, w, n)
 
-`result` has the rows of each window for one tick: see `guards.py`.  A final output reads a durable
-table with the results.
+`result` has the rows of each window for one tick: see `window_guards.py`.  A final output reads a
+durable table with the results.
 """
 
 from __future__ import annotations
@@ -33,9 +33,14 @@ from bloomish.analysis.coordination.program_editing import (
 )
 from bloomish.analysis.coordination.template_instantiation import insert_rules
 from bloomish.analysis.dependency_graph import RuleNode
-from bloomish.analysis.streams.expressions import Rise, choice_names
-from bloomish.analysis.streams.flow import Flow, Name
-from bloomish.analysis.streams.survey import Path, Queue, Survey, Wait
+from bloomish.analysis.streams.monotone_time_functions import MonotoneFunction, choice_names
+from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
+from bloomish.analysis.streams.window_analysis import (
+    TimeOrderQueue,
+    TimePath,
+    WindowAnalysis,
+    WindowedRule,
+)
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.scalars import EPOCH
 from bloomish.ir.waits import (
@@ -70,30 +75,30 @@ NEUTRAL: dict[ir.Type, object] = {
 
 
 @dataclass
-class Waiting:
+class DeploymentWithWaits:
     """A deployment with its waits, and what a plan says about them."""
 
     deployed: CompiledCluster
-    waits: Sequence[Wait] = ()
-    channels: Sequence[Name] = ()
+    waits: Sequence[WindowedRule] = ()
+    channels: Sequence[CollectionName] = ()
     """The channels that have become FIFO."""
-    reclaimed: Sequence[Name] = ()
-    growing: Sequence[Name] = ()
+    reclaimed: Sequence[CollectionName] = ()
+    growing: Sequence[CollectionName] = ()
     """The tables of the stream that never lose the rows of closed windows."""
     feeding: set[RuleNode] = field(default_factory=set)
     """The rules on the way to the waits.  No other mechanism may change them."""
     hindrances: Mapping[RuleNode, str] = field(default_factory=dict)
-    ends: Sequence[Name] = ()
+    ends: Sequence[CollectionName] = ()
     """The inputs with which clients say how far their rows have come."""
-    queues: Sequence[Queue] = ()
+    queues: Sequence[TimeOrderQueue] = ()
     unordered: Mapping[str, str] = field(default_factory=dict)
     """For each role that has asked for a queue in vain: the reason."""
     mechanism: Mechanism = "watermark"
-    live_views: Sequence[Name] = ()
+    live_views: Sequence[CollectionName] = ()
     """The outputs that are not final, and so keep the rows of the stream's tables."""
 
 
-def path_of(wait: Wait) -> str:
+def wait_path(wait: WindowedRule) -> str:
     """Return the path of the collections of a waiting rule."""
     return PREFIX + flat(wait.stated.rule.name)
 
@@ -107,54 +112,55 @@ def atom(name: str, *args: ir.Expr, negated: bool = False) -> ir.Atom:
     return ir.Atom(name, args, negated=negated)
 
 
-def test(left: ir.Expr, op: str, right: ir.Expr) -> ir.Condition:
+def comparison(left: ir.Expr, op: str, right: ir.Expr) -> ir.Condition:
     return ir.Condition(ir.Binary(op, left, right))  # type: ignore[arg-type]
 
 
-def any_row(name: str, like: ir.Collection) -> ir.Atom:
+def wildcard_atom(name: str, like: ir.Collection) -> ir.Atom:
     return atom(name, *[WILD] * len(like.columns))
 
 
-def cells(collection: ir.Collection, stem: str = "cell") -> tuple[ir.Var, ...]:
+def column_variables(collection: ir.Collection, stem: str = "cell") -> tuple[ir.Var, ...]:
     """Return a variable for each column."""
     return tuple(ir.Var(f"{stem}_{number}") for number in range(1, len(collection.columns) + 1))
 
 
-def merges(columns: Iterable[ir.Column]) -> bool:
+def has_lattice_column(columns: Iterable[ir.Column]) -> bool:
     return any(isinstance(column.type, ir.Lattice) for column in columns)
 
 
-def unkeyed(columns: Sequence[ir.Column]) -> tuple[ir.Column, ...]:
+def without_key(columns: Sequence[ir.Column]) -> tuple[ir.Column, ...]:
     """Return `columns` without their key.  The key stays if lattice values are merged by it."""
     return tuple(
-        ir.Column(column.name, column.type, column.key and merges(columns)) for column in columns
+        ir.Column(column.name, column.type, column.key and has_lattice_column(columns))
+        for column in columns
     )
 
 
-class Splice(ABC):
+class WaitInserter(ABC):
     """Changes a deployment step by step.  `flow` describes the user's rules."""
 
-    def __init__(self, deployed: CompiledCluster, flow: Flow) -> None:
+    def __init__(self, deployed: CompiledCluster, flow: StreamGraph) -> None:
         self.deployed = deployed
         self.flow = flow
         self.copied: dict[str, dict[str, None]] = {}
         """For each role: the views that its waiting rules read through copies."""
-        self.kept_views: dict[Name, None] = {}
+        self.kept_views: dict[CollectionName, None] = {}
         """The views whose complete rows are kept for all later windows."""
 
     @abstractmethod
-    def results(self, wait: Wait) -> None:
+    def derive_results(self, wait: WindowedRule) -> None:
         """Embed the module of a wait, and derive the `result` of the windows that close."""
 
     @abstractmethod
-    def list_windows(self, wait: Wait) -> None:
+    def list_windows(self, wait: WindowedRule) -> None:
         """Fill `windows` with each round for which a rule may have rows."""
 
     @abstractmethod
-    def rest_views(self, waits: Sequence[Wait]) -> None:
+    def disable_copied_views(self, waits: Sequence[WindowedRule]) -> None:
         """Stop computing the views that are read only through their copies."""
 
-    def _claim(self, role: str, path: str) -> None:
+    def _reserve_path(self, role: str, path: str) -> None:
         """Raise BloomishError if the user's program has a module under an inserted path."""
         if path and any(
             path_in(collection.name) == path for collection in self.flow.programs[role].collections
@@ -167,27 +173,27 @@ class Splice(ABC):
     def embed(self, role: str, path: str, module: str) -> None:
         """Embed a module of `protocols/streams.py`, unless the role has it at this path."""
         source = f"{MODULES}:{module}"
-        self._claim(role, path)
+        self._reserve_path(role, path)
         known = role_of(self.deployed, role).program.modules
         if not any(
             (known_module.path, known_module.source) == (path, source) for known_module in known
         ):
             self.deployed = embed_module(self.deployed, role, path, source, {}, ORIGIN)
 
-    def has(self, role: str, collection: str) -> bool:
+    def has_collection(self, role: str, collection: str) -> bool:
         return any(
             declaration.name == collection
             for declaration in role_of(self.deployed, role).program.collections
         )
 
     def declare(self, role: str, collection: ir.Collection) -> None:
-        self._claim(role, path_in(collection.name))
+        self._reserve_path(role, path_in(collection.name))
         self.deployed = insert_rules(self.deployed, role, [collection], (), ORIGIN)
 
     def scratch(self, role: str, name: str, *columns: ir.Column) -> None:
         self.declare(role, ir.Collection(name, "scratch", columns))
 
-    def rule(
+    def add_rule(
         self,
         role: str,
         head: str,
@@ -200,7 +206,7 @@ class Splice(ABC):
         rule = ir.Rule("", head, tuple(args), op, body, span=place)
         self.deployed = insert_rules(self.deployed, role, (), [rule], ORIGIN)
 
-    def state(self, role: str, **more: tuple[object, ...]) -> None:
+    def add_facts_or_assumptions(self, role: str, **more: tuple[object, ...]) -> None:
         """Add facts or assumptions to a role."""
         program = role_of(self.deployed, role).program
         changes = {name: (*getattr(program, name), *new) for name, new in more.items()}
@@ -214,13 +220,15 @@ class Splice(ABC):
         for listed in roles:
             name = f"{head}_{listed}"
             self.declare(role, ir.Collection(name, "roster", columns, role=listed))
-            self.rule(role, head, [node], atom(name, node))
+            self.add_rule(role, head, [node], atom(name, node))
 
-    def make_durable(self, tables: Iterable[Name]) -> None:
+    def make_durable(self, tables: Iterable[CollectionName]) -> None:
         for role, name in tables:
             self.deployed = with_durable(self.deployed, role, {name})
 
-    def least(self, role: str, head: str, bounds: Sequence[tuple[ir.Atom, ir.Type, Rise]]) -> None:
+    def derive_minimum_bound(
+        self, role: str, head: str, bounds: Sequence[tuple[ir.Atom, ir.Type, MonotoneFunction]]
+    ) -> None:
         """Fill `head` with the minimum of the functions in `bounds`, once all have an argument.
 
         Each atom in `bounds` has its function's argument in the last column, as a value of `Any`.
@@ -233,15 +241,18 @@ class Splice(ABC):
             if source not in times:
                 times[source] = ir.Var(f"time_{len(times) + 1}")
                 body.append(replace(source, args=(*source.args[:-1], times[source])))
-            function = rise.at(cast(times[source], type_), names)
-            body += (self.choice(role, path_in(head), literal) for literal in function.choices)
+            function = rise.apply_to(cast(times[source], type_), names)
+            body += (
+                self.constant_choice_literal(role, path_in(head), literal)
+                for literal in function.choices
+            )
             values.append(function.value)
         if len(values) > 1:
             body.append(ir.Each((ir.Var("bound"),), ir.TupleExpr(tuple(values))))
         value = ir.Var("bound") if len(values) > 1 else values[0]
-        self.rule(role, head, [ir.Aggregate("min", value)], *body)
+        self.add_rule(role, head, [ir.Aggregate("min", value)], *body)
 
-    def choice(self, role: str, path: str, literal: ir.Literal) -> ir.Literal:
+    def constant_choice_literal(self, role: str, path: str, literal: ir.Literal) -> ir.Literal:
         """Return a literal over constants, or one that has a match even if these have no rows.
 
         A rule without a match derives no rows, so any bound is right.  But there must be one.
@@ -259,10 +270,10 @@ class Splice(ABC):
         if any(table_facts.rows for table_facts in facts) or not NEUTRAL.keys() >= {*types}:
             return literal
         name = f"{path}.{CHOICES}{flat(declared.name)}_{'_'.join(map(str, used))}"
-        if not self.has(role, name):
-            row = cells(declared)
+        if not self.has_collection(role, name):
+            row = column_variables(declared)
             own = [row[place] for place in used]
-            nothing = any_row(declared.name, declared)
+            nothing = wildcard_atom(declared.name, declared)
             self.scratch(
                 role,
                 name,
@@ -271,8 +282,8 @@ class Splice(ABC):
                     for variable, type_ in zip(own, types, strict=True)
                 ),
             )
-            self.rule(role, name, own, atom(declared.name, *row))
-            self.rule(
+            self.add_rule(role, name, own, atom(declared.name, *row))
+            self.add_rule(
                 role,
                 name,
                 [ir.Const(NEUTRAL[type_]) for type_ in types],
@@ -282,54 +293,56 @@ class Splice(ABC):
 
     # -- inputs
 
-    def refuse_late(self, input: Name, passed: ir.Atom, late: ir.Literal | None) -> None:
+    def refuse_late(self, input: CollectionName, passed: ir.Atom, late: ir.Literal | None) -> None:
         """Let rules read only the rows of an input that are in time.
 
         A row is late if the atom `passed` has a match and `late` holds.  The literal `late` may
-        refer to the input's columns by the variables that `cells()` returns.
+        refer to the input's columns by the variables that `column_variables()` returns.
         """
         role = input.role
         declared = self.flow.declared[input]
-        row = cells(declared)
+        row = column_variables(declared)
         timely = TIMELY + flat(input.name)
         refused = f"{LATE}.{flat(input.name)}"
-        given = atom(input.name, *cells(declared))
+        given = atom(input.name, *column_variables(declared))
         program = role_of(self.deployed, role).program
         own = (rule for rule in program.rules if not is_inserted(program, rule.head))
         changed = {rule.name: [with_renamed_reads(rule, {input.name: timely})] for rule in own}
         self.deployed = replace_rules(self.deployed, role, changed)
         self.embed(role, LATE, "Late")
-        self.scratch(role, timely, *unkeyed(declared.columns))
-        self.declare(role, ir.Collection(refused, "output", unkeyed(declared.columns)))
-        self.rule(role, refused, row, given, passed, *([late] if late else []))
-        self.rule(role, timely, row, given, atom(refused, *row, negated=True))
+        self.scratch(role, timely, *without_key(declared.columns))
+        self.declare(role, ir.Collection(refused, "output", without_key(declared.columns)))
+        self.add_rule(role, refused, row, given, passed, *([late] if late else []))
+        self.add_rule(role, timely, row, given, atom(refused, *row, negated=True))
         counted: list[ir.HeadArg] = [ir.Const(input.name), ir.Aggregate("count")]
-        self.rule(role, f"{LATE}.rows_in_tick", counted, atom(refused, *row))
+        self.add_rule(role, f"{LATE}.rows_in_tick", counted, atom(refused, *row))
 
     # -- waiting rules
 
-    def wait(self, wait: Wait) -> None:
+    def insert_wait(self, wait: WindowedRule) -> None:
         """Make a rule emit each window once, as soon as the window is below the rule's bound.
 
         The bound is in the scratch `given` under the rule's path.
         """
         role = wait.stated.role
-        path = path_of(wait)
+        path = wait_path(wait)
         rule = wait.stated.rule
         head = self.flow.declared[self.flow.head(wait.stated)]
-        row = cells(head)
-        columns = unkeyed(head.columns)
+        row = column_variables(head)
+        columns = without_key(head.columns)
         self.scratch(role, f"{path}.result", *columns)
-        self.results(wait)
+        self.derive_results(wait)
         read = atom(f"{path}.result", *row)
         if head.final:
             self.declare(role, ir.Collection(f"{path}.kept", "table", columns, durable=True))
-            self.rule(role, f"{path}.kept", row, read)
+            self.add_rule(role, f"{path}.kept", row, read)
             read = atom(f"{path}.kept", *row)
         emitting = replace(rule, args=row, body=(read,), span=replace(rule.span, text=""))
         self.deployed = replace_rules(self.deployed, role, {rule.name: [emitting]})
 
-    def reclaim(self, table: Name, ways: Sequence[tuple[Wait, Path]]) -> None:
+    def add_garbage_collection(
+        self, table: CollectionName, ways: Sequence[tuple[WindowedRule, TimePath]]
+    ) -> None:
         """Delete each row of a table when all windows that it belongs to have been emitted.
 
         Rows form a bucket if the last window that needs them is the same.  So after a new mark, the
@@ -338,7 +351,7 @@ class Splice(ABC):
         role = table.role
         declared = self.flow.declared[table]
         path = reclaiming(table.name)
-        row = cells(declared)
+        row = column_variables(declared)
         names = choice_names()
         times = {path.column.place: row[path.column.place] for _, path in ways}
         timed = atom(table.name, *(times.get(place, WILD) for place in range(len(row))))
@@ -347,26 +360,26 @@ class Splice(ABC):
             ir.Column(last.name, self.flow.type_of(wait.stated, wait.window))
             for last, (wait, _) in zip(lasts, ways, strict=True)
         ]
-        rises = [path.rise.at(row[path.column.place], names) for _, path in ways]
+        rises = [path.rise.apply_to(row[path.column.place], names) for _, path in ways]
         self.scratch(role, f"{path}.buckets", *columns)
         self.scratch(role, f"{path}.over", *columns)
-        if all(path.rise == Rise() for _, path in ways):
+        if all(path.rise == MonotoneFunction() for _, path in ways):
             values = [rise.value for rise in rises]
-            self.rule(role, f"{path}.buckets", values, timed)
+            self.add_rule(role, f"{path}.buckets", values, timed)
             finds = [atom(f"{path}.over", *values)]
         else:
             own = [ir.Column(row[at].name, declared.columns[at].type) for at in times]
             self.scratch(role, f"{path}.times", *own)
-            self.rule(role, f"{path}.times", [*times.values()], timed)
+            self.add_rule(role, f"{path}.times", [*times.values()], timed)
             timed = atom(f"{path}.times", *times.values())
             self.scratch(role, f"{path}.last", *columns, *own)
             choices = [literal for rise in rises for literal in rise.choices]
             greatest = [
                 ir.Aggregate("max", rise.value) if choices else rise.value for rise in rises
             ]
-            self.rule(role, f"{path}.last", [*greatest, *times.values()], timed, *choices)
+            self.add_rule(role, f"{path}.last", [*greatest, *times.values()], timed, *choices)
             bucket = atom(f"{path}.last", *lasts, *times.values())
-            self.rule(
+            self.add_rule(
                 role,
                 f"{path}.buckets",
                 lasts,
@@ -377,14 +390,16 @@ class Splice(ABC):
         for last, column, (wait, _) in zip(lasts, columns, ways, strict=True):
             done = ir.Var(f"done_{last.name}")
             emitted += (
-                atom(f"{path_of(wait)}.passed", WILD, done),
-                test(last, "<", cast(done, column.type)),
+                atom(f"{wait_path(wait)}.passed", WILD, done),
+                comparison(last, "<", cast(done, column.type)),
             )
-        self.rule(role, f"{path}.over", lasts, atom(f"{path}.buckets", *lasts), *emitted)
-        finds += self.unless_constant(table, times)
-        self.rule(role, table.name, row, *finds, atom(table.name, *row), op="<-")
+        self.add_rule(role, f"{path}.over", lasts, atom(f"{path}.buckets", *lasts), *emitted)
+        finds += self.constant_time_exemption(table, times)
+        self.add_rule(role, table.name, row, *finds, atom(table.name, *row), op="<-")
 
-    def unless_constant(self, table: Name, times: Mapping[int, ir.Var]) -> list[ir.Atom]:
+    def constant_time_exemption(
+        self, table: CollectionName, times: Mapping[int, ir.Var]
+    ) -> list[ir.Atom]:
         """Return a literal that spares the times for which rules fill a table from constants.
 
         These rules would derive each deleted row again, so the node would never come to rest.
@@ -393,19 +408,24 @@ class Splice(ABC):
         flow = self.flow
         name = f"{reclaiming(table.name)}.constant"
         standing = [
-            maker for maker in flow.makers[table] if flow.changing.isdisjoint(flow.reads(maker))
+            maker
+            for maker in flow.makers[table]
+            if flow.changing_collections.isdisjoint(flow.reads(maker))
         ]
         columns = flow.declared[table].columns
         for unit in standing:
             rule = unit.rule
             self.scratch(table.role, name, *(replace(columns[at], key=False) for at in times))
-            self.rule(table.role, name, [rule.args[at] for at in times], *rule.body)
+            self.add_rule(table.role, name, [rule.args[at] for at in times], *rule.body)
         return [atom(name, *times.values(), negated=True)] if standing else []
 
 
-def finished(
-    splice: Splice, survey: Survey, waits: Sequence[Wait], channels: Sequence[Name]
-) -> Waiting:
+def finish_insertion(
+    splice: WaitInserter,
+    survey: WindowAnalysis,
+    waits: Sequence[WindowedRule],
+    channels: Sequence[CollectionName],
+) -> DeploymentWithWaits:
     """Finish the insertion of waits: delete the rows that they no longer need.
 
     Also make sure that no crash loses a row on its way to a wait.
@@ -413,15 +433,18 @@ def finished(
     The `channels` become FIFO.  The channels on which results leave become durable.
     """
     flow = splice.flow
-    reclaimed = survey.reclaimed(waits)
-    splice.rest_views(waits)
+    reclaimed = survey.reclaimable_tables(waits)
+    splice.disable_copied_views(waits)
     for table, ways in reclaimed.items():
-        splice.reclaim(table, ways)
+        splice.add_garbage_collection(table, ways)
     last = [
         *(wait.stated for wait in waits),
         *(unit for queue in survey.queues.values() for unit in queue.rules),
     ]
-    feeding = flow.upstream(name for unit in last for name in flow.reads(unit)) & flow.changing
+    feeding = (
+        flow.upstream(name for unit in last for name in flow.reads(unit))
+        & flow.changing_collections
+    )
     heads = {flow.head(unit) for unit in last}
     splice.make_durable(sorted(name for name in feeding | heads if flow.kind(name) == "table"))
     leaving = {name.name for name in heads if flow.kind(name) == "channel"}
@@ -442,9 +465,9 @@ def finished(
     )
     others = (unit for name in tables for unit in survey.other_readers(name, waits))
     results = flow.downstream(heads) - feeding
-    read = (flow.head(unit) for unit in others if not flow.is_prompted(unit))
+    read = (flow.head(unit) for unit in others if not flow.reads_event(unit))
     read = (name for name in read if name not in results and not flow.declared[name].final)
-    return Waiting(
+    return DeploymentWithWaits(
         with_fifo(deployed, {name.name for name in channels}),
         waits,
         channels,

@@ -25,19 +25,24 @@ from bloomish.analysis.coordination.program_editing import (
     role_of,
     with_renamed_reads,
 )
-from bloomish.analysis.streams.expressions import TIME, Rise
-from bloomish.analysis.streams.flow import Flow, Name
-from bloomish.analysis.streams.splice import (
+from bloomish.analysis.streams.monotone_time_functions import TIME, MonotoneFunction
+from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
+from bloomish.analysis.streams.wait_insertion import (
     STR,
     TIMELY,
     WILD,
-    Splice,
+    WaitInserter,
     atom,
-    cells,
-    test,
-    unkeyed,
+    column_variables,
+    comparison,
+    without_key,
 )
-from bloomish.analysis.streams.survey import Column, Queue, Survey, Untimed
+from bloomish.analysis.streams.window_analysis import (
+    CannotWait,
+    ColumnRef,
+    TimeOrderQueue,
+    WindowAnalysis,
+)
 from bloomish.ir.waits import NEXT, ORDER, flat
 from bloomish.ir.walk import atoms_of
 
@@ -49,16 +54,18 @@ COMMAND = ir.Var("command")
 NEVER = atom(f"{ORDER}.never", WILD)
 
 
-def with_times(queue: Queue, survey: Survey) -> Queue:
+def with_time_columns(queue: TimeOrderQueue, survey: WindowAnalysis) -> TimeOrderQueue:
     """Return a queue with the time column of each entry.  Raise Untimed if an entry has none."""
     flow = survey.flow
-    times = dict[Name, int]()
+    times = dict[CollectionName, int]()
     for name in queue.entries:
         if timed := sorted(column for column in survey.timed if column.of == name):
             times[name] = min(timed, key=lambda column: survey.scale(column).step).place
         elif name not in queue.timers:
-            raise Untimed(f"{name.name} has no time with a watermark: {survey.why_not(name)}")
-    arriving = [Column(name, place) for name, place in times.items() if name not in queue.timers]
+            raise CannotWait(
+                f"{name.name} has no time with a watermark: {survey.why_untimed(name)}"
+            )
+    arriving = [ColumnRef(name, place) for name, place in times.items() if name not in queue.timers]
     columns = [flow.declared[column.of].columns[column.place] for column in arriving]
     units = {
         (column.type, survey.scale(time_column).unit)
@@ -66,65 +73,71 @@ def with_times(queue: Queue, survey: Survey) -> Queue:
     }
     if len(units) != 1:
         names = " and ".join(column.of.name for column in arriving)
-        raise Untimed(f"the times of {names} have different units")
+        raise CannotWait(f"the times of {names} have different units")
     for name in queue.entries:
         if name not in times:
-            times[name] = _named_time(flow.declared[name], columns[0])
-    early = (name for name in queue.timers if not _is_later(survey, Column(name, times[name])))
+            times[name] = _timer_time_column(flow.declared[name], columns[0])
+    early = (
+        name
+        for name in queue.timers
+        if not _fires_after_its_cause(survey, ColumnRef(name, times[name]))
+    )
     return replace(queue, times=times, early=frozenset(early))
 
 
-def _named_time(timer: ir.Collection, like: ir.Column) -> int:
+def _timer_time_column(timer: ir.Collection, like: ir.Column) -> int:
     """Return the time column of a timer whose times come from tables."""
     for place, column in enumerate(timer.columns):
         if column.name in (like.name, "time") and column.type == like.type:
             return place
-    raise Untimed(f"the timer {timer.name} has no time; give it a column `{like.name}`")
+    raise CannotWait(f"the timer {timer.name} has no time; give it a column `{like.name}`")
 
 
-def _is_later(survey: Survey, timer: Column) -> bool:
+def _fires_after_its_cause(survey: WindowAnalysis, timer: ColumnRef) -> bool:
     """Return whether each row of a timer is at least as late as the row that has caused it."""
 
-    def moves_on(rise: Rise) -> bool:
+    def moves_on(rise: MonotoneFunction) -> bool:
         match rise.value:
             case ir.Binary("+", inner, ir.Const(int() | float() | timedelta() as by)):
                 is_ahead = by >= timedelta() if isinstance(by, timedelta) else by >= 0
-                return is_ahead and moves_on(Rise(inner))
+                return is_ahead and moves_on(MonotoneFunction(inner))
         return rise.value == TIME
 
-    return timer in survey.timed and all(moves_on(feeder.rise) for feeder in survey.feeders(timer))
+    return timer in survey.timed and all(
+        moves_on(feeder.rise) for feeder in survey.time_sources(timer)
+    )
 
 
-def insert_queue(splice: Splice, queue: Queue) -> None:
+def insert_queue(splice: WaitInserter, queue: TimeOrderQueue) -> None:
     """Let the rules of a role read its entries from a queue.  The caller derives the `frontier`."""
     role = queue.role
     flow = splice.flow
-    keys = keys_of(splice.flow, queue)
+    keys = entry_key_columns(splice.flow, queue)
     splice.embed(role, ORDER, "InTimeOrder")
     reads = dict[str, str]()
     heads = dict[str, str]()
     for rank, name in enumerate(queue.entries):
-        declared = flow.local(role, name)
+        declared = flow.local_declaration(role, name)
         source = TIMELY + flat(declared.name) if name.role else declared.name
         reads[source] = delivered = NEXT + flat(declared.name)
-        row = cells(declared)
+        row = column_variables(declared)
         first = 0 if name.role else 1
         if name in queue.timers:
             source = heads[declared.name] = LATER + flat(declared.name)
-            splice.scratch(role, source, *unkeyed(declared.columns))
-            splice.rule(role, declared.name, row, NEVER, atom(source, *row), op="<~")
+            splice.scratch(role, source, *without_key(declared.columns))
+            splice.add_rule(role, declared.name, row, NEVER, atom(source, *row), op="<~")
         label = ir.Const(declared.name)
         command = ir.TupleExpr((row[queue.times[name]], ir.Const(rank), label, *row[first:]))
         key = row[keys[declared.name]] if keys else ir.Const(0)
-        splice.rule(role, f"{ORDER}.submit", [key, command], atom(source, *row))
+        splice.add_rule(role, f"{ORDER}.submit", [key, command], atom(source, *row))
         values = [
             ir.Field(COMMAND, position, column.type)
             for position, column in enumerate(declared.columns[first:], 3)
         ]
-        splice.scratch(role, delivered, *unkeyed(declared.columns))
-        is_its_own = test(ir.Field(COMMAND, 2, STR), "==", label)
+        splice.scratch(role, delivered, *without_key(declared.columns))
+        is_its_own = comparison(ir.Field(COMMAND, 2, STR), "==", label)
         body = atom(f"{ORDER}.deliver", WILD, COMMAND), is_its_own
-        splice.rule(role, delivered, values if name.role else [ir.Here(), *values], *body)
+        splice.add_rule(role, delivered, values if name.role else [ir.Here(), *values], *body)
     finals = {
         unit.rule.head: flow.declared[flow.head(unit)] for unit in flow.rules if unit in queue.rules
     }
@@ -140,19 +153,21 @@ def insert_queue(splice: Splice, queue: Queue) -> None:
             ]
     splice.deployed = replace_rules(splice.deployed, role, changed)
     for output, final in finals.items():  # a final output keeps its rows, as it does for windows
-        kept = ir.Collection(heads[output], "table", unkeyed(final.columns), durable=True)
+        kept = ir.Collection(heads[output], "table", without_key(final.columns), durable=True)
         splice.declare(role, kept)
-        splice.rule(role, output, cells(final), atom(kept.name, *cells(final)))
+        splice.add_rule(
+            role, output, column_variables(final), atom(kept.name, *column_variables(final))
+        )
 
 
-def keys_of(flow: Flow, queue: Queue) -> Mapping[str, int]:
+def entry_key_columns(flow: StreamGraph, queue: TimeOrderQueue) -> Mapping[str, int]:
     """Return the key column of each entry, if rows with different keys never meet.
 
     Such rows share a tick.  Only the rules behind the queue, and their views, count for this.
     """
     program = flow.programs[queue.role]
     role = queue.role
-    read: Set[Name] = {name for unit in queue.rules for name in flow.reads(unit)}
+    read: Set[CollectionName] = {name for unit in queue.rules for name in flow.reads(unit)}
     while more := {
         name
         for view in read
@@ -171,7 +186,10 @@ def keys_of(flow: Flow, queue: Queue) -> Mapping[str, int]:
         return collection.kind == "table" and name not in read and only_adds and not has_key
 
     def simplified(collection: ir.Collection) -> ir.Collection:
-        if collection.kind == "scratch" and flow.name(role, collection.name) not in flow.changing:
+        if (
+            collection.kind == "scratch"
+            and flow.name(role, collection.name) not in flow.changing_collections
+        ):
             return replace(collection, kind="const")
         return replace(collection, kind="output") if is_only_filled(collection) else collection
 
@@ -180,7 +198,7 @@ def keys_of(flow: Flow, queue: Queue) -> Mapping[str, int]:
         collections=tuple(map(simplified, program.collections)),
         rules=tuple(rule for rule in program.rules if rule.name in names),
     )
-    return key_columns(behind, [flow.local(role, name).name for name in queue.entries])
+    return key_columns(behind, [flow.local_declaration(role, name).name for name in queue.entries])
 
 
 def without_queue(program: ir.Program) -> ir.Program:

@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from functools import lru_cache
 
 from bloomish import ir
-from bloomish.analysis.streams.flow import Flow
-from bloomish.analysis.streams.ordered import ordering_rules
-from bloomish.analysis.streams.watermarks import marked_columns, with_watermarks
+from bloomish.analysis.streams.order_dependent_rules import order_dependent_rules
+from bloomish.analysis.streams.stream_graph import StreamGraph
+from bloomish.analysis.streams.watermarks import watermarked_columns, with_watermarks
 from bloomish.checks.watermarks import watermarks
 from bloomish.ir.externals import Externals
 from bloomish.ir.waits import inserted_paths
@@ -24,19 +24,19 @@ IN_ORDER = (
 CANNOT = "`--coordinate` cannot make the rule wait for its windows"
 
 
-def advice(roles: tuple[ir.Role, ...]) -> Mapping[tuple[str, str], str]:
+def watermark_advice(roles: tuple[ir.Role, ...]) -> Mapping[tuple[str, str], str]:
     """Map `(role, rule)` to a text that says that the rule will wait, or why it cannot."""
-    return _advice(roles) if any(watermarks(role.program) for role in roles) else {}
+    return _compute_advice(roles) if any(watermarks(role.program) for role in roles) else {}
 
 
 @lru_cache(4)
-def _advice(roles: tuple[ir.Role, ...]) -> Mapping[tuple[str, str], str]:
+def _compute_advice(roles: tuple[ir.Role, ...]) -> Mapping[tuple[str, str], str]:
     if any(inserted_paths(role.program) for role in roles):
         return {}
     deployed = CompiledCluster(ir.Deployment("", roles), {role.name: Externals() for role in roles})
-    flow = Flow(deployed.deployment)
-    stream = flow.downstream(column.of for column in marked_columns(flow))
-    ordered = [*dict.fromkeys(unit.role for unit in ordering_rules(flow, stream))]
+    flow = StreamGraph(deployed.deployment)
+    stream = flow.downstream(column.of for column in watermarked_columns(flow))
+    ordered = [*dict.fromkeys(unit.role for unit in order_dependent_rules(flow, stream))]
     waiting = with_watermarks(deployed, ordered=ordered)
     assert waiting is not None
     found = {unit: IN_ORDER for queue in waiting.queues for unit in queue.rules}

@@ -14,7 +14,7 @@ from bloomish.checks.ephemeral import SOURCES, ephemeral_collections, is_volatil
 from bloomish.ir.walk import atoms_of
 
 
-class Name(NamedTuple):
+class CollectionName(NamedTuple):
     """A collection of a role.  For a channel, the role is empty and the name is its wire name."""
 
     role: str
@@ -24,7 +24,7 @@ class Name(NamedTuple):
         return f"{self.role}.{self.name}" if self.role else self.name
 
 
-class Flow:
+class StreamGraph:
     """The graph of a deployment, by the names of its collections.  Ghost rules are left out."""
 
     def __init__(self, deployment: ir.Deployment) -> None:
@@ -41,10 +41,10 @@ class Flow:
         self.makers = {name: graph.producers[id] for name, id in self.ids.items()}
         self.readers = {name: graph.readers[id] for name, id in self.ids.items()}
 
-    def name(self, role: str, collection: str) -> Name:
+    def name(self, role: str, collection: str) -> CollectionName:
         return self._names[self._graph.id(role, collection)]
 
-    def local(self, role: str, name: Name) -> ir.Collection:
+    def local_declaration(self, role: str, name: CollectionName) -> ir.Collection:
         """Return the declaration that a role has of a collection.  Roles name a channel freely."""
         return next(
             collection
@@ -52,14 +52,14 @@ class Flow:
             if self.name(role, collection.name) == name
         )
 
-    def head(self, unit: RuleNode) -> Name:
+    def head(self, unit: RuleNode) -> CollectionName:
         return self._names[unit.head]
 
-    def reads(self, unit: RuleNode) -> list[Name]:
+    def reads(self, unit: RuleNode) -> list[CollectionName]:
         """Return the collection of each atom of a rule."""
         return [self.name(unit.role, atom.collection) for atom in atoms_of(unit.rule)]
 
-    def kind(self, name: Name) -> ir.Kind:
+    def kind(self, name: CollectionName) -> ir.Kind:
         return self.declared[name].kind
 
     def type_of(self, unit: RuleNode, value: ir.Expr) -> ir.Type:
@@ -71,24 +71,24 @@ class Flow:
         """Return whether the rows that an atom reads last for one tick."""
         return atom.collection in ephemeral_collections(self.programs[role])
 
-    def is_prompted(self, unit: RuleNode) -> bool:
+    def reads_event(self, unit: RuleNode) -> bool:
         """Return whether a rule reads an event."""
         return any(self.is_event(unit.role, atom) for atom in atoms_of(unit.rule))
 
     def downstream(
-        self, names: Iterable[Name], through: Callable[[RuleNode], bool] = lambda _: True
-    ) -> set[Name]:
+        self, names: Iterable[CollectionName], through: Callable[[RuleNode], bool] = lambda _: True
+    ) -> set[CollectionName]:
         """Return `names`, and all collections that they feed by rules that `through` accepts."""
         found = self._graph.downstream((self.ids[name] for name in names), through)
         return {self._names[id] for id in found}
 
-    def upstream(self, names: Iterable[Name]) -> set[Name]:
+    def upstream(self, names: Iterable[CollectionName]) -> set[CollectionName]:
         """Return `names`, and all collections that feed them."""
         found = self._graph.upstream((self.ids[name] for name in names), lambda id: True)
         return {self._names[id] for id in found}
 
     @cached_property
-    def changing(self) -> set[Name]:
+    def changing_collections(self) -> set[CollectionName]:
         """The collections that do not have the same rows in every tick."""
         timed = (
             self.name(role, facts.collection)
@@ -103,9 +103,11 @@ class Flow:
         return self.downstream([*sources, *staged, *timed])
 
 
-def _name_of(node: CollectionNode) -> Name:
+def _name_of(node: CollectionNode) -> CollectionName:
     collection = node.collection
-    return Name(node.role, collection.name if node.role else collection.wire or collection.name)
+    return CollectionName(
+        node.role, collection.name if node.role else collection.wire or collection.name
+    )
 
 
 def _without_ghost_rules(program: ir.Program) -> ir.Program:

@@ -14,20 +14,22 @@ from collections.abc import Iterator, Set
 
 from bloomish import ir
 from bloomish.analysis.dependency_graph import RuleNode
-from bloomish.analysis.streams.flow import Flow, Name
-from bloomish.analysis.streams.splice import merges
-from bloomish.analysis.streams.survey import Queue, Untimed
+from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
+from bloomish.analysis.streams.wait_insertion import has_lattice_column
+from bloomish.analysis.streams.window_analysis import CannotWait, TimeOrderQueue
 from bloomish.checks.ephemeral import SOURCES, is_volatile
 from bloomish.ir.walk import atoms_of, mentions
 
 
-def ordering_rules(flow: Flow, stream: Set[Name]) -> list[RuleNode]:
+def order_dependent_rules(flow: StreamGraph, stream: Set[CollectionName]) -> list[RuleNode]:
     """Return the rules that overwrite, delete or look up rows when a row of the stream arrives."""
 
     def depends_on_order(unit: RuleNode) -> bool:
         pairs = zip(atoms_of(unit.rule), flow.reads(unit), strict=True)
         changing = [
-            (name, flow.is_event(unit.role, atom)) for atom, name in pairs if name in flow.changing
+            (name, flow.is_event(unit.role, atom))
+            for atom, name in pairs
+            if name in flow.changing_collections
         ]
         is_prompted = any(is_event and name in stream for name, is_event in changing)
         looks_up = not all(is_event for _, is_event in changing)
@@ -36,87 +38,89 @@ def ordering_rules(flow: Flow, stream: Set[Name]) -> list[RuleNode]:
     return [*filter(depends_on_order, flow.rules)]
 
 
-def queue_of(flow: Flow, stream: Set[Name], role: str) -> Queue:
+def queue_of(flow: StreamGraph, stream: Set[CollectionName], role: str) -> TimeOrderQueue:
     """Return the queue of a role, without its times.  Raise Untimed if no queue would do."""
-    return _Region(flow, stream, role).queue()
+    return _QueueRegion(flow, stream, role).queue()
 
 
-class _Region:
+class _QueueRegion:
     """Collects the rules behind a queue, and all that they read."""
 
-    def __init__(self, flow: Flow, stream: Set[Name], role: str) -> None:
+    def __init__(self, flow: StreamGraph, stream: Set[CollectionName], role: str) -> None:
         self._flow = flow
         self._stream = stream
         self._role = role
-        self._rules = [unit for unit in ordering_rules(flow, stream) if unit.role == role]
-        self._names: dict[Name, None] = {}
+        self._rules = [unit for unit in order_dependent_rules(flow, stream) if unit.role == role]
+        self._names: dict[CollectionName, None] = {}
 
-    def queue(self) -> Queue:
+    def queue(self) -> TimeOrderQueue:
         flow = self._flow
         for unit in self._rules:
-            self._check(unit)
+            self._check_tick_independence(unit)
             written = [flow.head(unit)] if self._is_overwritten(flow.head(unit)) else []
             for name in (*flow.reads(unit), *written):
-                if name in flow.changing and name not in self._names:
+                if name in flow.changing_collections and name not in self._names:
                     self._names[name] = None
-                    self._rules += [other for other in self._with(name) if other not in self._rules]
-            if flow.kind(flow.head(unit)) == "scratch" and flow.is_prompted(unit):
+                    self._rules += [
+                        other for other in self._rules_tied_to(name) if other not in self._rules
+                    ]
+            if flow.kind(flow.head(unit)) == "scratch" and flow.reads_event(unit):
                 self._rules += [
                     reader for reader in flow.readers[flow.head(unit)] if reader not in self._rules
                 ]
         entries = [name for name in self._names if flow.kind(name) in SOURCES]
         timers = [name for name in entries if self._is_timer(name)]
-        entries.sort(key=lambda name: (name not in timers, self._looks_up(name), name.name))
+        entries.sort(key=lambda name: (name not in timers, self._reads_a_table(name), name.name))
         rules = (
             unit
             for unit in self._rules
-            if flow.is_prompted(unit) or flow.kind(flow.head(unit)) != "scratch"
+            if flow.reads_event(unit) or flow.kind(flow.head(unit)) != "scratch"
         )
-        return Queue(self._role, tuple(entries), frozenset(timers), frozenset(rules))
+        return TimeOrderQueue(self._role, tuple(entries), frozenset(timers), frozenset(rules))
 
-    def _with(self, name: Name) -> Iterator[RuleNode]:
+    def _rules_tied_to(self, name: CollectionName) -> Iterator[RuleNode]:
         """Yield the rules that come behind the queue together with a collection."""
         flow = self._flow
         if flow.kind(name) in SOURCES:
-            if name not in self._stream or merges(flow.declared[name].columns):
-                raise Untimed(f"{name.name} has no time with a watermark")
+            if name not in self._stream or has_lattice_column(flow.declared[name].columns):
+                raise CannotWait(f"{name.name} has no time with a watermark")
             yield from (reader for reader in flow.readers[name] if reader.role == self._role)
             yield from flow.makers[name] if self._is_timer(name) else ()
         elif flow.kind(name) == "output":
-            raise Untimed(f"a rule reads the output {name.name}; derive both from one scratch")
+            raise CannotWait(f"a rule reads the output {name.name}; derive both from one scratch")
         else:
             yield from flow.makers[name]
         if self._is_overwritten(name):  # what is stored or sent of each state is the same, too
             views = flow.downstream([name], lambda unit: flow.kind(flow.head(unit)) == "scratch")
             readers = (reader for view in sorted(views) for reader in flow.readers[view])
             for reader in readers:
-                if flow.is_prompted(reader):
+                if flow.reads_event(reader):
                     continue
-                if flow.kind(flow.head(reader)) in ("table", "channel") and self._only_joins(
+                if flow.kind(flow.head(reader)) in ("table", "channel") and self._is_pure_join(
                     reader
                 ):
                     yield reader
 
-    def _is_overwritten(self, name: Name) -> bool:
+    def _is_overwritten(self, name: CollectionName) -> bool:
         """Return whether the order of the writes to a table decides which rows it has."""
         flow = self._flow
         columns = flow.declared[name].columns
-        has_key = any(column.key for column in columns) and not merges(columns)
+        has_key = any(column.key for column in columns) and not has_lattice_column(columns)
         loses = any(maker.rule.op in ("<-", "<+-") for maker in flow.makers[name])
         return flow.kind(name) == "table" and (loses or has_key)
 
-    def _is_timer(self, name: Name) -> bool:
+    def _is_timer(self, name: CollectionName) -> bool:
         """Return whether a channel only carries rows that a node sends to itself, for each row."""
         flow = self._flow
         rules = (*flow.makers[name], *flow.readers[name])
         sends = [
-            maker.rule.args[0] == ir.Here() and flow.is_prompted(maker)
+            maker.rule.args[0] == ir.Here() and flow.reads_event(maker)
             for maker in flow.makers[name]
         ]
         is_local = all(unit.role == self._role for unit in rules)
         return not name.role and is_local and bool(sends) and all(sends)
 
-    def _looks_up(self, entry: Name) -> bool:
+    def _reads_a_table(self, entry: CollectionName) -> bool:
         """Return whether the rules for an entry read a table."""
         flow = self._flow
         events = flow.downstream([entry], lambda unit: flow.kind(flow.head(unit)) == "scratch")
@@ -130,39 +134,40 @@ class _Region:
             if name != flow.head(unit)  # a rule may look at the row that it replaces
         )
         return any(
-            name in flow.changing and not flow.is_event(self._role, atom) for atom, name in pairs
+            name in flow.changing_collections and not flow.is_event(self._role, atom)
+            for atom, name in pairs
         )
 
-    def _only_joins(self, last: RuleNode) -> bool:
+    def _is_pure_join(self, last: RuleNode) -> bool:
         """Return whether a rule and its views neither negate nor aggregate what changes."""
         flow = self._flow
         rules = [last]
         for unit in rules:
             for atom, name in zip(atoms_of(unit.rule), flow.reads(unit), strict=True):
-                if name in flow.changing:
-                    is_merged = merges(flow.declared[name].columns)
+                if name in flow.changing_collections:
+                    is_merged = has_lattice_column(flow.declared[name].columns)
                     if atom.negated or is_merged or mentions(unit.rule, ir.Aggregate):
                         return False
                     makers = flow.makers[name] if flow.kind(name) == "scratch" else ()
                     rules += [maker for maker in makers if maker not in rules]
         return last.rule.op in ("<=", "<~")
 
-    def _check(self, unit: RuleNode) -> None:
+    def _check_tick_independence(self, unit: RuleNode) -> None:
         """Raise Untimed if the ticks between two deliveries could change what a rule does."""
         flow = self._flow
         rule = unit.rule
         head = self._flow.head(unit)
         if is_volatile(rule):
-            raise Untimed(f"{rule.name} asks for the clock or for chance")
+            raise CannotWait(f"{rule.name} asks for the clock or for chance")
         if flow.kind(head) not in ("table", "channel") and rule.op != "<=":
-            raise Untimed(f"{rule.name} delays its rows by a tick; write `<=`")
-        if flow.is_prompted(unit):
+            raise CannotWait(f"{rule.name} delays its rows by a tick; write `<=`")
+        if flow.reads_event(unit):
             return
         if any(flow.is_event(unit.role, atom) for atom in atoms_of(rule)):
-            raise Untimed(f"{rule.name} acts in each tick without a row")
-        if flow.kind(head) == "scratch" or self._only_joins(unit) or self._sets_a_default(unit):
+            raise CannotWait(f"{rule.name} acts in each tick without a row")
+        if flow.kind(head) == "scratch" or self._is_pure_join(unit) or self._sets_a_default(unit):
             return
-        raise Untimed(
+        raise CannotWait(
             f"{rule.name} changes {rule.head} between two rows; let a row or a timer trigger it"
         )
 
@@ -174,7 +179,7 @@ class _Region:
         others = [
             name
             for atom, name in pairs
-            if name in flow.changing and not (atom.negated and name == head)
+            if name in flow.changing_collections and not (atom.negated and name == head)
         ]
         is_deleted = any(maker.rule.op == "<-" for maker in flow.makers[head])
         return unit.rule.op == "<+" and not others and not is_deleted

@@ -9,7 +9,7 @@ from bloomish import Program, check, coordinate, input, output, simulate, table,
 from bloomish.analysis.report.plan_report import render
 from bloomish.cli.show import printed
 from bloomish.runtime.store.windows import changed_windows
-from tests.analysis.streams.test_guards import played
+from tests.analysis.streams.test_window_guards import played
 from tests.analysis.streams.test_windows import FAULTS, written
 
 HEAD = """

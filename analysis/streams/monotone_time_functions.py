@@ -15,20 +15,20 @@ from decimal import Decimal
 from itertools import count
 
 from bloomish import ir
-from bloomish.analysis.streams.intervals import Interval, Pair, intervals
+from bloomish.analysis.streams.time_intervals import Interval, Pair, time_difference_bounds
 from bloomish.ir import transform
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import conjuncts, mentions, variables_of, walk
 
 TIME = ir.Var("-time")
-"""The argument of a `Rise`.  No variable of a program can have this name."""
+"""The argument of a `MonotoneFunction`.  No variable of a program can have this name."""
 MOST_FORMS = 32
 """How many equal forms of an expression are tried."""
 RISING_METHODS = ("date", "year", "timestamp", "days", "total_seconds", "to_date", "to_datetime")
 
 
 @dataclass(frozen=True, slots=True)
-class Rise:
+class MonotoneFunction:
     """A non-decreasing function of `TIME`.  Its `choices` bind its other variables."""
 
     value: ir.Expr = TIME
@@ -37,11 +37,11 @@ class Rise:
     """Whether the function is only a lower bound, so that a row may matter to all later windows."""
 
     @property
-    def bounded(self) -> Rise:
+    def bounded(self) -> MonotoneFunction:
         """The function that gives only the first windows."""
-        return Rise(self.value, self.choices)
+        return MonotoneFunction(self.value, self.choices)
 
-    def at(self, time: ir.Expr, names: Iterator[str]) -> Rise:
+    def apply_to(self, time: ir.Expr, names: Iterator[str]) -> MonotoneFunction:
         """Return this function applied to `time`.
 
         Its other variables get new names from `names`.
@@ -52,34 +52,34 @@ class Rise:
         new: dict[ir.Expr, ir.Expr] = {ir.Var(name): ir.Var(next(names)) for name in sorted(own)}
         new[TIME] = time
         choices = tuple(transform.literal(literal, new.get) for literal in self.choices)
-        return Rise(transform.expr(self.value, new.get), choices, self.is_endless)
+        return MonotoneFunction(transform.expr(self.value, new.get), choices, self.is_endless)
 
-    def after(self, inner: Rise) -> Rise:
+    def compose_after(self, inner: MonotoneFunction) -> MonotoneFunction:
         """Return the composition of two functions: first `inner`, then this one."""
         names = choice_names()
-        first = inner.at(TIME, names)
-        second = self.at(first.value, names)
+        first = inner.apply_to(TIME, names)
+        second = self.apply_to(first.value, names)
         choices = (*first.choices, *second.choices)
-        return Rise(second.value, choices, self.is_endless or inner.is_endless)
+        return MonotoneFunction(second.value, choices, self.is_endless or inner.is_endless)
 
     @property
     def shift(self) -> int | None:
         """The constant that the function adds, or None if it does anything else."""
-        return None if self.choices else _shift(self.value)
+        return None if self.choices else _constant_offset(self.value)
 
 
 def choice_names() -> Iterator[str]:
     return (f"choice_{number}" for number in count(1))
 
 
-def rise_of(
+def as_monotone_function(
     rule: ir.Rule,
     value: ir.Expr,
     time: ir.Expr,
     is_constant: Callable[[ir.Atom], bool],
     type_of: Callable[[ir.Expr], ir.Type],
     is_narrow: bool = False,
-) -> Rise | None:
+) -> MonotoneFunction | None:
     """Express `value` as a non-decreasing function of `time`, or return None.
 
     `time` is an argument of an atom of the rule.  The function may have several choices, as in
@@ -89,31 +89,33 @@ def rise_of(
     """
     if mentions(time, ir.Wild):
         return None
-    if direct := _direct(rule, value, time, is_constant):
+    if direct := _function_from_equalities(rule, value, time, is_constant):
         return direct
-    for between, inner in _near(rule, time, is_constant, intervals(rule, type_of, is_narrow)):
-        if outer := _direct(rule, value, between, is_constant):
-            return outer.after(inner)
-    return None if is_narrow else _coarser(value, time)
+    for between, inner in _values_near_time(
+        rule, time, is_constant, time_difference_bounds(rule, type_of, is_narrow)
+    ):
+        if outer := _function_from_equalities(rule, value, between, is_constant):
+            return outer.compose_after(inner)
+    return None if is_narrow else _as_coarser_window(value, time)
 
 
-def _coarser(value: ir.Expr, time: ir.Expr) -> Rise | None:
+def _as_coarser_window(value: ir.Expr, time: ir.Expr) -> MonotoneFunction | None:
     """Return a window as a function of a shorter one that divides it: a day is 24 hours."""
     match value, time:
         case (
             ir.Binary("//", whole, ir.Const(int(long))),
             ir.Binary("//", same, ir.Const(int(short))),
         ) if whole == same and 0 < short < long and long % short == 0:
-            return Rise(ir.Binary("//", TIME, ir.Const(long // short)))
+            return MonotoneFunction(ir.Binary("//", TIME, ir.Const(long // short)))
     return None
 
 
-def _near(
+def _values_near_time(
     rule: ir.Rule,
     time: ir.Expr,
     is_constant: Callable[[ir.Atom], bool],
     bounds: Mapping[Pair, Interval],
-) -> Iterator[tuple[ir.Expr, Rise]]:
+) -> Iterator[tuple[ir.Expr, MonotoneFunction]]:
     """Yield `(value, function)` for each value of a rule that stays near `time`.
 
     Such a value is one of several functions of the time, or lies in an interval around it.
@@ -122,38 +124,41 @@ def _near(
     for literal in rule.body:
         match literal:
             case ir.Each((item,), ir.TupleExpr(items)):
-                rises = [_direct(rule, expr, time, is_constant) for expr in items]
+                rises = [_function_from_equalities(rule, expr, time, is_constant) for expr in items]
                 values = tuple(rise.value for rise in rises if rise and not rise.choices)
                 if values and len(values) == len(items):
-                    yield item, Rise(choice, (ir.Each((choice,), ir.TupleExpr(values)),))
+                    yield (
+                        item,
+                        MonotoneFunction(choice, (ir.Each((choice,), ir.TupleExpr(values)),)),
+                    )
     for (near, other), ends in bounds.items():
-        if not (inner := _direct(rule, other, time, is_constant)):
+        if not (inner := _function_from_equalities(rule, other, time, is_constant)):
             continue
         if ends.most is None:
             first = ir.Binary("+", TIME, ir.Const(ends.least)) if ends.least else TIME
-            yield near, Rise(first, is_endless=True).after(inner)
+            yield near, MonotoneFunction(first, is_endless=True).compose_after(inner)
         else:
             moved = ir.TupleExpr(tuple(ir.Binary("+", TIME, ir.Const(end)) for end in ends))
-            yield near, Rise(choice, (ir.Each((choice,), moved),)).after(inner)
+            yield near, MonotoneFunction(choice, (ir.Each((choice,), moved),)).compose_after(inner)
 
 
-def _direct(
+def _function_from_equalities(
     rule: ir.Rule, value: ir.Expr, time: ir.Expr, is_constant: Callable[[ir.Atom], bool]
-) -> Rise | None:
+) -> MonotoneFunction | None:
     """Return a value as a function of a time, if the rule's equalities say how it is computed."""
     equal = [pair for literal in rule.body for pair in _equalities(literal)]
     known: dict[ir.Expr, ir.Expr] = {}
-    for form in _forms(time, equal):
+    for form in _equivalent_expressions(time, equal):
         known[form] = TIME
         match form:  # If `t + 1` is a function of the time, then so is `t`.
             case ir.Binary("+" | "-" as op, ir.Var() as moved, ir.Const(int() | timedelta()) as by):
                 known.setdefault(moved, ir.Binary("-" if op == "+" else "+", TIME, by))
-    for form in _forms(value, equal):
+    for form in _equivalent_expressions(value, equal):
         function = transform.expr(form, known.get) if form not in known else known[form]
-        if _has_time(function) and _rises(function):
+        if _has_time(function) and _is_non_decreasing(function):
             free = variables_of(function) - {TIME.name}
-            if (choices := _choices(rule, free, is_constant)) is not None:
-                return Rise(function, choices).at(TIME, choice_names())
+            if (choices := _constant_choice_literals(rule, free, is_constant)) is not None:
+                return MonotoneFunction(function, choices).apply_to(TIME, choice_names())
     return None
 
 
@@ -164,7 +169,9 @@ def _equalities(literal: ir.Literal) -> Iterator[tuple[ir.Expr, ir.Expr]]:
                 yield from ((test.left, test.right), (test.right, test.left))
 
 
-def _forms(value: ir.Expr, equal: Sequence[tuple[ir.Expr, ir.Expr]]) -> list[ir.Expr]:
+def _equivalent_expressions(
+    value: ir.Expr, equal: Sequence[tuple[ir.Expr, ir.Expr]]
+) -> list[ir.Expr]:
     """Return an expression, and others that are equal to it in each match of a rule."""
     forms = [value]
     for form in forms:
@@ -189,39 +196,39 @@ def _is_positive(value: ir.Expr) -> bool:
     return isinstance(value.value, int | float | Decimal) and value.value > 0
 
 
-def _rises(value: ir.Expr) -> bool:
+def _is_non_decreasing(value: ir.Expr) -> bool:
     """Return whether an expression never falls while `TIME` rises."""
     if value == TIME or not _has_time(value):
         return not mentions(value, ir.Here, ir.Now, ir.Random, ir.TickNumber)
     match value:
         case ir.Binary("+", left, right):
-            return _rises(left) and _rises(right)
+            return _is_non_decreasing(left) and _is_non_decreasing(right)
         case ir.Binary("-", left, ir.Binary("%", offset, size)) if _has_time(offset):
             # `t - t % 60`, or `t - (t - start) % 60`: the beginning of the window
             is_moved = isinstance(offset, ir.Binary) and offset.op in ("+", "-")
             is_moved = is_moved and offset.left == left and isinstance(offset.right, ir.Const)  # type: ignore[union-attr]
-            return _rises(left) and (offset == left or is_moved) and _is_positive(size)
+            return _is_non_decreasing(left) and (offset == left or is_moved) and _is_positive(size)
         case ir.Binary("-", left, right):
-            return _rises(left) and not _has_time(right) and _rises(right)
+            return _is_non_decreasing(left) and not _has_time(right) and _is_non_decreasing(right)
         case ir.Binary("*", left, right) if _is_positive(left):
-            return _rises(right)
+            return _is_non_decreasing(right)
         case ir.Binary("*" | "/" | "//" | "div", left, right):
-            return _rises(left) and _is_positive(right)
+            return _is_non_decreasing(left) and _is_positive(right)
         case ir.Method(name, receiver, ()):
-            return name in RISING_METHODS and _rises(receiver)
+            return name in RISING_METHODS and _is_non_decreasing(receiver)
     return False
 
 
-def _shift(value: ir.Expr) -> int | None:
+def _constant_offset(value: ir.Expr) -> int | None:
     match value:
         case ir.Binary("+", ir.Const(int(by)), inner) | ir.Binary("+", inner, ir.Const(int(by))):
-            return None if (rest := _shift(inner)) is None else rest + by
+            return None if (rest := _constant_offset(inner)) is None else rest + by
         case ir.Binary("-", inner, ir.Const(int(by))):
-            return None if (rest := _shift(inner)) is None else rest - by
+            return None if (rest := _constant_offset(inner)) is None else rest - by
     return 0 if value == TIME else None
 
 
-def _choices(
+def _constant_choice_literals(
     rule: ir.Rule, free: frozenset[str], is_constant: Callable[[ir.Atom], bool]
 ) -> tuple[ir.Literal, ...] | None:
     """Return literals over constants that bind the variables `free`, or None if there are none.

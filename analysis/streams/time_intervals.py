@@ -34,7 +34,7 @@ class Interval(NamedTuple):
     most: Any
 
 
-def intervals(
+def time_difference_bounds(
     rule: ir.Rule, type_of: Callable[[ir.Expr], ir.Type], is_narrow: bool = False
 ) -> dict[Pair, Interval]:
     """Map each pair `(a, b)` to the interval of `a - b`, if the conditions give it a lower end.
@@ -42,8 +42,8 @@ def intervals(
     The intervals whose ends are both stated come first; with `is_narrow`, there are no others.
     Then come those that follow from a chain of conditions, and last those without an upper end.
     """
-    most = _stated(rule, type_of)
-    found = _closed(most)
+    most = _stated_upper_bounds(rule, type_of)
+    found = _two_sided_intervals(most)
     if is_narrow:
         return found
     for middle in dict.fromkeys(term for pair in most for term in pair):
@@ -52,8 +52,8 @@ def intervals(
         for (a, first), (b, second) in product(below, above):
             if a != b:
                 most[a, b] = min(first + second, most.get((a, b), first + second))
-    found |= {pair: ends for pair, ends in _closed(most).items() if pair not in found}
-    most = _ordered(rule, type_of) | most
+    found |= {pair: ends for pair, ends in _two_sided_intervals(most).items() if pair not in found}
+    most = _directly_compared_pairs(rule, type_of) | most
     return found | {
         (a, b): Interval(-distance, None)
         for (b, a), distance in most.items()
@@ -66,7 +66,7 @@ def ordered_columns(rule: ir.Rule, type_of: Callable[[ir.Expr], ir.Type]) -> set
 
     One of the two may be a `min_` or a `max_`, because that is the value of some match.
     """
-    bounds = intervals(rule, type_of)
+    bounds = time_difference_bounds(rule, type_of)
     pairs = {pair for pair, ends in bounds.items() if ends.least >= ends.least * 0}
     plain = {
         position: arg for position, arg in enumerate(rule.args) if not isinstance(arg, ir.Aggregate)
@@ -83,7 +83,7 @@ def ordered_columns(rule: ir.Rule, type_of: Callable[[ir.Expr], ir.Type]) -> set
     }
 
 
-def _closed(most: dict[Pair, Any]) -> dict[Pair, Interval]:
+def _two_sided_intervals(most: dict[Pair, Any]) -> dict[Pair, Interval]:
     return {
         (a, b): Interval(-most[b, a], distance)
         for (a, b), distance in most.items()
@@ -101,20 +101,22 @@ def _all_comparisons(rule: ir.Rule) -> Iterator[tuple[ir.Expr, ir.Expr, bool]]:
     return (comparison for test in tests for comparison in _comparisons(test))
 
 
-def _ordered(rule: ir.Rule, type_of: Callable[[ir.Expr], ir.Type]) -> dict[Pair, Any]:
+def _directly_compared_pairs(
+    rule: ir.Rule, type_of: Callable[[ir.Expr], ir.Type]
+) -> dict[Pair, Any]:
     """Map each pair that is compared as it is to 0.  That needs no sum, so floats qualify, too."""
     pairs = ((low, high) for low, high, _ in _all_comparisons(rule) if variables_of(low))
     return {(low, high): 0 for low, high in pairs if type_of(low) == type_of(high)}
 
 
-def _stated(rule: ir.Rule, type_of: Callable[[ir.Expr], ir.Type]) -> dict[Pair, Any]:
+def _stated_upper_bounds(rule: ir.Rule, type_of: Callable[[ir.Expr], ir.Type]) -> dict[Pair, Any]:
     """Map each pair `(a, b)` to the greatest `a - b` that a single condition allows."""
     most: dict[Pair, Any] = {}
     for low, high, is_strict in _all_comparisons(rule):
         terms = Counter[ir.Expr]()
         constants = list[Any]()
-        _add(low, 1, terms, constants)
-        _add(high, -1, terms, constants)
+        _collect_summands(low, 1, terms, constants)
+        _collect_summands(high, -1, terms, constants)
         sides = {sign: term for term, sign in terms.items() if sign}
         if sides.keys() != {1, -1} or sum(map(bool, terms.values())) != 2:
             continue
@@ -142,14 +144,16 @@ def _comparisons(test: ir.Expr) -> Iterator[tuple[ir.Expr, ir.Expr, bool]]:
             yield low, high, "=" not in test.op
 
 
-def _add(value: ir.Expr, sign: int, terms: Counter[ir.Expr], constants: list[Any]) -> None:
+def _collect_summands(
+    value: ir.Expr, sign: int, terms: Counter[ir.Expr], constants: list[Any]
+) -> None:
     """Split the sum `sign * value` into its summands, and add them to `terms` and `constants`."""
     match value:
         case ir.Binary("+" | "-" as op, left, right):
-            _add(left, sign, terms, constants)
-            _add(right, sign if op == "+" else -sign, terms, constants)
+            _collect_summands(left, sign, terms, constants)
+            _collect_summands(right, sign if op == "+" else -sign, terms, constants)
         case ir.Unary("-", operand):
-            _add(operand, -sign, terms, constants)
+            _collect_summands(operand, -sign, terms, constants)
         case ir.Const(int() | timedelta() as constant):
             constants.append(sign * constant)
         case _:

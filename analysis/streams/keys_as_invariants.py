@@ -12,63 +12,63 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.coordination.program_editing import replace_rules, with_role
-from bloomish.analysis.streams.flow import Flow, Name
-from bloomish.analysis.streams.guards import Guarded
-from bloomish.analysis.streams.splice import (
+from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
+from bloomish.analysis.streams.wait_insertion import (
     INT,
-    Splice,
-    Waiting,
+    DeploymentWithWaits,
+    WaitInserter,
     atom,
-    cells,
-    merges,
-    test,
-    unkeyed,
+    column_variables,
+    comparison,
+    has_lattice_column,
+    without_key,
 )
+from bloomish.analysis.streams.window_guards import GuardedWaitInserter
 from bloomish.ir.waits import flat
 from bloomish.notation.cluster import CompiledCluster
 
 
 def with_checked_keys(
-    deployed: CompiledCluster, waiting: Waiting
-) -> tuple[CompiledCluster, list[Name]]:
+    deployed: CompiledCluster, waiting: DeploymentWithWaits
+) -> tuple[CompiledCluster, list[CollectionName]]:
     """Replace the keys of the collections that feed the waits by invariants.
 
     Return the new deployment, and the names of these collections.
     """
     if waiting.mechanism == "rest":
-        deployed = _without_replacing(deployed, waiting)
-    flow = Flow(deployed.deployment)
+        deployed = _without_upserts(deployed, waiting)
+    flow = StreamGraph(deployed.deployment)
     ordered = {flow.head(unit) for queue in waiting.queues for unit in queue.rules}
     heads = sorted({flow.head(unit) for unit in waiting.feeding} - ordered)
     keyed = [name for name in heads if _can_conflict(flow.declared[name])]
     keyed = [name for name in keyed if not _is_grouped(flow, name)]
     for role, program in flow.programs.items():
         collections = tuple(
-            replace(collection, columns=unkeyed(collection.columns))
+            replace(collection, columns=without_key(collection.columns))
             if flow.name(role, collection.name) in keyed
             else collection
             for collection in program.collections
         )
         program = replace(program, collections=collections)
         deployed = with_role(deployed, role, program, deployed.externals[role])
-    splice = Guarded(deployed, flow)
+    splice = GuardedWaitInserter(deployed, flow)
     for name in keyed:  # the rows of a channel go on into a table
         if name.role:
-            _check(splice, name)
+            _add_key_invariant(splice, name)
     return splice.deployed, keyed
 
 
-def _without_replacing(deployed: CompiledCluster, waiting: Waiting) -> CompiledCluster:
+def _without_upserts(deployed: CompiledCluster, waiting: DeploymentWithWaits) -> CompiledCluster:
     """Replace `<+-` by `<=` where it stores only what one rule sends once the cluster rests.
 
     That rule sends its rows once, so no later row replaces an earlier one.
     """
-    flow = Flow(deployed.deployment)
+    flow = StreamGraph(deployed.deployment)
     waits = {wait.stated for wait in waiting.waits}
     for unit in flow.rules:
         if unit.rule.op != "<+-" or unit not in waiting.feeding:
             continue
-        read = [name for name in flow.reads(unit) if name in flow.changing]
+        read = [name for name in flow.reads(unit) if name in flow.changing_collections]
         senders = [maker for name in read for maker in flow.makers[name]]
         is_alone = len(read) == len(senders) == len(flow.makers[flow.head(unit)]) == 1
         if is_alone and not read[0].role and senders[0] in waits:
@@ -80,10 +80,12 @@ def _without_replacing(deployed: CompiledCluster, waiting: Waiting) -> CompiledC
 def _can_conflict(collection: ir.Collection) -> bool:
     """Return whether a collection has a key and other columns, but no lattice column."""
     columns = collection.columns
-    return not merges(columns) and 0 < sum(column.key for column in columns) < len(columns)
+    return not has_lattice_column(columns) and 0 < sum(column.key for column in columns) < len(
+        columns
+    )
 
 
-def _is_grouped(flow: Flow, name: Name) -> bool:
+def _is_grouped(flow: StreamGraph, name: CollectionName) -> bool:
     """Return whether a scratch has one row for each key, because one aggregate derives it."""
     rule, *others = (maker.rule for maker in flow.makers[name])
     columns = zip(flow.declared[name].columns, rule.args, strict=True)
@@ -92,10 +94,10 @@ def _is_grouped(flow: Flow, name: Name) -> bool:
     return flow.kind(name) == "scratch" and not others and has_one
 
 
-def _check(splice: Splice, name: Name) -> None:
+def _add_key_invariant(splice: WaitInserter, name: CollectionName) -> None:
     """Add an invariant that lists each key with several rows.  Only tests and operators read it."""
     declared = splice.flow.declared[name]
-    row = cells(declared)
+    row = column_variables(declared)
     rows = ir.Var("rows")
     key = [cell for cell, column in zip(row, declared.columns, strict=True) if column.key]
     columns = tuple(
@@ -106,9 +108,11 @@ def _check(splice: Splice, name: Name) -> None:
     counted, broken = (f"{flat(name.name)}_{suffix}" for suffix in ("rows_per_key", "key_conflict"))
     splice.scratch(name.role, counted, *columns, ir.Column("rows", INT))
     splice.declare(name.role, ir.Collection(broken, "invariant", columns))
-    splice.rule(name.role, counted, [*key, ir.Aggregate("count")], atom(name.name, *row))
-    splice.rule(name.role, broken, key, atom(counted, *key, rows), test(rows, ">", ir.Const(1)))
-    splice.state(
+    splice.add_rule(name.role, counted, [*key, ir.Aggregate("count")], atom(name.name, *row))
+    splice.add_rule(
+        name.role, broken, key, atom(counted, *key, rows), comparison(rows, ">", ir.Const(1))
+    )
+    splice.add_facts_or_assumptions(
         name.role,
         assumptions=tuple(ir.Assume("ghost", ghost_name, ()) for ghost_name in (counted, broken)),
     )

@@ -1,0 +1,81 @@
+"""The waits that `coordinate -o` wrote into files up to release 0.7.
+
+They compute open windows too, and emit the rows of those that are `closed`.  Nothing inserts them
+any more: `batch_form.py` needs them only to recognise such a file.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from itertools import count
+
+from bloomish import ir
+from bloomish.analysis.streams.stream_graph import CollectionName
+from bloomish.analysis.streams.wait_insertion import (
+    WILD,
+    WaitInserter,
+    atom,
+    cast,
+    column_variables,
+    has_lattice_column,
+    wait_path,
+    without_key,
+)
+from bloomish.analysis.streams.window_analysis import WindowedRule
+
+
+class LegacyWaitInserter(WaitInserter):
+    """Inserts waits with the module `Closing`."""
+
+    def derive_results(self, wait: WindowedRule) -> None:
+        role = wait.stated.role
+        path = wait_path(wait)
+        rule = wait.stated.rule
+        head = self.flow.declared[self.flow.head(wait.stated)]
+        window = ir.Var("window")
+        row = column_variables(head)
+        columns = without_key(head.columns)
+        type_ = self.flow.type_of(wait.stated, wait.window)
+        names = (f"window{'_' * length}" for length in count())
+        column = ir.Column(
+            next(name for name in names if all(name != other.name for other in columns)), type_
+        )
+        self.embed(role, path, "Closing")
+        self.scratch(role, f"{path}.closed", column)
+        self.add_rule(role, f"{path}.closed", [cast(window, type_)], atom(f"{path}.due", window))
+        if _is_pure_join(rule, wait.window) and not has_lattice_column(columns):
+            self.add_rule(role, f"{path}.windows", [wait.window], *rule.body)
+            closed = atom(f"{path}.closed", wait.window)
+            self.add_rule(role, f"{path}.result", rule.args, closed, *rule.body)
+        else:
+            opened = atom(f"{path}.open", window, *row)
+            self.scratch(
+                role, opened.collection, replace(column, key=has_lattice_column(columns)), *columns
+            )
+            self.add_rule(role, opened.collection, [wait.window, *rule.args], *rule.body)
+            any_row = atom(opened.collection, window, *[WILD] * len(row))
+            self.add_rule(role, f"{path}.windows", [window], any_row)
+            self.add_rule(role, f"{path}.result", row, atom(f"{path}.closed", window), opened)
+
+    def list_windows(self, wait: WindowedRule) -> None:
+        """Do nothing, because `derive_results` fills `windows`."""
+
+    def disable_copied_views(self, waits: Sequence[WindowedRule]) -> None:
+        """Do nothing, because no view has a copy."""
+
+    def constant_choice_literal(self, role: str, path: str, literal: ir.Literal) -> ir.Literal:
+        return literal
+
+    def constant_time_exemption(
+        self, table: CollectionName, times: Mapping[int, ir.Var]
+    ) -> list[ir.Atom]:
+        return []
+
+
+def _is_pure_join(rule: ir.Rule, window: ir.Expr) -> bool:
+    """Return whether a rule computes no value, not even its window, and so cannot fail."""
+    atoms = [literal for literal in rule.body if isinstance(literal, ir.Atom)]
+    values = [*rule.args, *(value for other in atoms for value in other.args)]
+    are_plain = all(isinstance(value, ir.Var | ir.Const | ir.Wild) for value in values)
+    return isinstance(window, ir.Var) and are_plain and len(atoms) == len(rule.body)
