@@ -14,8 +14,8 @@ from bloomish.analysis.result import Report
 from bloomish.analysis.target_loading import Checkable as Checkable
 from bloomish.analysis.target_loading import LoadedTarget as LoadedTarget
 from bloomish.analysis.target_loading import load_for_analysis as load_for_analysis
-from bloomish.analysis.verdicts.evidence import Evidence
-from bloomish.analysis.verdicts.verdict import Judge
+from bloomish.analysis.verdicts.judge import VerdictJudge
+from bloomish.analysis.verdicts.verdict_evidence import VerdictEvidence
 from bloomish.checks.growth import tolerated_warnings
 from bloomish.checks.impure import impure_warnings
 from bloomish.checks.lattice_laws import broken_laws
@@ -72,11 +72,12 @@ def _impurity_warnings(source: LoadedTarget, system: AnalysisGraph) -> Iterator[
 
 def make_judge(
     source: LoadedTarget, replicas: int | Mapping[str, int] = 1, explain: bool = False
-) -> Judge:
+) -> VerdictJudge:
     """Return the judge of a program or deployment."""
     system = AnalysisGraph(source.data)
-    return Judge(
-        infer_modes(system, explain), Evidence(system, _replica_counts(source.data, replicas))
+    return VerdictJudge(
+        infer_modes(system, explain),
+        VerdictEvidence(system, _replica_counts(source.data, replicas)),
     )
 
 

@@ -55,7 +55,7 @@ from bloomish.analysis.coordination.replica_group_advice import with_groups
 from bloomish.analysis.coordination.stream_mechanisms import with_warnings
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.result import Report, Verdict
-from bloomish.analysis.verdicts.evidence import FLAGGED
+from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
 from bloomish.ir.displayed import Displayed
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import is_source

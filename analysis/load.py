@@ -181,7 +181,7 @@ def missing_coordination_warning(target: Target) -> str:
 def _racy_collections(target: Target) -> list[str]:
     from bloomish.analysis.checking import load_for_analysis, make_judge
 
-    return make_judge(load_for_analysis(target)).races()
+    return make_judge(load_for_analysis(target)).racy_collections()
 
 
 def refusals_text(refusals: Sequence[InsertionRefusal]) -> str:

@@ -152,7 +152,7 @@ MECHANISMS = (
         mechanism_selection.points_needing_delivery,
         mechanism_selection.with_deliveries,
         mechanism_costs.delivery_cost,
-        proof="verdicts.deliveries",
+        proof="verdicts.message_loss",
         judge="ledger",
     ),
     MechanismRecord(
@@ -213,7 +213,7 @@ MECHANISMS = (
         missing_guarantees,
         with_guarantees,
         mechanism_costs.delivery_cost,
-        proof="verdicts.evidence",
+        proof="verdicts.verdict_evidence",
         judge="meant",
         is_once=True,
     ),

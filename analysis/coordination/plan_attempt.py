@@ -25,8 +25,8 @@ from bloomish.analysis.findings import PointKind
 from bloomish.analysis.mode_inference import Inference, infer_modes
 from bloomish.analysis.modes import NONDET
 from bloomish.analysis.result import Point, Report
-from bloomish.analysis.verdicts.evidence import Evidence
-from bloomish.analysis.verdicts.verdict import Judge
+from bloomish.analysis.verdicts.judge import VerdictJudge
+from bloomish.analysis.verdicts.verdict_evidence import VerdictEvidence
 from bloomish.notation.cluster import CompiledCluster
 
 IN_A_STREAM = "its rows wait for their window, so no log can order them"
@@ -76,7 +76,7 @@ class AnalysedDeployment:
 def analyse_deployment(deployed: CompiledCluster, proved: bool = True) -> AnalysedDeployment:
     """Analyse a deployment.  If `proved` is False, only the known races count as flagged."""
     system = AnalysisGraph(deployed.deployment)
-    judge = Judge(infer_modes(system), Evidence(system, system.sizes))
+    judge = VerdictJudge(infer_modes(system), VerdictEvidence(system, system.sizes))
     report = judge.report()
     counted = report if proved else report.races
     agreed = judge.agreed_points(report)

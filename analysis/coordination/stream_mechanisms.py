@@ -50,7 +50,7 @@ from bloomish.analysis.streams.window_analysis import (
     WindowedRule,
 )
 from bloomish.analysis.streams.window_guards import GuardedWaitInserter
-from bloomish.analysis.verdicts.evidence import FLAGGED
+from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
 from bloomish.checks.watermarks import is_time, watermarks
 from bloomish.ir.text import expr_text, type_text
 from bloomish.ir.waits import inserted_paths

@@ -17,9 +17,9 @@ from bloomish.analysis.fixes.candidates import can_drop_key, candidate_fixes, dr
 from bloomish.analysis.fixes.edits import apply_edits
 from bloomish.analysis.mode_inference import Inference, infer_modes
 from bloomish.analysis.result import Fix, Point, Report
-from bloomish.analysis.verdicts.deliveries import Deliveries
-from bloomish.analysis.verdicts.evidence import Evidence
-from bloomish.analysis.verdicts.verdict import Judge
+from bloomish.analysis.verdicts.judge import VerdictJudge
+from bloomish.analysis.verdicts.message_loss import MessageLossAnalysis
+from bloomish.analysis.verdicts.verdict_evidence import VerdictEvidence
 from bloomish.checks.passes import check
 from bloomish.ir.errors import ProgramError
 
@@ -92,8 +92,8 @@ def _key_removal_fixes(
         )
         if edited is None:
             return _unguarded_signatures(report)
-        evidence = Evidence(edited.system, report.replicas)
-        after = _unguarded_signatures(Judge(edited, evidence, labelled=False).report())
+        evidence = VerdictEvidence(edited.system, report.replicas)
+        after = _unguarded_signatures(VerdictJudge(edited, evidence, labelled=False).report())
         return after if after <= _unguarded_signatures(report) else _unguarded_signatures(report)
 
     for head, points in races.items():
@@ -122,7 +122,7 @@ def _confirm_delivery_fix(
     after = _infer_with_fix(system, fix) if next(tries, None) is not None else None
     if after is None:
         return fix
-    units = (loss.unit for loss in Deliveries(after).losses.values() if loss.differs)
+    units = (loss.unit for loss in MessageLossAnalysis(after).losses.values() if loss.differs)
     losing = {(unit.role, unit.rule.name) for unit in units}
     if (point.role, point.rule) in losing:
         return fix
@@ -197,7 +197,7 @@ def _verify_fix(system: AnalysisGraph, report: Report, point: Point, fix: Fix) -
     settled = _point_signature(point)
     if after is None:
         return None
-    evidence = Evidence(after.system, report.replicas)
+    evidence = VerdictEvidence(after.system, report.replicas)
     # Reject the fix early where possible, which saves most questions to the solver.
     for conclusion in after.conclusions:
         if settled in {
@@ -205,9 +205,9 @@ def _verify_fix(system: AnalysisGraph, report: Report, point: Point, fix: Fix) -
             for finding in conclusion.findings
         }:
             may_be_proved = conclusion.unit.op == "<~" or (fix.promises and len(fix.edits) == 1)
-            if not (may_be_proved and evidence.mode(conclusion.unit.head)):
+            if not (may_be_proved and evidence.proved_mode(conclusion.unit.head)):
                 return None
-    left = _unguarded_signatures(Judge(after, evidence, labelled=False).report())
+    left = _unguarded_signatures(VerdictJudge(after, evidence, labelled=False).report())
     return (
         _as_confirmed(fix, report, point, left)
         if left <= _unguarded_signatures(report) - {settled}

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from bloomish import ir
 from bloomish.analysis.findings import PointKind
 from bloomish.analysis.result import Counterexample, Harm, HarmKind, Point, Report, Verdict
-from bloomish.analysis.verdicts.evidence import FLAGGED
+from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
 from bloomish.ir.errors import counted, where
 
 TITLES: dict[HarmKind, str] = {

@@ -37,7 +37,7 @@ from bloomish.analysis.report.text_formatting import (
     warning_lines,
 )
 from bloomish.analysis.result import Derivation, Fix, Flag, Harm, Hop, Point, Report, Verdict
-from bloomish.analysis.verdicts.evidence import FLAGGED
+from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
 from bloomish.ir.errors import where
 
 HIDDEN = "no point of order is known to cause these runs; one point can hide another"

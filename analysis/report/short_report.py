@@ -35,7 +35,7 @@ from bloomish.analysis.report.text_formatting import (
     warning_lines,
 )
 from bloomish.analysis.result import Counterexample, Edit, Fix, Point, Report
-from bloomish.analysis.verdicts.evidence import FLAGGED
+from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
 
 SCREEN = 40
 """The most lines of a short report, on a screen of WIDTH columns."""

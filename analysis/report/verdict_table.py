@@ -10,7 +10,7 @@ from pathlib import Path
 from bloomish.analysis.findings import PointKind
 from bloomish.analysis.report.text_formatting import WIDTH, labelled_lines, verdict_word_text
 from bloomish.analysis.result import ProofStep, Report, Verdict
-from bloomish.analysis.verdicts.evidence import FLAGGED
+from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
 from bloomish.ir.errors import counted, where
 
 IDS = 4

@@ -16,7 +16,7 @@ from bloomish.analysis.mode_read_tracking import ReadTrackingModes
 from bloomish.analysis.modes import CONST, GROW, Mode
 from bloomish.analysis.sql.project import JudgedStatement, SqlProject
 from bloomish.analysis.sql.write_statements import WriteAnalysis
-from bloomish.analysis.verdicts.evidence import Evidence
+from bloomish.analysis.verdicts.verdict_evidence import VerdictEvidence
 from bloomish.ir.walk import variables_of
 from bloomish.readers.sql.clauses import Clause
 from bloomish.readers.sql.scalar import sql_value
@@ -103,8 +103,8 @@ class ClauseBlame:
             for unit in system.units
             if any(use.node in denying and use.node in of_constants for use in unit.negatives)
         )
-        evidence = Evidence(system, system.sizes) if asked else None
-        found = {id: evidence.mode(id) for id in asked if evidence}
+        evidence = VerdictEvidence(system, system.sizes) if asked else None
+        found = {id: evidence.proved_mode(id) for id in asked if evidence}
         return {id: proof for id, proof in found.items() if proof and proof.mode is GROW}
 
     def mode(self, collection: str) -> Mode:

@@ -12,7 +12,7 @@ from bloomish.analysis.findings import OrderFinding, PointKind, RetractionOrigin
 from bloomish.analysis.mode_inference import Conclusion, Inference
 from bloomish.analysis.modes import FLUX, NONDET, mode_label
 from bloomish.analysis.result import Hop
-from bloomish.analysis.verdicts.rejections import rejections
+from bloomish.analysis.verdicts.rejected_rows import key_race_rejections
 
 SHIPPED = Path(__file__).resolve().parents[2] / "programs"
 """The folder of the modules that come with bloomish."""
@@ -38,7 +38,7 @@ class Blame:
     @cached_property
     def rejections(self) -> Mapping[str, tuple[OrderFinding, ...]]:
         """Maps each collection to the key races that may reject a row which feeds it."""
-        return rejections(self.inference)
+        return key_race_rejections(self.inference)
 
     def findings(self, collection: str) -> tuple[OrderFinding, ...]:
         """Return the findings that make a collection depend on the schedule, the nearest first."""
@@ -47,7 +47,7 @@ class Blame:
         queue = deque([collection])
         while queue:
             node = queue.popleft()
-            for finding in self._at(node):
+            for finding in self._findings_at(node):
                 reached[finding] = None
             for conclusion in self.by_head.get(node, ()):
                 if conclusion.mode is not NONDET:
@@ -56,9 +56,9 @@ class Blame:
                     if self.inference.modes[use.node] is NONDET and use.node not in seen:
                         seen[use.node] = None
                         queue.append(use.node)
-        return tuple(reached) or tuple(self._mixed_in_a_cycle(seen))
+        return tuple(reached) or tuple(self._cycle_findings(seen))
 
-    def _at(self, node: str) -> tuple[OrderFinding, ...]:
+    def _findings_at(self, node: str) -> tuple[OrderFinding, ...]:
         if node not in self._reach:
             conclusions = self.by_head.get(node, [])
             findings = [finding for conclusion in conclusions for finding in conclusion.findings]
@@ -67,11 +67,11 @@ class Blame:
                 and not any(conclusion.mode is NONDET for conclusion in conclusions)
                 and conclusions
             ):
-                findings = [self._mixture(node, conclusions)]
+                findings = [self._combined_rules_finding(node, conclusions)]
             self._reach[node] = tuple(findings)
         return self._reach[node]
 
-    def _mixed_in_a_cycle(self, nodes: Iterable[str]) -> Iterator[OrderFinding]:
+    def _cycle_findings(self, nodes: Iterable[str]) -> Iterator[OrderFinding]:
         """Yield a finding for a cycle in which each rule is harmless on its own.
 
         In such a cycle every rule ends as `Nondet`. The rules that feed the cycle from outside keep
@@ -99,7 +99,7 @@ class Blame:
                 yield OrderFinding(rest.unit.id, kind, "T1", why)
                 return
 
-    def _mixture(self, node: str, conclusions: list[Conclusion]) -> OrderFinding:
+    def _combined_rules_finding(self, node: str, conclusions: list[Conclusion]) -> OrderFinding:
         """Return a finding for a collection whose rules are harmless alone, but not together."""
         modes = sorted({mode_label(conclusion.mode.word) for conclusion in conclusions})
         unit = conclusions[-1].unit
@@ -111,7 +111,7 @@ class Blame:
     def _is_output(self, node: str) -> bool:
         return self.system.nodes[node].kind == "output"
 
-    def origin(self, finding: OrderFinding) -> RetractionOrigin | None:
+    def retraction_origin(self, finding: OrderFinding) -> RetractionOrigin | None:
         """Return the nearest rule that may take back the rows behind a finding, or None."""
         if finding.origin is not None:
             return finding.origin
@@ -127,25 +127,25 @@ class Blame:
                         queue.append(use.node)
         return None
 
-    def entry(self, finding: OrderFinding) -> tuple[Hop, ...]:
+    def path_from_input(self, finding: OrderFinding) -> tuple[Hop, ...]:
         """Return the path from the nearest channel or input to the head of the finding's rule.
 
         The path leads through the negated or aggregated collection, because a fix would order or
         seal that collection.
         """
         if finding not in self._entries:
-            self._entries[finding] = self._entry(finding)
+            self._entries[finding] = self._compute_path_from_input(finding)
         return self._entries[finding]
 
-    def _entry(self, finding: OrderFinding) -> tuple[Hop, ...]:
+    def _compute_path_from_input(self, finding: OrderFinding) -> tuple[Hop, ...]:
         unit = self.system.units[finding.unit]
-        origin = self.origin(finding)
+        origin = self.retraction_origin(finding)
         system = self.system
         starts = [origin.node if origin else "", finding.through]
         starts = [start for start in starts if start in system.asynchronous][:1]
         if not starts:
             starts = [use.node for use in unit.uses if use.node in system.asynchronous]
-        way = _shortest(
+        way = _shortest_path(
             starts,
             lambda node: (
                 (use.node, producer)
@@ -155,11 +155,11 @@ class Blame:
             ),
             lambda node: system.nodes[node].kind in ("channel", "input"),
         )
-        hops = [self._hop(node, by) for node, by in _as_hops(way)]
+        hops = [self._hop(node, by) for node, by in _reverse_path(way)]
         if origin and origin.unit != finding.unit:
             first = system.units[origin.unit]
             hops.append(self._hop(first.head, first))
-            onward = self._onward(first.head, finding.through or unit.head)
+            onward = self._path_between(first.head, finding.through or unit.head)
             hops += onward[1:]
         last = self._hop(unit.head, unit)
         return tuple(hops) if hops[-1:] == [last] else (*hops, last)
@@ -169,21 +169,21 @@ class Blame:
             return Hop(collection)
         return Hop(collection, by.rule.name, shipped_protocol(self.system, by))
 
-    def _onward(self, start: str, goal: str) -> list[Hop]:
+    def _path_between(self, start: str, goal: str) -> list[Hop]:
         if start not in self._trees:
             readers = self.system.readers
-            self._trees[start] = _search(
+            self._trees[start] = _breadth_first_search(
                 [start], lambda node: ((reader.head, reader) for reader in readers[node])
             )[0]
         if (start, goal) not in self._hops:
-            way = _way_to(goal, self._trees[start])
+            way = _path_to_start(goal, self._trees[start])
             self._hops[start, goal] = [self._hop(node, by) for node, by in reversed(way)]
         return self._hops[start, goal]
 
     def path(self, finding: OrderFinding, collection: str) -> tuple[Hop, ...]:
         """Return the path from a channel or input, through the finding's rule, to a collection."""
         unit = self.system.units[finding.unit]
-        return (*self.entry(finding), *self._onward(unit.head, collection)[1:])
+        return (*self.path_from_input(finding), *self._path_between(unit.head, collection)[1:])
 
 
 def shipped_protocol(system: AnalysisGraph, unit: RuleNode) -> str:
@@ -205,23 +205,23 @@ def _shipped_module(file: str) -> str:
     return path.relative_to(SHIPPED).parts[0].removesuffix(".py")
 
 
-Way = list[tuple[str, RuleNode | None]]
+RulePath = list[tuple[str, RuleNode | None]]
 Tree = dict[str, tuple[str, RuleNode] | None]
 """Maps each node that a search has reached to its predecessor and the rule between them.  A start
 maps to None."""
 
 
-def _shortest(
+def _shortest_path(
     starts: Iterable[str],
     neighbours: Callable[[str], Iterable[tuple[str, RuleNode]]],
     is_goal: Callable[[str], bool],
-) -> Way:
+) -> RulePath:
     """Return the shortest way from a start to a goal, each node with the rule that led to it."""
-    tree, goal = _search(starts, neighbours, is_goal)
-    return _way_to(goal, tree)[::-1]
+    tree, goal = _breadth_first_search(starts, neighbours, is_goal)
+    return _path_to_start(goal, tree)[::-1]
 
 
-def _search(
+def _breadth_first_search(
     starts: Iterable[str],
     neighbours: Callable[[str], Iterable[tuple[str, RuleNode]]],
     is_goal: Callable[[str], bool] = lambda node: False,
@@ -240,9 +240,9 @@ def _search(
     return came, ""
 
 
-def _way_to(goal: str, tree: Tree) -> Way:
+def _path_to_start(goal: str, tree: Tree) -> RulePath:
     """Return the way from a goal back to the start, each node with the rule that led to it."""
-    way: Way = []
+    way: RulePath = []
     while goal in tree:
         step = tree[goal]
         way.append((goal, step[1] if step else None))
@@ -252,9 +252,9 @@ def _way_to(goal: str, tree: Tree) -> Way:
     return way
 
 
-def _as_hops(way: Way) -> Way:
+def _reverse_path(way: RulePath) -> RulePath:
     """Reverse a way that was searched backwards, so that each rule is listed at its own head."""
-    turned: Way = []
+    turned: RulePath = []
     before: RuleNode | None = None
     for node, unit in reversed(way):
         turned.append((node, before))

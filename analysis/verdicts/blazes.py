@@ -29,7 +29,7 @@ class Severity(IntEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Label:
+class StreamLabel:
     """The label of a stream; a sealed one has a `key`."""
 
     severity: Severity
@@ -41,14 +41,14 @@ class Label:
         return self.severity.name.capitalize()
 
 
-ASYNC = Label(Severity.ASYNC)
-RUN = Label(Severity.RUN)
-INST = Label(Severity.INST)
-DIVERGE = Label(Severity.DIVERGE)
+ASYNC = StreamLabel(Severity.ASYNC)
+RUN = StreamLabel(Severity.RUN)
+INST = StreamLabel(Severity.INST)
+DIVERGE = StreamLabel(Severity.DIVERGE)
 
 
-def seal(*key: str) -> Label:
-    return Label(Severity.SEAL, frozenset(key))
+def seal_label(*key: str) -> StreamLabel:
+    return StreamLabel(Severity.SEAL, frozenset(key))
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +65,7 @@ class Annotation:
 
 
 @dataclass(frozen=True, slots=True)
-class Path:
+class ComponentPath:
     """A path from an input to an output of one component.
 
     `kept` has the columns of a seal that reach the output, or None if all do.
@@ -80,7 +80,7 @@ class Path:
 @dataclass(frozen=True, slots=True)
 class Component:
     name: str
-    paths: tuple[Path, ...]
+    paths: tuple[ComponentPath, ...]
     replicated: bool = False
 
 
@@ -89,19 +89,19 @@ class Dataflow:
     """The components, the labels of external streams, and columns that determine each other."""
 
     components: tuple[Component, ...]
-    sources: Mapping[str, Label] = field(default_factory=dict)
+    sources: Mapping[str, StreamLabel] = field(default_factory=dict)
     injective: frozenset[tuple[str, str]] = frozenset()
 
 
-def label(flow: Dataflow) -> dict[str, Label]:
+def label_streams(flow: Dataflow) -> dict[str, StreamLabel]:
     """Return the label of every stream; all streams of a cycle get the worst label in it."""
-    paths_to: dict[str, list[tuple[Component, Path]]] = {}
+    paths_to: dict[str, list[tuple[Component, ComponentPath]]] = {}
     graph = nx.DiGraph()
     for component in flow.components:
         for path in component.paths:
             graph.add_edge(path.input, path.output)
             paths_to.setdefault(path.output, []).append((component, path))
-    labels: dict[str, Label] = {}
+    labels: dict[str, StreamLabel] = {}
     condensed = nx.condensation(graph)
     for number in nx.topological_sort(condensed):
         members = sorted(condensed.nodes[number]["members"])
@@ -109,7 +109,7 @@ def label(flow: Dataflow) -> dict[str, Label]:
             labels[stream] = flow.sources.get(stream, ASYNC)
         for _ in range(len(Severity) if len(members) > 1 else 1):
             outputs = {
-                stream: _output(flow, stream, paths_to.get(stream, ()), labels)
+                stream: _output_label(flow, stream, paths_to.get(stream, ()), labels)
                 for stream in members
             }
             if len(members) > 1:
@@ -119,15 +119,17 @@ def label(flow: Dataflow) -> dict[str, Label]:
     return labels
 
 
-def _output(
+def _output_label(
     flow: Dataflow,
     stream: str,
-    paths: Sequence[tuple[Component, Path]],
-    labels: Mapping[str, Label],
-) -> Label:
+    paths: Sequence[tuple[Component, ComponentPath]],
+    labels: Mapping[str, StreamLabel],
+) -> StreamLabel:
     """Return the worst label that the paths to a stream give it."""
     inferred = [flow.sources[stream]] if stream in flow.sources else []
-    inferred += [_reconcile(flow, component, path, paths, labels) for component, path in paths]
+    inferred += [
+        _path_output_label(flow, component, path, paths, labels) for component, path in paths
+    ]
     if not inferred:
         return ASYNC
     worst = max(inferred, key=lambda label: label.severity)
@@ -137,20 +139,22 @@ def _output(
     return worst
 
 
-def _reconcile(
+def _path_output_label(
     flow: Dataflow,
     component: Component,
-    path: Path,
-    paths: Sequence[tuple[Component, Path]],
-    labels: Mapping[str, Label],
-) -> Label:
+    path: ComponentPath,
+    paths: Sequence[tuple[Component, ComponentPath]],
+    labels: Mapping[str, StreamLabel],
+) -> StreamLabel:
     """Return the label that one path gives to its output, by the paper's rules 1 to 4 and p."""
     label = labels.get(path.input, ASYNC)
     annotation = path.annotation
     disordered = label.severity in (Severity.ASYNC, Severity.RUN)
-    mismatched = label.severity is Severity.SEAL and not _fits(flow, annotation.gate, label.key)
+    mismatched = label.severity is Severity.SEAL and not _seal_fits_gate(
+        flow, annotation.gate, label.key
+    )
     if not annotation.confluent and not annotation.writes and (disordered or mismatched):
-        if _protected(flow, component, path, paths, labels):
+        if _is_protected_by_seals(flow, component, path, paths, labels):
             return ASYNC
         return INST if component.replicated else RUN
     tainted = (not annotation.confluent and annotation.writes and (disordered or mismatched)) or (
@@ -164,12 +168,12 @@ def _reconcile(
     return label
 
 
-def _protected(
+def _is_protected_by_seals(
     flow: Dataflow,
     component: Component,
-    path: Path,
-    paths: Sequence[tuple[Component, Path]],
-    labels: Mapping[str, Label],
+    path: ComponentPath,
+    paths: Sequence[tuple[Component, ComponentPath]],
+    labels: Mapping[str, StreamLabel],
 ) -> bool:
     """Return whether suitable seals cover all streams that write the state this path reads."""
     writers = [
@@ -179,12 +183,12 @@ def _protected(
     ]
     return bool(writers) and all(
         labels.get(other.input, ASYNC).severity is Severity.SEAL
-        and _fits(flow, path.annotation.gate, labels[other.input].key)
+        and _seal_fits_gate(flow, path.annotation.gate, labels[other.input].key)
         for other in writers
     )
 
 
-def _fits(flow: Dataflow, gate: frozenset[str] | None, key: frozenset[str]) -> bool:
+def _seal_fits_gate(flow: Dataflow, gate: frozenset[str] | None, key: frozenset[str]) -> bool:
     """Return whether a seal suits a gate: its key determines a column of the gate one to one."""
     if gate is None or not key:
         return False

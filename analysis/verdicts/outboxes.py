@@ -19,7 +19,7 @@ from bloomish.analysis.properties.view_unfolding import ViewUnfolder
 from bloomish.ir.walk import mentions, variables_of, walk
 
 
-class Outboxes:
+class OutboxAnalysis:
     """Finds rules that stop sending a row too early, because a table has lost it."""
 
     def __init__(
@@ -31,21 +31,22 @@ class Outboxes:
         self.unfolding = ViewUnfolder(known.system)
         self.reaches_several = reaches_several
 
-    def emptied_early(self, unit: RuleNode, table: str) -> str:
+    def prematurely_emptied_table(self, unit: RuleNode, table: str) -> str:
         """Return a table that may lose a row while a receiver still waits for it, or "".
 
         `table` itself is never returned.  If its rows are sent to other nodes, so are its
         deletions.
         """
         for alternative in self.unfolding.unfolded_rules(unit):
-            for use in self._carried(alternative):
+            for use in self._sent_table_atoms(alternative):
                 if use.node != table and not all(
-                    self._has_arrived(alternative, use, end) for end in self._ends(use)
+                    self._is_removed_after_delivery(alternative, use, end)
+                    for end in self._removing_rules(use)
                 ):
                     return use.node
         return ""
 
-    def _carried(self, sending: RuleNode) -> Sequence[BodyAtom]:
+    def _sent_table_atoms(self, sending: RuleNode) -> Sequence[BodyAtom]:
         """Return the atoms on tables whose values a rule sends.
 
         If there are none, return all its atoms on tables.
@@ -54,7 +55,7 @@ class Outboxes:
         stored = [use for use in sending.positives if self.system.nodes[use.node].persisted]
         return [use for use in stored if variables_of(use.atom) & sent] or stored
 
-    def _ends(self, use: BodyAtom) -> Iterator[RuleNode]:
+    def _removing_rules(self, use: BodyAtom) -> Iterator[RuleNode]:
         """Yield the rules that delete a row which the atom `use` reads, or overwrite its values."""
         values = self.system.nodes[use.node].plain_values
         for unit in self.system.producers[use.node]:
@@ -64,7 +65,7 @@ class Outboxes:
             if unit.op == "<-" or replaces:
                 yield unit
 
-    def _has_arrived(self, sending: RuleNode, kept: BodyAtom, end: RuleNode) -> bool:
+    def _is_removed_after_delivery(self, sending: RuleNode, kept: BodyAtom, end: RuleNode) -> bool:
         """Return whether a row is only taken away once all of its receivers have it.
 
         If the message only asks a question, one receiver is enough.
@@ -76,8 +77,8 @@ class Outboxes:
             and (
                 sending.rule.args[0] in kept.atom.args
                 or not self.reaches_several(sending)
-                or self._counts_all(end)
-                or any(self._any_answer_will_do(sending, answer) for answer in answers)
+                or self._waits_for_all_nodes(end)
+                or any(self._accepts_any_reply(sending, answer) for answer in answers)
             )
         )
 
@@ -126,7 +127,7 @@ class Outboxes:
         columns = self.lineage.address_columns(node, sending.head)
         return any(sending.rule.args[column] == ir.Here() for column in columns)
 
-    def _counts_all(self, end: RuleNode) -> bool:
+    def _waits_for_all_nodes(self, end: RuleNode) -> bool:
         """Return whether a rule waits until two counts of nodes are equal."""
         counts: list[ir.Expr] = [
             use.atom.args[place]
@@ -142,7 +143,7 @@ class Outboxes:
             if isinstance(test, ir.Binary) and test.op == "=="
         )
 
-    def _any_answer_will_do(self, sending: RuleNode, answer: BodyAtom) -> bool:
+    def _accepts_any_reply(self, sending: RuleNode, answer: BodyAtom) -> bool:
         """Return whether a message only asks for an answer, which is the same from every receiver.
 
         Then it does no harm if one receiver never gets the message.  The answers may be counted at

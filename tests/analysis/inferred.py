@@ -8,12 +8,12 @@ from bloomish.analysis.mode_inference import infer_modes
 from bloomish.analysis.proofs.proof import proof_by
 from bloomish.analysis.proofs.verdict_search import Judgement
 from bloomish.analysis.result import Report
-from bloomish.analysis.verdicts.evidence import Evidence
-from bloomish.analysis.verdicts.verdict import Judge
+from bloomish.analysis.verdicts.judge import VerdictJudge
+from bloomish.analysis.verdicts.verdict_evidence import VerdictEvidence
 
 
-class NoProofs(Evidence):
-    shared = frozenset()
+class NoProofs(VerdictEvidence):
+    fully_replicated_places = frozenset()
 
     def proved(self, id):
         return None
@@ -22,7 +22,7 @@ class NoProofs(Evidence):
         return False
 
 
-class Credulous(Judge):
+class Credulous(VerdictJudge):
     """Takes each word that the inference expects."""
 
     def _judged(self, id, guess):

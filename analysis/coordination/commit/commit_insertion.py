@@ -73,7 +73,7 @@ from bloomish.analysis.coordination.templates import commit as templates
 from bloomish.analysis.coordination.templates.common import Nodes
 from bloomish.analysis.mode_inference import Inference, infer_modes
 from bloomish.analysis.result import Point
-from bloomish.analysis.verdicts.verdict import judged
+from bloomish.analysis.verdicts.judge import report_from_inference
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.notation.cluster import CompiledCluster
 
@@ -133,7 +133,7 @@ def insert_transactions(
             if why := self_dependent_vote_reason(role_of(deployed, role).program, work.path):
                 return _refuse_points(original, points, why)
         after = infer_modes(AnalysisGraph(deployed.deployment))
-        left = judged(after) if proved else judged(after).races
+        left = report_from_inference(after) if proved else report_from_inference(after).races
         still = further_log_entries(after, work.participants, left.unguarded)
         more = {(role, node) for role, node in still if node in system.nodes} - entries
         if not more:

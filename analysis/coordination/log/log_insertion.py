@@ -119,8 +119,8 @@ from bloomish.analysis.findings import PointKind
 from bloomish.analysis.mode_inference import Inference, infer_modes
 from bloomish.analysis.modes import PART
 from bloomish.analysis.result import Point, Report
-from bloomish.analysis.verdicts.evidence import FLAGGED
-from bloomish.analysis.verdicts.verdict import judged
+from bloomish.analysis.verdicts.judge import report_from_inference
+from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
 from bloomish.checks.behind_logs import UNPROVED, behind_logs, without_own_snapshots
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
@@ -422,13 +422,13 @@ class _LogInserter:
         if wait:
             deployed = with_waiting_logs(deployed, after, rules, role, paths, ORIGIN)
             after = infer_modes(AnalysisGraph(deployed.deployment))
-        report = judged(after)
+        report = report_from_inference(after)
         if any(
             point.kind == PointKind.FORGOTTEN.value
             for point in self._unguarded_points_of_role(report)
         ):
             kept = _with_snapshotted_tables(deployed, after, role, paths, key)
-            report = judged(infer_modes(AnalysisGraph(kept.deployment)))
+            report = report_from_inference(infer_modes(AnalysisGraph(kept.deployment)))
         unguarded = self._unguarded_points_of_role(report if options.proved else report.races)
         flagged = bool(self._unguarded_points_of_role(report))
         restless = find_endless_rule(after, rules)

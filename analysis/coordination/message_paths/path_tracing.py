@@ -39,7 +39,7 @@ from bloomish.analysis.coordination.message_paths.symbolic_terms import (
 )
 from bloomish.analysis.proofs.protocol_promises import covers_rule
 from bloomish.analysis.properties.functional_dependencies import DependencyScope
-from bloomish.analysis.verdicts.repetition import Repetition
+from bloomish.analysis.verdicts.retransmission import RetransmissionAnalysis
 from bloomish.ir.walk import mentions
 
 LAPS = 2
@@ -82,7 +82,7 @@ class MessagePaths:
         self.system = system
         self._logs = logs or {}
         self.known = CollectionFacts(system)
-        self._repetition = Repetition(system)
+        self._repetition = RetransmissionAnalysis(system)
         self.runs: list[list[Visit]] = []
         """The visits of each input row."""
         for id, node in system.nodes.items():

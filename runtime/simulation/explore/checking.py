@@ -28,7 +28,7 @@ from bloomish.analysis.result import (
     Verdict,
     Word,
 )
-from bloomish.analysis.verdicts.verdict import ADVICE
+from bloomish.analysis.verdicts.judge import ADVICE
 from bloomish.checks.endless import endless_warnings
 from bloomish.ir.externals import Externals
 from bloomish.ir.limits import tick_limit

@@ -1139,6 +1139,6 @@ def test_every_kind_of_point_has_its_program() -> None:
                 seen |= {point.kind for point in report(program).points}
     seen |= {"export", "key race", "clock", "choice"}  # tested above
     seen.add("late effect")  # tested with the logs that wait for it
-    seen |= {"sent once"}  # tested in test_deliveries.py
+    seen |= {"sent once"}  # tested in test_message_loss.py
     seen |= {"forgotten"}  # tested in test_pairs.py
     assert seen == {kind.value for kind in PointKind}

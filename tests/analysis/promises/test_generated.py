@@ -13,7 +13,7 @@ from bloomish.analysis.proofs import (
     seal_steps,
     syntactic_monotonicity,
 )
-from bloomish.analysis.verdicts import protocols
+from bloomish.analysis.verdicts import protocol_verdicts
 from tests.analysis.promises.campaign import outcome
 from tests.analysis.promises.families import FAMILIES, trial
 
@@ -41,7 +41,7 @@ FAULTS = {
     "no rule interferes": ("logs", [(normal_form, "protocol_interference", lambda *args: "")]),
     "a protocol covers all": (
         "protocols",
-        [(normal_form, "covers_rule", always), (protocols, "covers_rule", always)],
+        [(normal_form, "covers_rule", always), (protocol_verdicts, "covers_rule", always)],
     ),
     "no end is early": ("seals", [(seal_steps._PartitionEnd, "_derives_no_later_rows", always)]),
     "no column merges keys": ("conversions", [(key_conflict_steps, "is_injective_cast", always)]),

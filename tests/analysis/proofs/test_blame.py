@@ -9,7 +9,7 @@ from bloomish.analysis.mode_inference import infer_modes
 from bloomish.analysis.modes import EVENT
 from bloomish.analysis.report import sarif
 from bloomish.analysis.report.text import render
-from bloomish.analysis.verdicts.evidence import Evidence
+from bloomish.analysis.verdicts.verdict_evidence import VerdictEvidence
 from tests.analysis.nearmiss.shape import compiled
 from tests.analysis.proofs.test_evidence import near
 
@@ -93,7 +93,7 @@ def test_each_kind_of_point_has_a_rule_in_sarif():
 
 def test_the_prover_has_the_edges_of_the_graph():
     system = AnalysisGraph(near(GOSSIP).program)
-    (role,) = Evidence(system, system.sizes).prover.normal.roles.values()
+    (role,) = VerdictEvidence(system, system.sizes).prover.normal.roles.values()
     edges = {(read.id, place.id) for place in role.places.values() for read in place.reads()}
     assert edges == {(use.node, unit.head) for unit in system.units for use in unit.uses}
     assert system.graph_as_written is system and role.places["tell"].senders == [

@@ -24,10 +24,10 @@ from bloomish.analysis.verdicts.blazes import (
     ASYNC,
     Annotation,
     Component,
+    ComponentPath,
     Dataflow,
-    Label,
-    Path,
-    seal,
+    StreamLabel,
+    seal_label,
 )
 
 n, q, to, who, x = variables("n q to who x")
@@ -44,14 +44,16 @@ def order_write(*gate: str) -> Annotation:
     return Annotation(False, True, frozenset(gate))
 
 
-def word_count(tweets: Label) -> dict[str, Label]:
+def word_count(tweets: StreamLabel) -> dict[str, StreamLabel]:
     """Return the word count: Splitter CR, Count OW(word, batch), Commit CW."""
-    return blazes.label(
+    return blazes.label_streams(
         Dataflow(
             (
-                Component("Splitter", (Path("tweets", "words", CR),)),
-                Component("Count", (Path("words", "counts", order_write("word", "batch")),)),
-                Component("Commit", (Path("counts", "store", CW),)),
+                Component("Splitter", (ComponentPath("tweets", "words", CR),)),
+                Component(
+                    "Count", (ComponentPath("words", "counts", order_write("word", "batch")),)
+                ),
+                Component("Commit", (ComponentPath("counts", "store", CW),)),
             ),
             {"tweets": tweets},
         )
@@ -63,25 +65,28 @@ def test_word_count_without_seals_differs_from_run_to_run() -> None:
 
 
 def test_word_count_sealed_by_batch_is_asynchronous_at_worst() -> None:
-    assert str(word_count(seal("batch"))["store"]) == "Async"
+    assert str(word_count(seal_label("batch"))["store"]) == "Async"
 
 
-def ad_report(query: Annotation, clicks: Label) -> dict[str, Label]:
+def ad_report(query: Annotation, clicks: StreamLabel) -> dict[str, StreamLabel]:
     """Return a replicated report of clicks behind a replicated cache."""
-    return blazes.label(
+    return blazes.label_streams(
         Dataflow(
             (
                 Component(
                     "Report",
-                    (Path("click", "response", CW), Path("query", "response", query)),
+                    (
+                        ComponentPath("click", "response", CW),
+                        ComponentPath("query", "response", query),
+                    ),
                     replicated=True,
                 ),
                 Component(
                     "Cache",
                     (
-                        Path("response", "cached", CW),
-                        Path("request", "cached", CR),
-                        Path("request", "query", CR),
+                        ComponentPath("response", "cached", CW),
+                        ComponentPath("request", "cached", CR),
+                        ComponentPath("request", "query", CR),
                     ),
                     replicated=True,
                 ),
@@ -96,12 +101,20 @@ def ad_report(query: Annotation, clicks: Label) -> dict[str, Label]:
     [
         ("THRESH", CR, ASYNC, "Async", "Async"),
         ("POOR", order_read("id"), ASYNC, "Inst", "Diverge"),
-        ("CAMPAIGN", order_read("id", "campaign"), seal("campaign"), "Async", "Async"),
-        ("WINDOW", order_read("id", "window"), seal("window"), "Async", "Async"),
-        ("CAMPAIGN by window", order_read("id", "campaign"), seal("window"), "Inst", "Diverge"),
+        ("CAMPAIGN", order_read("id", "campaign"), seal_label("campaign"), "Async", "Async"),
+        ("WINDOW", order_read("id", "window"), seal_label("window"), "Async", "Async"),
+        (
+            "CAMPAIGN by window",
+            order_read("id", "campaign"),
+            seal_label("window"),
+            "Inst",
+            "Diverge",
+        ),
     ],
 )
-def test_ad_report(name: str, query: Annotation, clicks: Label, report: str, cache: str) -> None:
+def test_ad_report(
+    name: str, query: Annotation, clicks: StreamLabel, report: str, cache: str
+) -> None:
     labels = ad_report(query, clicks)
     assert str(labels["response"]) == report
     assert str(labels["cached"]) == cache
@@ -109,26 +122,26 @@ def test_ad_report(name: str, query: Annotation, clicks: Label, report: str, cac
 
 def test_an_unknown_gate_is_compatible_with_no_seal() -> None:
     unknown = Annotation(False, False, None)
-    assert str(ad_report(unknown, seal("campaign"))["response"]) == "Inst"
+    assert str(ad_report(unknown, seal_label("campaign"))["response"]) == "Inst"
 
 
 def test_an_injective_function_carries_a_seal_to_the_gate() -> None:
     flow = Dataflow(
-        (Component("Count", (Path("words", "counts", order_write("day")),), True),),
-        {"words": seal("batch")},
+        (Component("Count", (ComponentPath("words", "counts", order_write("day")),), True),),
+        {"words": seal_label("batch")},
         frozenset({("batch", "day")}),
     )
-    assert str(blazes.label(flow)["counts"]) == "Async"
+    assert str(blazes.label_streams(flow)["counts"]) == "Async"
 
 
 def test_a_cycle_has_the_worst_label_in_it() -> None:
     flow = Dataflow(
         (
-            Component("A", (Path("in", "x", CW), Path("y", "x", CW)), True),
-            Component("B", (Path("x", "y", order_write("k")),), True),
+            Component("A", (ComponentPath("in", "x", CW), ComponentPath("y", "x", CW)), True),
+            Component("B", (ComponentPath("x", "y", order_write("k")),), True),
         )
     )
-    labels = blazes.label(flow)
+    labels = blazes.label_streams(flow)
     assert str(labels["x"]) == str(labels["y"]) == "Diverge"
 
 

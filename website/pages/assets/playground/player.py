@@ -100,11 +100,11 @@ def _diverging(inference: Inference, report: Report, differ: Sequence[str]) -> s
 
     Others differ for a good reason: each node has inputs of its own.
     """
-    from bloomish.analysis.verdicts.evidence import Evidence
+    from bloomish.analysis.verdicts.verdict_evidence import VerdictEvidence
 
-    evidence = Evidence(inference.system, report.replicas)
+    evidence = VerdictEvidence(inference.system, report.replicas)
     diverging = (one.collection for one in report.verdicts if one.label == "Diverge")
-    diverging = (id for id in diverging if evidence.is_fed_alike(id))
+    diverging = (id for id in diverging if evidence.gets_same_messages(id))
     return set(differ) & {id.rpartition(".")[2] for id in diverging}
 
 

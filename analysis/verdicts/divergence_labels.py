@@ -28,37 +28,39 @@ from bloomish.analysis.mode_inference import Conclusion, Inference
 from bloomish.analysis.verdicts import blazes
 
 
-def labels(inference: Inference, replicas: dict[str, int]) -> dict[str, str]:
+def divergence_labels(inference: Inference, replicas: dict[str, int]) -> dict[str, str]:
     """Return the labels of collections by name; empty if no role is replicated."""
     if not any(count > 1 for count in replicas.values()):
         return {}
     judged = set(inference.system.sinks)
-    streams = blazes.label(dataflow(inference, replicas))
+    streams = blazes.label_streams(blazes_dataflow(inference, replicas))
     found = {name: str(label) for name, label in streams.items() if name in judged}
     return dict.fromkeys(inference.system.given, "Run") | found
 
 
-def dataflow(inference: Inference, replicas: dict[str, int]) -> blazes.Dataflow:
+def blazes_dataflow(inference: Inference, replicas: dict[str, int]) -> blazes.Dataflow:
     """Return the roles as components, with the paths through their rules."""
     system = inference.system
     components = []
     for role in system.roles:
-        paths = tuple(_paths(inference, role))
+        paths = tuple(_component_paths(inference, role))
         components.append(blazes.Component(role, paths, replicas.get(role, 1) > 1))
     told = dict.fromkeys(system.given, blazes.RUN)
-    return blazes.Dataflow(tuple(components), _seals(system) | told, _injections(system))
+    return blazes.Dataflow(
+        tuple(components), _declared_seals(system) | told, _injective_column_pairs(system)
+    )
 
 
-def _seals(system: AnalysisGraph) -> dict[str, blazes.Label]:
+def _declared_seals(system: AnalysisGraph) -> dict[str, blazes.StreamLabel]:
     return {
-        system.id(role.name, assumption.collection): blazes.seal(*assumption.key)
+        system.id(role.name, assumption.collection): blazes.seal_label(*assumption.key)
         for role in system.roles.values()
         for assumption in role.program.assumptions
         if assumption.kind == "sealed"
     }
 
 
-def _injections(system: AnalysisGraph) -> frozenset[tuple[str, str]]:
+def _injective_column_pairs(system: AnalysisGraph) -> frozenset[tuple[str, str]]:
     return frozenset(
         (key, value)
         for role in system.roles.values()
@@ -69,15 +71,15 @@ def _injections(system: AnalysisGraph) -> frozenset[tuple[str, str]]:
     )
 
 
-def _paths(inference: Inference, role: str) -> list[blazes.Path]:
+def _component_paths(inference: Inference, role: str) -> list[blazes.ComponentPath]:
     system = inference.system
-    steps: dict[str, list[Step]] = {}
+    steps: dict[str, list[PathEdge]] = {}
     for conclusion in inference.conclusions:
         if conclusion.unit.role == role:
             head = system.nodes[conclusion.unit.head]
-            step = Step(
+            step = PathEdge(
                 head.id,
-                _gate(conclusion),
+                _order_sensitive_gate(conclusion),
                 conclusion.settled,
                 head.persisted,
                 head.kind == "channel",
@@ -88,18 +90,18 @@ def _paths(inference: Inference, role: str) -> list[blazes.Path]:
         id for id in steps if system.nodes[id].kind in ("channel", "input") or id in system.given
     ]
     sinks = set(system.sinks)
-    paths: dict[blazes.Path, None] = {}
+    paths: dict[blazes.ComponentPath, None] = {}
 
     @cache  # most states are reached from many entries
-    def moves(state: State) -> list[tuple[Step, State]]:
-        return [(step, _onward(state, step)) for step in steps.get(state.node, ())]
+    def moves(state: PathState) -> list[tuple[PathEdge, PathState]]:
+        return [(step, _next_path_state(state, step)) for step in steps.get(state.node, ())]
 
     for entry in entries:
-        for state, gate in _reachable(moves, entry).items():
+        for state, gate in _reachable_states(moves, entry).items():
             kind = system.nodes[state.node].kind
             if kind == "channel" or (kind != "input" and state.node in sinks):
                 for annotation in _annotations(state, gate):
-                    paths[blazes.Path(entry, state.node, annotation)] = None
+                    paths[blazes.ComponentPath(entry, state.node, annotation)] = None
     return list(paths)
 
 
@@ -107,7 +109,7 @@ Gate = frozenset[str] | None
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class PathEdge:
     """A rule on a path: where it leads, and what it does to the order."""
 
     head: str
@@ -119,7 +121,7 @@ class Step:
     """Whether the head is a channel."""
 
 
-class State(NamedTuple):
+class PathState(NamedTuple):
     """A collection, and what kind of path leads to it."""
 
     node: str
@@ -131,7 +133,7 @@ class State(NamedTuple):
     """Whether a rule after the last write is order-sensitive."""
 
 
-def _annotations(state: State, gate: Gate) -> list[blazes.Annotation]:
+def _annotations(state: PathState, gate: Gate) -> list[blazes.Annotation]:
     """Return the annotations of a path.
 
     An order-sensitive rule before a write affects the stored state. Such a rule after the last
@@ -146,18 +148,20 @@ def _annotations(state: State, gate: Gate) -> list[blazes.Annotation]:
     return [read, confluent] if state.written else [read]
 
 
-def _reachable(moves: Callable[[State], list[tuple[Step, State]]], entry: str) -> dict[State, Gate]:
+def _reachable_states(
+    moves: Callable[[PathState], list[tuple[PathEdge, PathState]]], entry: str
+) -> dict[PathState, Gate]:
     """Return the collections of a role that an input reaches, with the gates on the way.
 
     The gate is that of the order-sensitive rules on the path, or None if their gates differ.
     """
-    reached: dict[State, Gate] = {}
-    queue: deque[tuple[State, Gate]] = deque([(State(entry), frozenset())])
+    reached: dict[PathState, Gate] = {}
+    queue: deque[tuple[PathState, Gate]] = deque([(PathState(entry), frozenset())])
     while queue:
         state, gate = queue.popleft()
         for step, following in moves(state):
             own = step.gate
-            after = gate if own is None else _joined(gate, own, state.before or state.after)
+            after = gate if own is None else _combine_gates(gate, own, state.before or state.after)
             if following in reached and (reached[following] in (after, None)):
                 continue
             reached[following] = None if following in reached else after
@@ -166,16 +170,16 @@ def _reachable(moves: Callable[[State], list[tuple[Step, State]]], entry: str) -
     return reached
 
 
-def _onward(state: State, step: Step) -> State:
+def _next_path_state(state: PathState, step: PathEdge) -> PathState:
     if step.settled:
-        state = State(state.node, written=state.written)
+        state = PathState(state.node, written=state.written)
     since = state.after or step.gate is not None
     if step.persisted:
-        return State(step.head, state.before or since, True, False)
-    return State(step.head, state.before, state.written, since)
+        return PathState(step.head, state.before or since, True, False)
+    return PathState(step.head, state.before, state.written, since)
 
 
-def _gate(conclusion: Conclusion) -> frozenset[str] | None:
+def _order_sensitive_gate(conclusion: Conclusion) -> frozenset[str] | None:
     """Return the gate of an order-sensitive rule, or None if the rule is confluent."""
     if conclusion.trusted or not (conclusion.origins or conclusion.findings):
         return None
@@ -184,7 +188,7 @@ def _gate(conclusion: Conclusion) -> frozenset[str] | None:
     return frozenset(conclusion.findings[0].gate)
 
 
-def _joined(gate: Gate, own: frozenset[str], sensitive: bool) -> Gate:
+def _combine_gates(gate: Gate, own: frozenset[str], sensitive: bool) -> Gate:
     if not sensitive:
         return own
     return gate if gate == own else None

@@ -25,14 +25,14 @@ from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, Collection
 from bloomish.analysis.findings import OrderFinding, PointKind
 from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.proofs.protocol_promises import covers_rule
-from bloomish.analysis.verdicts.outboxes import Outboxes
-from bloomish.analysis.verdicts.repetition import Repetition, is_durable
+from bloomish.analysis.verdicts.outboxes import OutboxAnalysis
+from bloomish.analysis.verdicts.retransmission import RetransmissionAnalysis, is_durable
 from bloomish.checks.ephemeral import command_steps
 from bloomish.ir.walk import variables_of
 
 
 @dataclass(frozen=True, slots=True)
-class Loss:
+class MessageLoss:
     """A rule that sends rows once, although a durable table depends on them."""
 
     unit: RuleNode
@@ -47,18 +47,18 @@ class Loss:
     """A table in memory that the rule reads.  Nobody repeats its rows after a crash."""
 
 
-class Deliveries:
+class MessageLossAnalysis:
     """Finds the rules whose rows can get lost for good."""
 
     def __init__(self, inference: Inference) -> None:
         self.system: AnalysisGraph = inference.system
-        self._repetition = Repetition(self.system)
+        self._repetition = RetransmissionAnalysis(self.system)
         self._logs = inference.known.lineage.logs
-        self._outboxes = Outboxes(inference.known, self._reaches_several)
+        self._outboxes = OutboxAnalysis(inference.known, self._reaches_several)
         self._known_sources: dict[str, dict[str, None]] = {}
         self._several: dict[tuple[int, int], bool] = {}
 
-    def behind(self, collection: str) -> list[OrderFinding]:
+    def diverging_losses(self, collection: str) -> list[OrderFinding]:
         """Return the losses that make a collection differ between nodes for good.
 
         Only the losses at the nearest durable tables are returned.  Earlier losses show once these
@@ -68,17 +68,17 @@ class Deliveries:
             return []
 
         def differing(id: str) -> list[int]:
-            return [loss.unit.id for loss in self._by_table.get(id, ()) if loss.differs]
+            return [loss.unit.id for loss in self._losses_by_table.get(id, ()) if loss.differs]
 
         nearest = self.system.upstream([collection], lambda id: not differing(id))
         units = sorted({unit for id in nearest for unit in differing(id)})
         return [self._finding(self.losses[unit]) for unit in units]
 
-    def harmless(self) -> list[OrderFinding]:
+    def harmless_losses(self) -> list[OrderFinding]:
         """Return the losses after which no nodes differ."""
         return [self._finding(loss) for loss in self.losses.values() if not loss.differs]
 
-    def _finding(self, loss: Loss) -> OrderFinding:
+    def _finding(self, loss: MessageLoss) -> OrderFinding:
         def name(id: str) -> str:
             return self.system.nodes[id].collection.name
 
@@ -103,22 +103,22 @@ class Deliveries:
         return OrderFinding(loss.unit.id, PointKind.SENT_ONCE, "", why)
 
     @cached_property
-    def losses(self) -> dict[int, Loss]:
+    def losses(self) -> dict[int, MessageLoss]:
         """The worst loss of each rule that sends once, by the number of the rule."""
-        every = [loss for losses in self._by_table.values() for loss in losses]
+        every = [loss for losses in self._losses_by_table.values() for loss in losses]
         harmless = {loss.unit.id: loss for loss in reversed(every)}
         return harmless | {loss.unit.id: loss for loss in reversed(every) if loss.differs}
 
     @cached_property
-    def _by_table(self) -> dict[str, tuple[Loss, ...]]:
+    def _losses_by_table(self) -> dict[str, tuple[MessageLoss, ...]]:
         """The losses behind each durable table."""
         return {
-            id: tuple(self._losses(id))
+            id: tuple(self._losses_behind(id))
             for id, node in self.system.nodes.items()
-            if self._is_judged(node)
+            if self._promises_durability(node)
         }
 
-    def _is_judged(self, node: CollectionNode) -> bool:
+    def _promises_durability(self, node: CollectionNode) -> bool:
         """Return whether a table promises its users that its rows survive crashes.
 
         The tables of a protocol make no such promise, because the protocol deals with lost rows
@@ -131,21 +131,21 @@ class Deliveries:
             and any(not unit.rule.origin for unit in units)
         )
 
-    def _losses(self, table: str) -> Iterator[Loss]:
+    def _losses_behind(self, table: str) -> Iterator[MessageLoss]:
         repaired = self._is_repaired(table)
-        for node in self._sources(table):
+        for node in self._upstream_collections(table):
             for unit in self.system.producers[node]:
-                emptied = self._emptied_early(unit, table)
+                emptied = self._prematurely_emptied_table(unit, table)
                 if not emptied and not self._sends_once(unit):
                     continue
-                kept = self._kept_by_sender(unit)
+                kept = self._sender_durable_copy(unit)
                 if not (repaired and kept == table):
                     differs = not repaired and (bool(kept) or self._reaches_several(unit))
-                    yield Loss(unit, table, kept, differs, emptied)
+                    yield MessageLoss(unit, table, kept, differs, emptied)
         if not repaired:
-            yield from self._forgotten(table)
+            yield from self._volatile_state_losses(table)
 
-    def _sources(self, collection: str) -> Mapping[str, None]:
+    def _upstream_collections(self, collection: str) -> Mapping[str, None]:
         """Return a collection and all collections that feed it.
 
         The search ends at decided logs, and at durable tables that keep their rows, because these
@@ -167,17 +167,19 @@ class Deliveries:
 
     def _keeps_its_rows(self, node: str) -> bool:
         units = self.system.producers[node]
-        return self._is_judged(self.system.nodes[node]) and all(unit.op != "<-" for unit in units)
+        return self._promises_durability(self.system.nodes[node]) and all(
+            unit.op != "<-" for unit in units
+        )
 
     # ------------------------------------------------- sent once, or again and again
 
     def _sends_once(self, unit: RuleNode) -> bool:
-        return self._may_lose(unit) and not self._repetition.repeats(unit)
+        return self._may_lose(unit) and not self._repetition.rederives_after_crash(unit)
 
-    def _emptied_early(self, unit: RuleNode, table: str) -> str:
+    def _prematurely_emptied_table(self, unit: RuleNode, table: str) -> str:
         """Return the table from which a rule sends, if it may lose a row before delivery; or ""."""
         if self._may_lose(unit) and not self._sends_once(unit):
-            return self._outboxes.emptied_early(unit, table)
+            return self._outboxes.prematurely_emptied_table(unit, table)
         return ""
 
     def _may_lose(self, unit: RuleNode) -> bool:
@@ -191,10 +193,14 @@ class Deliveries:
 
     # ----------------------------------------------------------- what a loss does
 
-    def _kept_by_sender(self, unit: RuleNode) -> str:
+    def _sender_durable_copy(self, unit: RuleNode) -> str:
         """Return a durable table in which the sender also stores the event that it sends, or ""."""
-        events = [use.node for use in unit.positives if use.node not in self._repetition.lasting]
-        queue = self._views_behind(events)
+        events = [
+            use.node
+            for use in unit.positives
+            if use.node not in self._repetition.rederived_collections
+        ]
+        queue = self._same_tick_sources(events)
         for node in queue:
             for reader in self.system.readers[node]:
                 if reader.role != unit.role or reader.op in ("<~", "<-"):
@@ -205,7 +211,7 @@ class Deliveries:
                     queue.append(reader.head)
         return ""
 
-    def _views_behind(self, nodes: Iterable[str]) -> list[str]:
+    def _same_tick_sources(self, nodes: Iterable[str]) -> list[str]:
         """Return `nodes`, and the collections from which they are derived in the same tick."""
         queue = list(dict.fromkeys(nodes))
         for node in queue:
@@ -224,10 +230,10 @@ class Deliveries:
         memo = (unit.id, column)
         if memo not in self._several:
             self._several[memo] = False  # a cycle adds no receivers
-            self._several[memo] = self._names_several(unit, column)
+            self._several[memo] = self._addresses_several_nodes(unit, column)
         return self._several[memo]
 
-    def _names_several(self, unit: RuleNode, column: int) -> bool:
+    def _addresses_several_nodes(self, unit: RuleNode, column: int) -> bool:
         to = unit.rule.args[column]
         if not isinstance(to, ir.Var):
             return False
@@ -239,9 +245,9 @@ class Deliveries:
         )
         return not chosen and all(
             (
-                use.node in self._repetition.lasting
+                use.node in self._repetition.rederived_collections
                 and len(unit.positives) > 1  # otherwise the row itself names its receiver
-                and self._has_several(use, to.name)
+                and self._has_several_values(use, to.name)
             )
             or any(
                 self._reaches_several(other, place)
@@ -253,7 +259,7 @@ class Deliveries:
             if to.name in variables_of(use.atom)
         )
 
-    def _has_several(self, use: BodyAtom, name: str) -> bool:
+    def _has_several_values(self, use: BodyAtom, name: str) -> bool:
         """Return whether a collection may have several values for a variable of an atom."""
         node = self.system.nodes[use.node]
         if node.kind == "roster" and node.collection.role in self.system.roles:
@@ -264,24 +270,24 @@ class Deliveries:
     def _is_repaired(self, table: str) -> bool:
         """Return whether nodes keep resending a table's rows, which repairs a lost message."""
         return any(
-            unit.head in self._sources(table)
-            and table in self._views_behind(use.node for use in unit.positives)
-            and not self._emptied_early(unit, table)
+            unit.head in self._upstream_collections(table)
+            and table in self._same_tick_sources(use.node for use in unit.positives)
+            and not self._prematurely_emptied_table(unit, table)
             for unit in self._repeated_sends
         )
 
     # ------------------------------------------------- what a receiver keeps in memory
 
-    def _forgotten(self, table: str) -> Iterator[Loss]:
+    def _volatile_state_losses(self, table: str) -> Iterator[MessageLoss]:
         """Yield a loss for each rule whose rows in memory a crash can erase while it waits."""
-        for node in self._sources(table):
+        for node in self._upstream_collections(table):
             for unit in self.system.producers[node]:
-                if self._waits(unit):
+                if self._waits_for_messages(unit):
                     for use in unit.positives:
                         if self._is_forgotten(use.node, unit, table):
-                            yield Loss(unit, table, "", True, forgotten=use.node)
+                            yield MessageLoss(unit, table, "", True, forgotten=use.node)
 
-    def _waits(self, unit: RuleNode) -> bool:
+    def _waits_for_messages(self, unit: RuleNode) -> bool:
         """Return whether a rule waits for an answer, or for more than one message."""
         if unit.op == "<~":
             return self._may_lose(unit)
@@ -291,24 +297,24 @@ class Deliveries:
         return not self._is_protocol(unit) and (
             len(changing) > 1
             or bool(unit.aggregates)
-            or (unit.op != "<-" and any(self._comes_late(use.node) for use in changing))
+            or (unit.op != "<-" and any(self._is_delayed_in_memory(use.node) for use in changing))
             or any(self.system.nodes[use.node].lattices and unit.conditions for use in changing)
         )
 
     def _is_forgotten(self, memory: str, reader: RuleNode, table: str) -> bool:
         """Return whether a crash can lose a row at some nodes, because `memory` is not durable."""
         node = self.system.nodes[memory]
-        if is_durable(node) or not (node.kind == "table" or self._comes_late(memory)):
+        if is_durable(node) or not (node.kind == "table" or self._is_delayed_in_memory(memory)):
             return False
         if node.kind == "scratch" and self._is_step_of_command(node):
             return False
-        sends = self._sends_to(self._views_behind(self._fed_by(memory)))
-        behind = self._sends_to(nx.ancestors(self.system.digraph, memory))
+        sends = self._sending_rules(self._same_tick_sources(self._direct_sources(memory)))
+        behind = self._sending_rules(nx.ancestors(self.system.digraph, memory))
         several = any(map(self._reaches_several, behind)) or (
             reader.op == "<~" and self._reaches_several(reader)
         )
         return several and (
-            memory not in self._repetition.lasting
+            memory not in self._repetition.rederived_collections
             or any(self._is_answered_early(unit, table) for unit in sends)
         )
 
@@ -320,12 +326,12 @@ class Deliveries:
         steps = command_steps(self.system.program(view.role))
         return any(unit.rule.head in steps for unit in self.system.readers[view.id])
 
-    def _sends_to(self, nodes: Iterable[str]) -> list[RuleNode]:
+    def _sending_rules(self, nodes: Iterable[str]) -> list[RuleNode]:
         """Return the rules that send on the channels among these collections."""
         channels = (id for id in nodes if self.system.nodes[id].kind == "channel")
         return [unit for id in channels for unit in self.system.producers[id]]
 
-    def _comes_late(self, node: str) -> bool:
+    def _is_delayed_in_memory(self, node: str) -> bool:
         """Return whether rows come one tick after their source, and are in memory until then."""
         declared = self.system.nodes[node]
         return (
@@ -334,7 +340,7 @@ class Deliveries:
             and any(unit.op in ("<+", "<+-") for unit in self.system.producers[node])
         )
 
-    def _fed_by(self, table: str) -> Iterator[str]:
+    def _direct_sources(self, table: str) -> Iterator[str]:
         for unit in self.system.producers[table]:
             yield from (use.node for use in unit.positives if unit.op != "<-")
 
@@ -349,10 +355,15 @@ class Deliveries:
                         for other in end.positives
                         if not self.system.is_own_row(end, other)
                     }
-        return any(answer != table and unit.head in self._sources(answer) for answer in answers)
+        return any(
+            answer != table and unit.head in self._upstream_collections(answer)
+            for answer in answers
+        )
 
     @cached_property
     def _repeated_sends(self) -> list[RuleNode]:
         return [
-            unit for unit in self.system.units if unit.op == "<~" and self._repetition.repeats(unit)
+            unit
+            for unit in self.system.units
+            if unit.op == "<~" and self._repetition.rederives_after_crash(unit)
         ]

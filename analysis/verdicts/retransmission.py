@@ -13,18 +13,18 @@ from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, CollectionNode, RuleNode
 
 
-class Repetition:
+class RetransmissionAnalysis:
     """Finds the collections whose rows are derived again after a crash."""
 
     def __init__(self, system: AnalysisGraph) -> None:
         self.system = system
 
-    def repeats(self, unit: RuleNode) -> bool:
+    def rederives_after_crash(self, unit: RuleNode) -> bool:
         """Return whether a rule derives its rows again after a crash, until there is an answer."""
-        return self._is_repeated(unit, self.lasting)
+        return self._is_repeated(unit, self.rederived_collections)
 
     @cached_property
-    def lasting(self) -> frozenset[str]:
+    def rederived_collections(self) -> frozenset[str]:
         """The collections whose rows are derived again after a crash."""
         system = self.system
         lasting = {
@@ -33,12 +33,12 @@ class Repetition:
         queue = list(lasting)
         while queue:
             node = queue.pop()
-            if node in lasting and not self._lasts(node, lasting):
+            if node in lasting and not self._is_rederived(node, lasting):
                 lasting.remove(node)
                 queue += (unit.head for unit in system.readers[node])
         return frozenset(lasting)
 
-    def _lasts(self, id: str, lasting: set[str]) -> bool:
+    def _is_rederived(self, id: str, lasting: set[str]) -> bool:
         node = self.system.nodes[id]
         if node.kind in ("const", "roster") or is_durable(node):
             return True
@@ -50,10 +50,10 @@ class Repetition:
     def _is_repeated(self, unit: RuleNode, lasting: Set[str]) -> bool:
         """Return whether a rule derives its rows again and again, until there is an answer."""
         return all(
-            use.node in lasting or self._only_prompts(use) for use in unit.positives
+            use.node in lasting or self._is_timer_trigger(use) for use in unit.positives
         ) and not self.stops_by_itself(unit)
 
-    def _only_prompts(self, use: BodyAtom) -> bool:
+    def _is_timer_trigger(self, use: BodyAtom) -> bool:
         """Return whether an atom reads a timer without its number, so the rule fires repeatedly."""
         return self.system.nodes[use.node].kind == "periodic" and all(
             isinstance(argument, ir.Wild) for argument in use.atom.args
@@ -73,13 +73,13 @@ class Repetition:
             read.add(unit.head)
         return any(
             other.positives
-            and self._ends(use, other)
-            and all(self._follows(cause.node, read) for cause in other.positives)
+            and self._can_falsify(use, other)
+            and all(self._depends_only_on(cause.node, read) for cause in other.positives)
             for use in unit.uses
             for other in self.system.producers[use.node]
         )
 
-    def _ends(self, use: BodyAtom, change: RuleNode) -> bool:
+    def _can_falsify(self, use: BodyAtom, change: RuleNode) -> bool:
         """Return whether the rule `change` can make an atom false.
 
         A positive atom becomes false if its row is deleted or replaced.  A negated atom becomes
@@ -91,7 +91,7 @@ class Repetition:
         replaced = not all(isinstance(value, ir.Wild) for value in values)
         return change.op == "<-" or (change.op == "<+-" and replaced)
 
-    def _follows(self, id: str, read: Set[str]) -> bool:
+    def _depends_only_on(self, id: str, read: Set[str]) -> bool:
         """Return whether the view `id` depends only on constants and the collections `read`."""
         node = self.system.nodes[id]
         if id in read or node.kind in ("const", "roster"):
@@ -102,7 +102,9 @@ class Repetition:
             and not node.persisted
             and bool(units)
             and all(
-                self._follows(use.node, read | {id}) for unit in units for use in unit.positives
+                self._depends_only_on(use.node, read | {id})
+                for unit in units
+                for use in unit.positives
             )
         )
 

@@ -31,7 +31,7 @@ KNOWN_RACES = (LATE_CONFLICT, *seal_steps.RACES)
 """The reasons for a failed proof that describe a known race, not just a missing proof."""
 
 
-class Evidence:
+class VerdictEvidence:
     """Finds the best word that can be proved for each collection of a system."""
 
     def __init__(
@@ -56,7 +56,7 @@ class Evidence:
         self.prover = Prover(system, replicas, given, fifo_logs)
         self._rest = QuiescenceAnalysis(system)
 
-    def own(self, place: Place) -> Place:
+    def corresponding_place(self, place: Place) -> Place:
         """Return this prover's place that corresponds to a place of another prover."""
         return self.prover.place(place.role.name, place.name)
 
@@ -77,8 +77,8 @@ class Evidence:
         return found
 
     @cached_property
-    def _with_fifo_logs(self) -> Evidence:
-        return Evidence(self.system, self.replicas, self._sources, fifo_logs=True)
+    def _with_fifo_logs(self) -> VerdictEvidence:
+        return VerdictEvidence(self.system, self.replicas, self._sources, fifo_logs=True)
 
     def fifo_senders(self, id: str) -> list[str]:
         """Return the nodes whose FIFO channels feed a collection, and can count as logs."""
@@ -108,7 +108,9 @@ class Evidence:
         found = self._with_fifo_logs.judge(id, proposed)
         if (gap := found.proof.gap) is None:
             return found
-        return Judgement(FLAGGED, (), missing_proof(gap.fact, self.own(gap.place), gap.why))
+        return Judgement(
+            FLAGGED, (), missing_proof(gap.fact, self.corresponding_place(gap.place), gap.why)
+        )
 
     def _judge(self, id: str, proposed: Word) -> Judgement:
         places = self.places(id)
@@ -118,20 +120,26 @@ class Evidence:
                 if any(source.guard and not source.given for source in upstream(place)):
                     # A protocol decides the order of its rows.
                     return Judgement(FLAGGED, (), missing_proof("ENDS", place))
-        for found in self._attempts(places, proposed):
+        for found in self._judgement_attempts(places, proposed):
             if found.proof.gap is None:
                 return found
             gaps.append(found.proof.gap)
         return Judgement(
-            FLAGGED, (), missing_proof(gaps[0].fact, self.own(gaps[0].place), gaps[0].why)
+            FLAGGED,
+            (),
+            missing_proof(gaps[0].fact, self.corresponding_place(gaps[0].place), gaps[0].why),
         )
 
-    def _attempts(self, places: list[Place], proposed: Word) -> Iterator[Judgement]:
+    def _judgement_attempts(self, places: list[Place], proposed: Word) -> Iterator[Judgement]:
         prover = self.prover
         attempts: dict[Word, Callable[[], Judgement]] = {
             "monotone": lambda: verdict_search.prove_one_outcome(prover, places),
-            "snapshot": lambda: verdict_search.prove_snapshot(prover, places, self.shared),
-            "convergent": lambda: verdict_search.prove_convergent(prover, places, self.shared),
+            "snapshot": lambda: verdict_search.prove_snapshot(
+                prover, places, self.fully_replicated_places
+            ),
+            "convergent": lambda: verdict_search.prove_convergent(
+                prover, places, self.fully_replicated_places
+            ),
             "local": lambda: verdict_search.prove_local(prover, places),
         }
         if proposed in ("convergent", "local"):
@@ -144,8 +152,8 @@ class Evidence:
 
     def proved(self, id: str) -> ProvedProperties | None:
         """Return what is proved about the rules of a collection, if anything is."""
-        found = self.mode(id) or ProvedProperties()
-        places = self._own_rules(id)
+        found = self.proved_mode(id) or ProvedProperties()
+        places = self._non_protocol_places(id)
         if places and self.system.nodes[id].plain_values:
             has_its_key = all(map(self.prover.prove_no_conflict, self.places(id)))
             found = replace(found, has_its_key=has_its_key)
@@ -157,14 +165,14 @@ class Evidence:
             found = replace(found, rising=names - falling)
         return None if found == ProvedProperties() else found
 
-    def mode(self, id: str) -> ProvedProperties | None:
+    def proved_mode(self, id: str) -> ProvedProperties | None:
         """Return the mode of a collection, if its rules are proved to be harmless at each node."""
-        found = self._mode(id)
+        found = self._compute_proved_mode(id)
         if found is not None or not self.fifo_senders(id):
             return found
-        return self._with_fifo_logs.mode(id)
+        return self._with_fifo_logs.proved_mode(id)
 
-    def _own_rules(self, id: str) -> list[Place]:
+    def _non_protocol_places(self, id: str) -> list[Place]:
         """Return the places whose rules fill a collection, or [] if a protocol is involved."""
         places = [sent for place in self.places(id) for sent in place.senders or [place]]
         sources = [source for place in places for source in slice_of(place) if source.arrives]
@@ -172,11 +180,11 @@ class Evidence:
         if any(place.guard and not place.promise for place in (*places, *sources)) or any(logs):
             return []  # a protocol decides the order of its rows
         # Rows that are handed to a seal cannot be taken back.
-        return [] if any(map(self._is_handed_over, places)) else places
+        return [] if any(map(self._is_seal_internal, places)) else places
 
-    def _mode(self, id: str) -> ProvedProperties | None:
+    def _compute_proved_mode(self, id: str) -> ProvedProperties | None:
         prover = self.prover
-        places = self._own_rules(id)
+        places = self._non_protocol_places(id)
         if not places:
             return None
         sources = [source for place in places for source in slice_of(place) if source.arrives]
@@ -197,7 +205,7 @@ class Evidence:
         mode = EVENT if passing else GROW if kept else FLUX
         return ProvedProperties(mode, read, ", ".join(sorted(proof.methods)))
 
-    def _is_handed_over(self, place: Place) -> bool:
+    def _is_seal_internal(self, place: Place) -> bool:
         """Return whether a place belongs to an embedded seal."""
         return any(guard.scope and is_within(place.name, guard) for *_, guard in place.role.seals)
 
@@ -221,7 +229,7 @@ class Evidence:
         )
         return self.is_replicated(id) and (not sends or any(to_all))
 
-    def is_fed_alike(self, id: str) -> bool:
+    def gets_same_messages(self, id: str) -> bool:
         """Return whether all nodes of a role get the same messages for a collection."""
         places = [source for place in self.places(id) for source in slice_of(place)]
         arriving = (place for place in places if place.collection.kind in ("channel", "input"))
@@ -229,15 +237,20 @@ class Evidence:
             self.prover.prove_shared(place) for place in arriving if place.arrives
         ) and not any(mentions(rule, ir.Here) for place in places for rule in place.rules)
 
-    def same(self, id: str) -> Proof:
+    def prove_replicas_agree(self, id: str) -> Proof:
         """Prove that all nodes of a role end with the same rows in a collection."""
         proof = combine_proofs(
-            self.prover.prove_replicas_agree(place, self.shared) for place in self.places(id)
+            self.prover.prove_replicas_agree(place, self.fully_replicated_places)
+            for place in self.places(id)
         )
-        return self._with_fifo_logs.same(id) if not proof and self.fifo_senders(id) else proof
+        return (
+            self._with_fifo_logs.prove_replicas_agree(id)
+            if not proof and self.fifo_senders(id)
+            else proof
+        )
 
     @cached_property
-    def shared(self) -> frozenset[Place]:
+    def fully_replicated_places(self) -> frozenset[Place]:
         """The tables and channels whose rows are certain to reach all nodes of their role."""
         prover = self.prover
         return frozenset(
@@ -247,11 +260,11 @@ class Evidence:
             if prover.is_replicated(role) and (place.table or self._is_read(place))
             if not (place.guard and place.guard.scope)
             and not place.is_fifo_log
-            and self._arrives(place)
+            and self._is_eventually_delivered(place)
             and prover.prove_shared(place)
         )
 
-    def _arrives(self, place: Place) -> bool:
+    def _is_eventually_delivered(self, place: Place) -> bool:
         """Return whether a source stops changing in the end, and no crash loses a row of it."""
         if place.senders:
             units = self.system.producers[place.id]
@@ -264,7 +277,7 @@ class Evidence:
                 for table in place.role.places.values()
                 if table.table and place in table.reads()
             ]
-            return all(map(self._repeats, place.senders)) and not any(
+            return all(map(self._is_retransmitted, place.senders)) and not any(
                 map(self._is_forgotten, stores)
             )
         spreads = place.table and self.prover.prove_shared(place)
@@ -292,7 +305,7 @@ class Evidence:
             for place in lasting
         )
 
-    def _repeats(self, sent: Place) -> bool:
+    def _is_retransmitted(self, sent: Place) -> bool:
         """Return whether each row is sent again and again, until it is acknowledged."""
         role = sent.role
         places = [sent]
@@ -322,7 +335,7 @@ class Evidence:
 
 def assumptions(promises: frozenset[Promise]) -> tuple[Assumption, ...]:
     """Return the promises that a proof uses, in the order of the source."""
-    found = {Assumption(_text(promise), promise.span) for promise in promises}
+    found = {Assumption(_promise_text(promise), promise.span) for promise in promises}
     return tuple(
         sorted(
             found,
@@ -331,7 +344,7 @@ def assumptions(promises: frozenset[Promise]) -> tuple[Assumption, ...]:
     )
 
 
-def _text(promise: Promise) -> str:
+def _promise_text(promise: Promise) -> str:
     if isinstance(promise, ir.Assume):
         return assumption_text(promise)
     if isinstance(promise, ir.Collection):

@@ -21,11 +21,11 @@ from bloomish.analysis.proofs.protocol_promises import covers_rule
 from bloomish.analysis.proofs.verdict_search import Judgement
 from bloomish.analysis.properties.seal_contracts import is_in_module
 from bloomish.analysis.result import Word
-from bloomish.analysis.verdicts.evidence import FLAGGED, Evidence
+from bloomish.analysis.verdicts.verdict_evidence import FLAGGED, VerdictEvidence
 from bloomish.programs.log.interface import LOCAL_ORDER
 
 
-def declaring(inference: Inference, unit: RuleNode) -> list[ir.Guard]:
+def enclosing_protocols(inference: Inference, unit: RuleNode) -> list[ir.Guard]:
     """Return the protocols that a rule belongs to."""
     if inference.known.contracts.feeds_module(unit):
         return []  # a module does not answer for the rows that its user hands to it
@@ -33,24 +33,26 @@ def declaring(inference: Inference, unit: RuleNode) -> list[ir.Guard]:
     return [guard for guard in declared if covers_rule(guard, unit.rule)]
 
 
-def guards(inference: Inference, unit: RuleNode) -> tuple[str, ...]:
+def protocol_descriptions(inference: Inference, unit: RuleNode) -> tuple[str, ...]:
     """Return the `by` texts of the protocols that a rule belongs to, such as "ballot order"."""
     return tuple(
-        dict.fromkeys(chain.from_iterable(guard.by for guard in declaring(inference, unit)))
+        dict.fromkeys(
+            chain.from_iterable(guard.by for guard in enclosing_protocols(inference, unit))
+        )
     )
 
 
-class Protocols:
+class ProtocolJudge:
     """Judges the collections that depend on a protocol."""
 
-    def __init__(self, inference: Inference, evidence: Evidence) -> None:
+    def __init__(self, inference: Inference, evidence: VerdictEvidence) -> None:
         self.inference = inference
         self.system = inference.system
         self.evidence = evidence
         self.promises = {
             id: frozenset(chain.from_iterable(found))
             for id, units in self.system.producers.items()
-            if (found := [declaring(inference, unit) for unit in units]) and all(found)
+            if (found := [enclosing_protocols(inference, unit) for unit in units]) and all(found)
         }
         """The collections that only rules of protocols fill, each with these protocols."""
         doubtful = {id for id in self.promises if inference.modes[id] in (NONDET, PART)}
@@ -62,18 +64,18 @@ class Protocols:
         self.heirs = {id for id in reached - racing if inference.modes[id] is NONDET}
         """The collections that are `Nondet` only because a protocol feeds them, and that have no
         point of order of their own."""
-        self.sources = frozenset(doubtful | self._following(racing))
+        self.sources = frozenset(doubtful | self._protocol_driven_collections(racing))
         self._queued = {
             id
             for id, units in self.system.readers.items()
             if self.system.nodes[id].kind == "channel" and units and self.system.producers[id]
-            if all(LOCAL_ORDER in guards(inference, unit) for unit in units)
+            if all(LOCAL_ORDER in protocol_descriptions(inference, unit) for unit in units)
         }
         """The channels that lead only into queues.  Sending on one is like submitting to a log."""
         self._fed = self.system.downstream(self.promises)
-        self._cuts: dict[frozenset[str], Evidence] = {}
+        self._cuts: dict[frozenset[str], VerdictEvidence] = {}
 
-    def keeps_a_log(self, node: CollectionNode) -> bool:
+    def is_in_log_module(self, node: CollectionNode) -> bool:
         """Return whether a collection belongs to an embedded module that keeps a log."""
         rules = [unit.rule for unit in self.system.producers[node.id]]
         if not node.role:
@@ -86,11 +88,11 @@ class Protocols:
             for guard in self.system.program(node.role).guards
         )
 
-    def feed(self, id: str) -> bool:
+    def is_fed_by_protocol(self, id: str) -> bool:
         """Return whether a protocol feeds a collection."""
         return id in self._fed
 
-    def _following(self, racing: set[str]) -> set[str]:
+    def _protocol_driven_collections(self, racing: set[str]) -> set[str]:
         """Return the `heirs` that no arrival, clock or race reaches except through a protocol."""
         system = self.system
         lineage = self.inference.known.lineage
@@ -119,12 +121,14 @@ class Protocols:
 
         `found` is the failed attempt to prove the collection as a whole, if there was one.
         """
-        sources = self.sources | ({id} if self.keeps_a_log(self.system.nodes[id]) else set())
+        sources = self.sources | ({id} if self.is_in_log_module(self.system.nodes[id]) else set())
         while True:
-            used, others = self._parts(id, sources)
+            used, others = self._sources_and_remainder(id, sources)
             if used:
                 proof = combine_proofs(
-                    self._rest(sources).judge(other, expected if other == id else "protocol").proof
+                    self._evidence_with_sources(sources)
+                    .judge(other, expected if other == id else "protocol")
+                    .proof
                     for other in others
                 )
                 promises = chain.from_iterable(self.promises.get(used_id, ()) for used_id in used)
@@ -134,13 +138,17 @@ class Protocols:
             found = found or self.evidence.judge(id, expected)
             if found.proof.gap is None:
                 return found
-            gap = found.proof.gap._replace(place=self.evidence.own(found.proof.gap.place))
+            gap = found.proof.gap._replace(
+                place=self.evidence.corresponding_place(found.proof.gap.place)
+            )
             culprit = gap.place.id
-            if culprit in sources or not self._answers_for(culprit, gap):
+            if culprit in sources or not self._promise_covers_gap(culprit, gap):
                 return Judgement(FLAGGED, (), Proof(gap=gap))
             sources |= {culprit}
 
-    def _parts(self, id: str, sources: frozenset[str]) -> tuple[list[str], list[str]]:
+    def _sources_and_remainder(
+        self, id: str, sources: frozenset[str]
+    ) -> tuple[list[str], list[str]]:
         """Return two lists: the `sources` that feed `id`, and the collections left to prove."""
         nodes = self.system.nodes
         producers = self.system.producers
@@ -160,12 +168,12 @@ class Protocols:
         ]
         return [node_id for node_id in behind if node_id in sources], others
 
-    def _rest(self, sources: frozenset[str]) -> Evidence:
+    def _evidence_with_sources(self, sources: frozenset[str]) -> VerdictEvidence:
         if sources not in self._cuts:
-            self._cuts[sources] = Evidence(self.system, self.evidence.replicas, sources)
+            self._cuts[sources] = VerdictEvidence(self.system, self.evidence.replicas, sources)
         return self._cuts[sources]
 
-    def _answers_for(self, id: str, gap: ProofGap) -> bool:
+    def _promise_covers_gap(self, id: str, gap: ProofGap) -> bool:
         """Return whether a protocol's promise covers a gap.
 
         Rules behind a declared log must still be proved to ignore empty ticks.

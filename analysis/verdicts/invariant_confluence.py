@@ -24,12 +24,12 @@ FIXES = (
 )
 
 
-def invariances(inference: Inference) -> tuple[Invariance, ...]:
+def judge_invariants(inference: Inference) -> tuple[Invariance, ...]:
     """Judge every `invariant` of the system."""
     judged = []
     for id, node in inference.system.nodes.items():
         if node.kind == "invariant":
-            why = _violable(inference, id)
+            why = _why_merge_may_violate(inference, id)
             judged.append(
                 Invariance(
                     id,
@@ -43,16 +43,16 @@ def invariances(inference: Inference) -> tuple[Invariance, ...]:
     return tuple(judged)
 
 
-def _violable(inference: Inference, id: str) -> str:
+def _why_merge_may_violate(inference: Inference, id: str) -> str:
     """Return why merging may violate an invariant, or ""."""
     for unit in inference.system.producers[id]:
-        why = _violable_rule(inference, unit)
+        why = _why_rule_may_violate(inference, unit)
         if why:
             return why
     return ""
 
 
-def _violable_rule(
+def _why_rule_may_violate(
     inference: Inference, unit: RuleNode, above: frozenset[int] = frozenset()
 ) -> str:
     """Return why merging may make the rule derive a violation, or "".
@@ -63,19 +63,22 @@ def _violable_rule(
     growing = [use for use in unit.positives if inference.modes[use.node] is not CONST]
     aggregates: list[str] = [aggregate.name for _, aggregate in unit.aggregates]
     for use in unit.uses:
-        aggregates += _aggregated(system, use.node)
+        aggregates += _aggregates_below(system, use.node)
     if aggregates:
         return f"{aggregates[0]}() over all replicas may cross a limit that no replica crossed"
     if len(growing) > 1:
         names = " and ".join(dict.fromkeys(use.atom.collection for use in growing))
         return f"merging brings together rows of {names} that no replica had together"
     for use in unit.negatives:
-        if name := _loses_rows(inference, use.node):
+        if name := _shrinking_dependency(inference, use.node):
             return f"one replica may delete a row of {name} that a row of another replica refers to"
     views = (use.node for use in growing if _is_view(system, use.node))
     rules = (rule for id in views for rule in system.producers[id] if rule.id not in above)
     return next(
-        filter(None, (_violable_rule(inference, other, above | {other.id}) for other in rules)), ""
+        filter(
+            None, (_why_rule_may_violate(inference, other, above | {other.id}) for other in rules)
+        ),
+        "",
     )
 
 
@@ -83,7 +86,7 @@ def _is_view(system: AnalysisGraph, id: str) -> bool:
     return system.nodes[id].kind in ("scratch", "output") and not system.nodes[id].persisted
 
 
-def _loses_rows(inference: Inference, id: str) -> str:
+def _shrinking_dependency(inference: Inference, id: str) -> str:
     """Return the name of a collection that can lose a row, and on which `id` depends; or ""."""
     system = inference.system
     for node_id in system.upstream([id], lambda node_id: _is_view(system, node_id)):
@@ -95,7 +98,7 @@ def _loses_rows(inference: Inference, id: str) -> str:
     return ""
 
 
-def _aggregated(system: AnalysisGraph, id: str) -> list[str]:
+def _aggregates_below(system: AnalysisGraph, id: str) -> list[str]:
     """Return the names of the aggregates in the views below a collection."""
     names: list[str] = []
     seen = {id}

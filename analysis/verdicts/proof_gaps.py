@@ -13,8 +13,8 @@ from bloomish.analysis.proofs.command_sequences import follows_a_log
 from bloomish.analysis.proofs.normal_form import REMOVING, Place, slice_of
 from bloomish.analysis.proofs.proof import ProofGap
 from bloomish.analysis.verdicts.blame import Blame
-from bloomish.analysis.verdicts.evidence import Evidence, gap_text
-from bloomish.analysis.verdicts.rejections import RACES
+from bloomish.analysis.verdicts.rejected_rows import RACES
+from bloomish.analysis.verdicts.verdict_evidence import VerdictEvidence, gap_text
 
 LATE = "the log may deliver the next command before the last one has taken full effect"
 MISSING = {
@@ -51,7 +51,9 @@ def missing_fact(system: AnalysisGraph, finding: OrderFinding) -> str:
     return MISSING[kind].format(head=head, through=through)
 
 
-def findings_of(gap: ProofGap, blame: Blame, evidence: Evidence) -> tuple[OrderFinding, ...]:
+def findings_for_gap(
+    gap: ProofGap, blame: Blame, evidence: VerdictEvidence
+) -> tuple[OrderFinding, ...]:
     """Return the findings that may explain a gap; there is at least one.
 
     `blame` has all findings of the inference, including the findings that proofs later withdrew.
@@ -62,21 +64,25 @@ def findings_of(gap: ProofGap, blame: Blame, evidence: Evidence) -> tuple[OrderF
         finding
         for place in places
         for conclusion in blame.by_head.get(place.id, ())
-        if _fills(conclusion.unit, place)
+        if _rule_fills_place(conclusion.unit, place)
         for finding in conclusion.findings
         if (finding.kind in RACES if is_key else finding.kind is not PointKind.KEY_RACE)
         if place is gap.place or not evidence.prover.prove_function(place)
     ]
-    return tuple(dict.fromkeys(found)) or (_nearest(gap, blame.system, evidence),)
+    return tuple(dict.fromkeys(found)) or (
+        _nearest_non_monotone_finding(gap, blame.system, evidence),
+    )
 
 
-def _fills(unit: RuleNode, place: Place) -> bool:
+def _rule_fills_place(unit: RuleNode, place: Place) -> bool:
     if place.senders:
         return unit.op == "<~"
     return unit.role == place.role.name and (unit.op == "<~") == place.name.endswith("~")
 
 
-def _nearest(gap: ProofGap, system: AnalysisGraph, evidence: Evidence) -> OrderFinding:
+def _nearest_non_monotone_finding(
+    gap: ProofGap, system: AnalysisGraph, evidence: VerdictEvidence
+) -> OrderFinding:
     """Return a finding for the nearest rule that is not monotone, or else the nearest rule."""
     places = slice_of(gap.place)
     units = [(place, unit) for place in places for unit in system.producers[place.id]]

@@ -17,19 +17,19 @@ from bloomish.ir.text import type_text
 from bloomish.ir.walk import mentions, variables_of
 
 
-def fixes(
+def suggest_fixes(
     system: AnalysisGraph, finding: OrderFinding, origin: RetractionOrigin | None
 ) -> tuple[Fix, ...]:
     """Return all fixes that apply, ordered by cost; those that change the program come last."""
     unit = system.units[finding.unit]
-    candidates = [*dict.fromkeys(_fixes(system, unit, finding, origin))]
+    candidates = [*dict.fromkeys(_fixes_by_kind(system, unit, finding, origin))]
     if text := watermark_advice((*system.roles.values(),)).get((unit.role, unit.rule.name)):
         cheaper = (fix for fix in candidates if COSTS.index(fix.cost) < COSTS.index("watermark"))
         candidates = [Fix("watermark", text), *(cheaper if text.startswith(CANNOT) else ())]
     return tuple(sorted(candidates, key=lambda fix: (fix.changes, COSTS.index(fix.cost))))
 
 
-def _fixes(
+def _fixes_by_kind(
     system: AnalysisGraph, unit: RuleNode, finding: OrderFinding, origin: RetractionOrigin | None
 ) -> Iterator[Fix]:
     match finding.kind:
@@ -41,17 +41,17 @@ def _fixes(
                 "rows and ends to other nodes; take their `producers` from a roster",
             )
         case PointKind.UNGUARDED_JOIN:
-            yield from _join(system, unit)
+            yield from _join_fixes(system, unit)
         case PointKind.DELETE_RACE:
-            yield from _delete(system, unit, finding)
+            yield from _delete_race_fixes(system, unit, finding)
         case PointKind.OVERWRITE:
-            yield from _overwrite(system, unit, finding)
+            yield from _overwrite_fixes(system, unit, finding)
         case PointKind.KEY_RACE:
-            yield from _key_race(system, unit, finding)
+            yield from _key_race_fixes(system, unit, finding)
         case kind if kind in CHOOSING:
-            yield from _choice(system, unit, finding)
+            yield from _choice_fixes(system, unit, finding)
         case PointKind.CLOCK:
-            yield from _clock(system, unit, finding)
+            yield from _clock_fixes(system, unit, finding)
         case PointKind.LATE_EFFECT:
             yield Fix(
                 "rewrite",
@@ -59,58 +59,59 @@ def _fixes(
                 "`log.busy(True)` until they are complete",
             )
         case PointKind.SENT_ONCE:
-            yield from _sent_once(system, unit)
+            yield from _lost_message_fixes(system, unit)
         case PointKind.FORGOTTEN if system.nodes[finding.through].kind == "scratch":
-            name = _name(system, finding.through)
+            name = _collection_name(system, finding.through)
             yield Fix("rewrite", f"fill {name} with `<=`, in the same tick as its source")
         case PointKind.FORGOTTEN:
             yield Fix(
                 "rewrite",
-                f"declare {_name(system, finding.through)} with `durable=True`",
+                f"declare {_collection_name(system, finding.through)} with `durable=True`",
                 edits=tuple(with_durability(system, finding.through)),
             )
         case _:
-            yield from _irreversible(system, unit, finding, origin)
+            yield from _irreversible_effect_fixes(system, unit, finding, origin)
 
 
-def columns(names: tuple[str, ...]) -> str:
+def gate_text(names: tuple[str, ...]) -> str:
     """Return the columns of a gate as text."""
     return f"({', '.join(names)})" if names else "the whole collection"
 
 
-def _per(names: tuple[str, ...]) -> str:
+def _per_group_text(names: tuple[str, ...]) -> str:
     return f"per ({', '.join(names)})" if names else "for the whole collection"
 
 
-def _name(system: AnalysisGraph, id: str) -> str:
+def _collection_name(system: AnalysisGraph, id: str) -> str:
     return system.nodes[id].collection.name if id in system.nodes else id
 
 
-def _events(system: AnalysisGraph, unit: RuleNode) -> str:
+def _event_names_text(system: AnalysisGraph, unit: RuleNode) -> str:
     """Return the names of the events that the rule reads, for a sentence."""
     passing = [
-        _name(system, use.node)
+        _collection_name(system, use.node)
         for use in unit.positives
         if not system.nodes[use.node].persisted and use.node in system.asynchronous
     ]
     return " and ".join(dict.fromkeys(passing))
 
 
-def _join(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
+def _join_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     """Yield fixes for a join whose rows only meet if they share a tick."""
-    unit = _meeting(system, unit)
+    unit = _joining_rule(system, unit)
     shrinking = system.shrinking_table_read_by(unit)
     tables = [use.node for use in unit.positives if system.nodes[use.node].persisted]
-    table = _name(system, shrinking or next(iter(tables), ""))
+    table = _collection_name(system, shrinking or next(iter(tables), ""))
     if table:
         yield Fix(
-            "consensus", f"put {_events(system, unit)} and all changes of {table} into one log"
+            "consensus",
+            f"put {_event_names_text(system, unit)} and all changes of {table} into one log",
         )
     if not shrinking:
-        yield _persist(_events(system, unit))
+        yield _persist_fix(_event_names_text(system, unit))
 
 
-def _meeting(system: AnalysisGraph, unit: RuleNode) -> RuleNode:
+def _joining_rule(system: AnalysisGraph, unit: RuleNode) -> RuleNode:
     """Return the rule that joins the arriving rows: this rule, or one that feeds it."""
     units = [unit]
     for candidate in units:
@@ -122,7 +123,7 @@ def _meeting(system: AnalysisGraph, unit: RuleNode) -> RuleNode:
     return unit
 
 
-def _persist(events: str) -> Fix:
+def _persist_fix(events: str) -> Fix:
     return Fix(
         "persist",
         f"store {events or 'the arriving rows'} in a table and read the table instead; this "
@@ -131,12 +132,19 @@ def _persist(events: str) -> Fix:
     )
 
 
-def _delete(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> Iterator[Fix]:
-    name = _name(system, unit.head)
-    yield Fix("consensus", f"put inserts and deletes of {name} into one log {_per(finding.gate)}")
+def _delete_race_fixes(
+    system: AnalysisGraph, unit: RuleNode, finding: OrderFinding
+) -> Iterator[Fix]:
+    name = _collection_name(system, unit.head)
+    yield Fix(
+        "consensus",
+        f"put inserts and deletes of {name} into one log {_per_group_text(finding.gate)}",
+    )
 
 
-def _values(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> tuple[str, str]:
+def _contested_columns(
+    system: AnalysisGraph, unit: RuleNode, finding: OrderFinding
+) -> tuple[str, str]:
     """Return the names and the type of the columns for which rows compete."""
     node = system.nodes[unit.head]
     columns = [
@@ -149,9 +157,9 @@ def _values(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> tup
     return ", ".join(column.name for column in columns), type_text(type_)
 
 
-def _overwrite(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> Iterator[Fix]:
-    name = _name(system, unit.head)
-    values, type_ = _values(system, unit, finding)
+def _overwrite_fixes(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> Iterator[Fix]:
+    name = _collection_name(system, unit.head)
+    values, type_ = _contested_columns(system, unit, finding)
     writers = system.producers[unit.head]
     if any(_tests_old_row(system, writer) for writer in writers):
         # No rewrite helps. Whichever change comes first passes the test, so the changes need an
@@ -174,7 +182,8 @@ def _overwrite(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> 
         )
     yield Fix(
         "consensus",
-        f"put all writes to {name} into one log {_per(finding.gate)}, and apply one entry per tick",
+        f"put all writes to {name} into one log {_per_group_text(finding.gate)}, and apply one "
+        "entry per tick",
     )
 
 
@@ -240,14 +249,15 @@ def _is_greater(test: ir.Expr, unit: RuleNode) -> bool:
     )
 
 
-def _key_race(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> Iterator[Fix]:
+def _key_race_fixes(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> Iterator[Fix]:
     if any(other.op == "<+-" for other in system.producers[unit.head]):
-        yield from _overwrite(system, unit, finding)
+        yield from _overwrite_fixes(system, unit, finding)
         return
-    values, type_ = _values(system, unit, finding)
+    values, type_ = _contested_columns(system, unit, finding)
     yield Fix(
         "consensus",
-        f"let one log {_per(finding.gate)} order the competing rows, so that the first one wins",
+        f"let one log {_per_group_text(finding.gate)} order the competing rows, so that the first "
+        "one wins",
     )
     if not is_refilled(system, unit.head) and system.nodes[unit.head].plain_values:
         yield Fix(
@@ -258,8 +268,8 @@ def _key_race(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> I
         )
 
 
-def _choice(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> Iterator[Fix]:
-    source = _name(system, finding.through) if finding.through else "the rows"
+def _choice_fixes(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> Iterator[Fix]:
+    source = _collection_name(system, finding.through) if finding.through else "the rows"
     head = system.nodes[unit.head]
     yield Fix(
         "persist",
@@ -276,22 +286,25 @@ def _choice(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> Ite
     if finding.gate:
         yield Fix(
             "seal",
-            f"seal {source} on {columns(finding.gate)}, and choose once all rows have arrived",
+            f"seal {source} on {gate_text(finding.gate)}, and choose once all rows have arrived",
         )
-    yield Fix("consensus", f"use one log {_per(finding.gate)}, and apply one entry per tick")
+    yield Fix(
+        "consensus", f"use one log {_per_group_text(finding.gate)}, and apply one entry per tick"
+    )
 
 
-def _clock(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> Iterator[Fix]:
+def _clock_fixes(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> Iterator[Fix]:
     if finding.origin is not None and finding.origin.what == "negation":
         silent = finding.origin.subject
         yield Fix(
             "seal",
             f"do not conclude anything from silence: wait until {silent} is sealed on "
-            f"{columns(finding.gate)} instead of a timer",
+            f"{gate_text(finding.gate)} instead of a timer",
         )
         yield Fix(
             "consensus",
-            f"let the timer propose its result to a log {_per(finding.gate)}; the first entry wins",
+            f"let the timer propose its result to a log {_per_group_text(finding.gate)}; the "
+            "first entry wins",
         )
         yield Fix(
             "atomic commit",
@@ -300,15 +313,15 @@ def _clock(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -> Iter
         return
     reading = "the clock reading"
     if not mentions(unit.rule, ir.Now, ir.Random, ir.TickNumber):
-        reading = _name(system, finding.through) or reading
+        reading = _collection_name(system, finding.through) or reading
     elif unit.op != "<-":
-        yield from _read_once(system, unit)
+        yield from _clock_on_arrival_fixes(system, unit)
     yield Fix("consensus", f"put {reading} into a log, and let all nodes read it from there")
 
 
-def _read_once(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
+def _clock_on_arrival_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     """Yield the fix for a rule that reads the clock when a message arrives."""
-    causes = [system.nodes[id] for id in _causes(system, unit)]
+    causes = [system.nodes[id] for id in _triggering_sources(system, unit)]
     sent = " and ".join(cause.collection.name for cause in causes if cause.kind == "channel")
     given = " and ".join(cause.collection.name for cause in causes if cause.kind == "input")
     if sent:
@@ -325,7 +338,7 @@ def _read_once(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
         )
 
 
-def _causes(system: AnalysisGraph, unit: RuleNode) -> list[str]:
+def _triggering_sources(system: AnalysisGraph, unit: RuleNode) -> list[str]:
     """Return the channels and inputs whose rows a rule reads, also through views."""
     causes: list[str] = []
     views = [unit]
@@ -342,11 +355,11 @@ def _causes(system: AnalysisGraph, unit: RuleNode) -> list[str]:
     return causes
 
 
-def _irreversible(
+def _irreversible_effect_fixes(
     system: AnalysisGraph, unit: RuleNode, finding: OrderFinding, origin: RetractionOrigin | None
 ) -> Iterator[Fix]:
     """Yield fixes for a rule that stores, sends or outputs rows that may still change."""
-    head = _name(system, unit.head)
+    head = _collection_name(system, unit.head)
     node = system.nodes[unit.head]
     is_latch = finding.kind is PointKind.LATCH and node.persisted and unit.op == "<="
     if is_latch and not is_ephemeral(system.program(unit.role), unit.rule):
@@ -365,7 +378,7 @@ def _irreversible(
         )
     gate = finding.gate or (origin.gate if origin else ())
     reason = origin.what if origin else ""
-    source = _name(system, origin.node) if origin else ""
+    source = _collection_name(system, origin.node) if origin else ""
     if reason == "deletion":
         yield Fix("rewrite", f"store the deletions of {source} as rows, so that they are final")
     if origin is None:
@@ -373,10 +386,10 @@ def _irreversible(
             "consensus",
             f"put the messages behind {head} into one log, and apply one entry per tick",
         )
-        if events := _events(system, unit):
-            yield _persist(events)
+        if events := _event_names_text(system, unit):
+            yield _persist_fix(events)
         return
-    ops = _recursive_by(system, origin.node)
+    ops = _recursion_operators(system, origin.node)
     if "<~" in ops:
         yield Fix(
             "seal",
@@ -389,30 +402,33 @@ def _irreversible(
     elif gate:
         yield Fix(
             "seal",
-            f"seal {source} on {columns(gate)}: its producer says how many rows there are for "
+            f"seal {source} on {gate_text(gate)}: its producer says how many rows there are for "
             "each value, and the rule waits until that many have arrived",
         )
     else:
         yield Fix("seal", f"seal all of {source}: every producer says when it is done")
     if not is_final_view:
-        text = f"if no producer can say when it is done, let one log {_per(gate)} order the rows"
+        text = (
+            f"if no producer can say when it is done, let one log {_per_group_text(gate)} order "
+            "the rows"
+        )
         yield Fix("consensus", text)
 
 
-def _sent_once(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
+def _lost_message_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     """Yield fixes for a rule that sends rows only once, although a durable table needs them."""
     for use in unit.positives:
         for other in system.readers[use.node]:
-            yield from _sent_from_table(system, unit, use, other)
+            yield from _resend_from_table_fixes(system, unit, use, other)
     yield Fix(
         "delivery",
-        f"declare {_name(system, unit.head)} with `durable=True`: each row is then kept until its "
-        "receiver has committed it",
+        f"declare {_collection_name(system, unit.head)} with `durable=True`: each row is then "
+        "kept until its receiver has committed it",
         edits=tuple(with_durability(system, unit.head)),
     )
 
 
-def _sent_from_table(
+def _resend_from_table_fixes(
     system: AnalysisGraph, unit: RuleNode, event: BodyAtom, store: RuleNode
 ) -> Iterator[Fix]:
     """Yield the fix that sends from the table that `store` fills, instead of from the event.
@@ -453,7 +469,7 @@ def _sent_from_table(
     body = list(unit.rule.body)
     body[event.index] = ir.Atom(table.collection.name, tuple(args))
     edits = [Edit(unit.role, replace(unit.rule, body=tuple(body)))]
-    text = f"read {table.collection.name} instead of {_name(system, event.node)}"
+    text = f"read {table.collection.name} instead of {_collection_name(system, event.node)}"
     if missing:
         edits += with_lattices(system, unit.head, missing)
         types = (
@@ -465,7 +481,7 @@ def _sent_from_table(
     yield Fix("rewrite", text, edits=tuple(edits))
 
 
-def _recursive_by(system: AnalysisGraph, id: str) -> frozenset[str]:
+def _recursion_operators(system: AnalysisGraph, id: str) -> frozenset[str]:
     """Return the operators of the rules through which a collection depends on itself."""
     if id not in system.component:
         return frozenset()

@@ -21,21 +21,21 @@ from bloomish.analysis.proofs.replica_agreement_steps import SKIPPED
 from bloomish.analysis.proofs.verdict_search import Judgement
 from bloomish.analysis.result import Derivation, Flag, Invariance, Point, Report, Verdict, Word
 from bloomish.analysis.verdicts.blame import Blame, shipped_protocol
-from bloomish.analysis.verdicts.deliveries import Deliveries
-from bloomish.analysis.verdicts.evidence import (
+from bloomish.analysis.verdicts.divergence_labels import divergence_labels
+from bloomish.analysis.verdicts.fix_suggestions import suggest_fixes
+from bloomish.analysis.verdicts.invariant_confluence import judge_invariants
+from bloomish.analysis.verdicts.message_loss import MessageLossAnalysis
+from bloomish.analysis.verdicts.proof_gaps import findings_for_gap, missing_fact
+from bloomish.analysis.verdicts.proof_steps import proof_steps
+from bloomish.analysis.verdicts.protocol_verdicts import ProtocolJudge, protocol_descriptions
+from bloomish.analysis.verdicts.rejected_rows import RACES
+from bloomish.analysis.verdicts.verdict_evidence import (
     FLAGGED,
     KNOWN_RACES,
-    Evidence,
+    VerdictEvidence,
     assumptions,
     gap_text,
 )
-from bloomish.analysis.verdicts.fixes import fixes
-from bloomish.analysis.verdicts.gaps import findings_of, missing_fact
-from bloomish.analysis.verdicts.invariants import invariances
-from bloomish.analysis.verdicts.labels import labels
-from bloomish.analysis.verdicts.protocols import Protocols, guards
-from bloomish.analysis.verdicts.rejections import RACES
-from bloomish.analysis.verdicts.steps import proof_steps
 from bloomish.ir.text import rule_text
 
 ADVICE: dict[Word, str] = {
@@ -70,14 +70,14 @@ MAY_BE_OWN: tuple[Word, ...] = ("monotone", "eventual", "convergent", "ordered")
 """Verdicts that say how a collection ends, so that replicas may be compared."""
 
 
-def judged(inference: Inference) -> Report:
+def report_from_inference(inference: Inference) -> Report:
     """Return the report on a deployment with the sizes that it declares, but without labels."""
-    evidence = Evidence(inference.system, inference.system.sizes)
-    return Judge(inference, evidence, labelled=False).report()
+    evidence = VerdictEvidence(inference.system, inference.system.sizes)
+    return VerdictJudge(inference, evidence, labelled=False).report()
 
 
 @dataclass(frozen=True, slots=True)
-class Guess:
+class ExpectedVerdict:
     """The word that the inference expects for a collection, and the points of order behind it."""
 
     word: Word
@@ -87,10 +87,12 @@ class Guess:
     """Whether the only problem is that a key conflict may reject rows that feed the collection."""
 
 
-class Judge:
+class VerdictJudge:
     """Gives each collection the best word that is proved, and explains the others."""
 
-    def __init__(self, inference: Inference, evidence: Evidence, labelled: bool = True) -> None:
+    def __init__(
+        self, inference: Inference, evidence: VerdictEvidence, labelled: bool = True
+    ) -> None:
         self._labelled = labelled
         self.system: AnalysisGraph = inference.system
         self.evidence = evidence
@@ -100,15 +102,17 @@ class Judge:
         withdraws."""
         self.inference = _with_proofs(inference, evidence)
         self.blame = Blame(self.inference)
-        self.deliveries = Deliveries(self.inference)
-        self.protocols = Protocols(self.inference, evidence)
+        self.deliveries = MessageLossAnalysis(self.inference)
+        self.protocols = ProtocolJudge(self.inference, evidence)
         self.points: dict[tuple[OrderFinding, bool], Point] = {}
         self.after_logs = self.system.downstream(inference.known.lineage.logs)
         self.split = self.system.downstream(self._rules_for_some_nodes())
         """Collections that depend on log entries which only some of the replicas apply."""
         self._labels: dict[Blame, dict[str, str]] = {}
-        self._guess = cache(self._guessed)
-        self._guards = cache(lambda unit: guards(self.inference, self.system.units[unit]))
+        self._guess = cache(self._expected_verdict)
+        self._guards = cache(
+            lambda unit: protocol_descriptions(self.inference, self.system.units[unit])
+        )
 
     def report(self) -> Report:
         sinks = [id for id in self.system.sinks if not self.system.is_inserted_for_wait(id)]
@@ -120,28 +124,28 @@ class Judge:
             verdicts,
             tuple(self.points.values()),
             {id: mode.word for id, mode in self.inference.modes.items()},
-            tuple(map(self._kept_by_a_log, invariances(self.inference))),
+            tuple(map(self._accept_if_log_ordered, judge_invariants(self.inference))),
             self._derivations(),
-            tuple(self._final_anyway()),
+            tuple(self._redundant_final_warnings()),
             self.replicas,
-            self._agreed()
+            self._agreed_collections()
             if any(verdict.word == "convergent" for verdict in verdicts)
             else frozenset(),
-            notes=tuple(self._notes()),
+            notes=tuple(self._harmless_loss_notes()),
             only_unproved=frozenset(
                 verdict.collection for verdict in flagged if not self._is_racy(verdict)
             ),
         )
-        return _renumbered(report)
+        return _renumber_points(report)
 
-    def races(self) -> list[str]:
+    def racy_collections(self) -> list[str]:
         """Return the flagged collections that have a point of order.
 
         Other collections are not judged, which saves time.  Nor are the inner collections of a
         protocol that comes with bloomish, which its user cannot change.
         """
-        own = (id for id in self.system.sinks if not _inside(self.system, id))
-        return [id for id in own if self._suspects(id) and self._is_flagged(id)]
+        own = (id for id in self.system.sinks if not _enclosing_shipped_protocol(self.system, id))
+        return [id for id in own if self._may_be_flagged(id) and self._is_flagged(id)]
 
     def agreed_points(self, report: Report) -> list[Point]:
         """Return the points of order behind the `convergent` verdicts of a report.
@@ -153,53 +157,55 @@ class Judge:
         findings = dict.fromkeys(finding for id in decided for finding in self.blame.findings(id))
         own = (finding for finding in findings if not self._guards(finding.unit))
         return [
-            self._described(f"C{number}", finding, self.blame)
+            self._make_point(f"C{number}", finding, self.blame)
             for number, finding in enumerate(own, 1)
         ]
 
     def _is_flagged(self, id: str) -> bool:
         return self.verdict(id).word == FLAGGED
 
-    def _suspects(self, id: str) -> bool:
-        return self._guess(id).word == FLAGGED or bool(self.deliveries.behind(id))
+    def _may_be_flagged(self, id: str) -> bool:
+        return self._guess(id).word == FLAGGED or bool(self.deliveries.diverging_losses(id))
 
     def _is_racy(self, verdict: Verdict) -> bool:
         """Return whether a flagged verdict has a known race, and does not only lack a proof."""
         late = any(point.kind == PointKind.LATE_EFFECT.value for point in verdict.points)
-        return late or verdict.proof.endswith(KNOWN_RACES) or self._suspects(verdict.collection)
+        return (
+            late or verdict.proof.endswith(KNOWN_RACES) or self._may_be_flagged(verdict.collection)
+        )
 
     # -------------------------------------------------- what the inference expects
 
     @cached_property
-    def after_sharing(self) -> Blame | None:
+    def blame_given_replication(self) -> Blame | None:
         """A second inference, in which rows proved to reach all replicas count as inputs.
 
         It is None if there are no such rows.
         """
-        shared = frozenset(place.id for place in self.evidence.shared)
+        shared = frozenset(place.id for place in self.evidence.fully_replicated_places)
         if not shared:
             return None
         cut = AnalysisGraph(self.system.target, shared)
         return Blame(infer_modes(cut, whole=self.inference.known), self.system)
 
-    def _agreed(self) -> frozenset[str]:
+    def _agreed_collections(self) -> frozenset[str]:
         """Return the collections on which replicas agree, although runs may differ."""
-        second = (self.after_sharing or self.blame).inference.modes
+        second = (self.blame_given_replication or self.blame).inference.modes
         return frozenset(
             id
             for id, mode in self.inference.modes.items()
             if mode is NONDET and second[id] in (CONST, GROW, EVENT, FLUX)
         )
 
-    def _guessed(self, id: str) -> Guess:
-        guess = self._guess_by(id, self.blame)
-        if guess.word == FLAGGED and self.after_sharing is not None:
-            guess = self._guess_by(id, self.after_sharing)
+    def _expected_verdict(self, id: str) -> ExpectedVerdict:
+        guess = self._expected_verdict_from(id, self.blame)
+        if guess.word == FLAGGED and self.blame_given_replication is not None:
+            guess = self._expected_verdict_from(id, self.blame_given_replication)
             if guess.word in ("monotone", "eventual"):
                 return replace(guess, word="convergent")
         return guess
 
-    def _guess_by(self, id: str, blame: Blame) -> Guess:
+    def _expected_verdict_from(self, id: str, blame: Blame) -> ExpectedVerdict:
         node = self.system.nodes[id]
         mode = blame.inference.modes[id]
         findings = blame.findings(id) if mode is NONDET else ()
@@ -213,13 +219,15 @@ class Judge:
         rejections = () if findings else blame.rejections.get(id, ())
         if findings := findings or rejections:
             guarded = all(self._guards(finding.unit) for finding in findings)
-            return Guess("protocol" if guarded else FLAGGED, findings, blame, bool(rejections))
-        if mode is SEQ and self.protocols.keeps_a_log(node):
-            return Guess("protocol", (), blame)
+            return ExpectedVerdict(
+                "protocol" if guarded else FLAGGED, findings, blame, bool(rejections)
+            )
+        if mode is SEQ and self.protocols.is_in_log_module(node):
+            return ExpectedVerdict("protocol", (), blame)
         if mode is EVENT and node.lattices:
             mode = PART  # rows that share a tick are merged into one value
         rising: Word = "ordered" if id in self.after_logs else "monotone"
-        return Guess(FLAGGED if mode is NONDET else WORDS.get(mode, rising), (), blame)
+        return ExpectedVerdict(FLAGGED if mode is NONDET else WORDS.get(mode, rising), (), blame)
 
     # ------------------------------------------------------------- verdicts
 
@@ -231,7 +239,7 @@ class Judge:
         gap = found.proof.gap
         word = found.word
         blame = guess.blame
-        is_open = gap is not None and not self._explains(guess, gap)
+        is_open = gap is not None and not self._findings_explain_gap(guess, gap)
         findings = guess.findings if word in ("protocol", FLAGGED) else ()
         advice = LIVE if word == "eventual" and node.kind == "output" else ADVICE[word]
         if word == "protocol" != guess.word:
@@ -240,21 +248,21 @@ class Judge:
         elif gap is not None and (is_open or gap.why == "no solver"):
             advice = gap_text(gap)
             if is_open:
-                findings = findings_of(gap, self.unproved, self.evidence)
+                findings = findings_for_gap(gap, self.unproved, self.evidence)
                 blame = self.unproved
         elif word == FLAGGED and guess.rejected:
             advice = REJECTED
-        lost = self.deliveries.behind(id)
+        lost = self.deliveries.diverging_losses(id)
         if lost and word != FLAGGED:
             word = FLAGGED
             advice = LOSSY
-        flags = [self._flag(finding, blame, id, is_open) for finding in findings]
-        flags += (self._flag(finding, blame, id, False) for finding in lost)
+        flags = [self._make_flag(finding, blame, id, is_open) for finding in findings]
+        flags += (self._make_flag(finding, blame, id, False) for finding in lost)
         mode = self.inference.modes[id]
         if found.word not in (guess.word, "protocol"):
             rising = EVENT if any(place.passing for place in self.evidence.places(id)) else GROW
             mode = rising if found.word == "monotone" else MODES.get(found.word, NONDET)
-        label = self._label(id, word, guess, bool(lost)) if self._labelled else ""
+        label = self._divergence_label(id, word, guess, bool(lost)) if self._labelled else ""
         span = node.collection.span
         verdict = Verdict(
             id, node.role, node.kind, word, mode.word, span, advice, tuple(flags), label
@@ -263,7 +271,7 @@ class Judge:
             return replace(
                 verdict,
                 proof=gap_text(gap) if gap else NO_LOSS,
-                protocol=_inside(self.system, id),
+                protocol=_enclosing_shipped_protocol(self.system, id),
                 has_replicas=bool(label) and self.evidence.has_replicas(id),
             )
         if word == "monotone" and self._is_reclaimed(id):
@@ -279,7 +287,7 @@ class Judge:
             for assumption in stated
         )
 
-    def _judged(self, id: str, guess: Guess) -> Judgement:
+    def _judged(self, id: str, guess: ExpectedVerdict) -> Judgement:
         """Return the best word that is proved for a collection."""
         if any(finding.kind is PointKind.FORGOTTEN for finding in guess.findings):
             return Judgement(FLAGGED, (), combine_proofs([]))  # The proofs do not model crashes.
@@ -289,13 +297,13 @@ class Judge:
         units = map(self._unit, guess.findings)
         # A rule that hands rows to a module must not take them back.
         gives = self.inference.known.contracts.feeds_module
-        if found.proof or not self.protocols.feed(id) or any(map(gives, units)):
+        if found.proof or not self.protocols.is_fed_by_protocol(id) or any(map(gives, units)):
             return found
         declared = self.protocols.judge(id, guess.word, found)
         gap = declared.proof.gap
         return found if gap and gap.why != "no solver" and guess.word == FLAGGED else declared
 
-    def _explains(self, guess: Guess, gap: ProofGap) -> bool:
+    def _findings_explain_gap(self, guess: ExpectedVerdict, gap: ProofGap) -> bool:
         """Return whether the points of order say why a proof is missing.
 
         They do not if only a key lacks a proof, and none of the points is about a key.
@@ -312,7 +320,7 @@ class Judge:
         id = verdict.collection
         node = self.system.nodes[verdict.collection]
         if verdict.word in MAY_BE_OWN and self.evidence.is_replicated(id):
-            same = self.evidence.same(id) if node.kind != "channel" else None
+            same = self.evidence.prove_replicas_agree(id) if node.kind != "channel" else None
             is_own = not same
             is_skipped = same is not None and same.gap is not None and SKIPPED in same.gap.why
             if same:
@@ -338,10 +346,10 @@ class Judge:
             steps=proof_steps(proof.theorems) if _is_explained(self.inference) else (),
         )
 
-    def _label(self, id: str, word: Word, guess: Guess, is_lossy: bool) -> str:
+    def _divergence_label(self, id: str, word: Word, guess: ExpectedVerdict, is_lossy: bool) -> str:
         """Return how far replicas may disagree on a collection, or "" without replicas."""
         if guess.blame not in self._labels:
-            self._labels[guess.blame] = labels(guess.blame.inference, self.replicas)
+            self._labels[guess.blame] = divergence_labels(guess.blame.inference, self.replicas)
         label = self._labels[guess.blame].get(id, "")
         if not label:
             return ""
@@ -354,7 +362,7 @@ class Judge:
         agreed = word == "convergent" or (word == "ordered" and label in ("Inst", "Diverge"))
         return "Run" if agreed and id not in self.split else label
 
-    def _kept_by_a_log(self, invariance: Invariance) -> Invariance:
+    def _accept_if_log_ordered(self, invariance: Invariance) -> Invariance:
         """Accept an invariant over a decided log: replicas of a log never merge their states."""
         if invariance.confluent or invariance.collection not in self.after_logs - self.split:
             return invariance
@@ -370,31 +378,33 @@ class Judge:
         system = self.system
         for log in self.inference.known.lineage.logs:
             reading = [reader for reader in system.readers[log] if system.sizes[reader.role] > 1]
-            picking = [unit for unit in reading if any(map(_asks_where, unit.conditions))]
-            everywhere = {_other_tests(unit) for unit in reading if unit not in picking}
-            yield from (unit.head for unit in picking if _other_tests(unit) not in everywhere)
+            picking = [unit for unit in reading if any(map(_compares_with_here, unit.conditions))]
+            everywhere = {_node_independent_tests(unit) for unit in reading if unit not in picking}
+            yield from (
+                unit.head for unit in picking if _node_independent_tests(unit) not in everywhere
+            )
 
     # --------------------------------------------------------------- points
 
     def _unit(self, finding: OrderFinding) -> RuleNode:
         return self.system.units[finding.unit]
 
-    def _flag(self, finding: OrderFinding, blame: Blame, id: str, is_open: bool) -> Flag:
+    def _make_flag(self, finding: OrderFinding, blame: Blame, id: str, is_open: bool) -> Flag:
         """Return a point with its path.  If `is_open`, no protocol counts as guarding the point."""
         key = finding, is_open and bool(self._guards(finding.unit))
         if key not in self.points:
-            point = self._described(f"P{len(self.points) + 1}", finding, blame)
+            point = self._make_point(f"P{len(self.points) + 1}", finding, blame)
             self.points[key] = replace(point, guards=()) if is_open else point
         return Flag(self.points[key], blame.path(finding, id))
 
-    def _notes(self) -> Iterator[Point]:
+    def _harmless_loss_notes(self) -> Iterator[Point]:
         """Yield the rules that may lose a row although no nodes differ afterwards."""
-        for number, finding in enumerate(self.deliveries.harmless(), 1):
-            yield self._described(f"N{number}", finding, self.blame)
+        for number, finding in enumerate(self.deliveries.harmless_losses(), 1):
+            yield self._make_point(f"N{number}", finding, self.blame)
 
-    def _described(self, id: str, finding: OrderFinding, blame: Blame) -> Point:
+    def _make_point(self, id: str, finding: OrderFinding, blame: Blame) -> Point:
         unit = self._unit(finding)
-        origin = blame.origin(finding)
+        origin = blame.retraction_origin(finding)
         is_within = finding.kind in RACES and self.evidence.follows_fifo_logs(unit.head)
         return Point(
             id,
@@ -407,14 +417,14 @@ class Judge:
             finding.rule,
             finding.gate or (origin.gate if origin else ()),
             finding.through,
-            blame.entry(finding),
-            fixes(self.system, finding, origin),
+            blame.path_from_input(finding),
+            suggest_fixes(self.system, finding, origin),
             self._guards(finding.unit),
             missing_fact(self.system, finding),
             rejects=finding.rejects and not is_within,
         )
 
-    def _final_anyway(self) -> Iterator[str]:
+    def _redundant_final_warnings(self) -> Iterator[str]:
         """Yield a warning for each output of events that is declared final, and misses no row."""
         for id, node in self.system.nodes.items():
             if self.inference.modes[id] is PART:
@@ -438,7 +448,7 @@ class Judge:
         )
 
 
-def _renumbered(report: Report) -> Report:
+def _renumber_points(report: Report) -> Report:
     """Give the lowest numbers to the unguarded points, because the short report shows them."""
     ranked = sorted(report.points, key=lambda point: bool(point.guards))
     if ranked == list(report.points):
@@ -447,7 +457,7 @@ def _renumbered(report: Report) -> Report:
     return replace(report.with_points(numbered), points=tuple(numbered.values()))
 
 
-def _inside(system: AnalysisGraph, id: str) -> str:
+def _enclosing_shipped_protocol(system: AnalysisGraph, id: str) -> str:
     """Return the shipped protocol to which a collection is internal, or ""."""
     units = (*system.producers[id], *system.readers[id])
     protocols = [shipped_protocol(system, unit) for unit in units]
@@ -461,7 +471,7 @@ def _is_explained(inference: Inference) -> bool:
     return any(conclusion.steps for conclusion in inference.conclusions)
 
 
-def _with_proofs(inference: Inference, evidence: Evidence) -> Inference:
+def _with_proofs(inference: Inference, evidence: VerdictEvidence) -> Inference:
     """Return the inference without the points of order that are proved to be harmless."""
     if not any(conclusion.findings for conclusion in inference.conclusions):
         return inference
@@ -475,12 +485,14 @@ def _with_proofs(inference: Inference, evidence: Evidence) -> Inference:
     return infer_modes(inference.system, verbose, inference.known, evidence.proved, doubted)
 
 
-def _asks_where(condition: ir.Condition) -> bool:
+def _compares_with_here(condition: ir.Condition) -> bool:
     """Return whether a condition compares a node with `here`."""
     test = condition.test
     return isinstance(test, ir.Binary) and ir.Here() in (test.left, test.right)
 
 
-def _other_tests(unit: RuleNode) -> tuple[ir.Expr, ...]:
+def _node_independent_tests(unit: RuleNode) -> tuple[ir.Expr, ...]:
     """Return the tests of a rule that are the same at all replicas."""
-    return tuple(condition.test for condition in unit.conditions if not _asks_where(condition))
+    return tuple(
+        condition.test for condition in unit.conditions if not _compares_with_here(condition)
+    )

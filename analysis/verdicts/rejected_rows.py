@@ -19,7 +19,7 @@ from bloomish.analysis.findings import OrderFinding, PointKind
 from bloomish.analysis.inference_rules.refinements import have_disjoint_keys
 from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.properties.functional_dependencies import DependencyScope
-from bloomish.analysis.verdicts.protocols import guards
+from bloomish.analysis.verdicts.protocol_verdicts import protocol_descriptions
 from bloomish.ir.walk import conjuncts
 
 RACES = (PointKind.KEY_RACE, PointKind.OVERWRITE)
@@ -27,7 +27,7 @@ ENTRIES = ("channel", "input")
 """Kinds of collections whose rows a node may reject."""
 
 
-def rejections(inference: Inference) -> Mapping[str, tuple[OrderFinding, ...]]:
+def key_race_rejections(inference: Inference) -> Mapping[str, tuple[OrderFinding, ...]]:
     """Map each collection to the key races that may reject a row which feeds it.
 
     Races that a protocol guards are left out.
@@ -36,8 +36,8 @@ def rejections(inference: Inference) -> Mapping[str, tuple[OrderFinding, ...]]:
     for conclusion in inference.conclusions:
         races = [finding for finding in conclusion.findings if finding.kind in RACES]
         unit = conclusion.unit
-        if races and not guards(inference, unit) and _may_conflict(inference, unit):
-            for collection in _missing(inference.system, unit):
+        if races and not protocol_descriptions(inference, unit) and _may_conflict(inference, unit):
+            for collection in _collections_missing_row(inference.system, unit):
                 found.setdefault(collection, {}).update(dict.fromkeys(races))
     return {collection: tuple(races) for collection, races in found.items()}
 
@@ -65,19 +65,19 @@ def _may_conflict(inference: Inference, unit: RuleNode) -> bool:
     )
 
 
-def _missing(system: AnalysisGraph, race: RuleNode) -> Iterable[str]:
+def _collections_missing_row(system: AnalysisGraph, race: RuleNode) -> Iterable[str]:
     """Return the collections that miss a row if a rule with a key race makes a node reject it."""
     return system.downstream(
         reader.head
-        for read, entry in _rejected(system, race)
+        for read, entry in _rejectable_atoms(system, race)
         for reader in system.readers[entry.node]
         if reader is not race
         and reader.role == race.role
-        and any(_may_share(read, entry, reader, use) for use in reader.positives)
+        and any(_may_read_same_row(read, entry, reader, use) for use in reader.positives)
     )
 
 
-def _rejected(system: AnalysisGraph, race: RuleNode) -> Iterator[tuple[RuleNode, BodyAtom]]:
+def _rejectable_atoms(system: AnalysisGraph, race: RuleNode) -> Iterator[tuple[RuleNode, BodyAtom]]:
     """Yield each atom on a channel or input that feeds the rule `race` within one tick."""
     seen = {race.id}
     queue = [race]
@@ -96,15 +96,15 @@ def _rejected(system: AnalysisGraph, race: RuleNode) -> Iterator[tuple[RuleNode,
             queue += new
 
 
-def _may_share(first: RuleNode, use: BodyAtom, second: RuleNode, other: BodyAtom) -> bool:
+def _may_read_same_row(first: RuleNode, use: BodyAtom, second: RuleNode, other: BodyAtom) -> bool:
     """Return whether two rules may read the same row: no constant in a column tells them apart."""
-    ours, theirs = _constants(first, use), _constants(second, other)
+    ours, theirs = _required_constants(first, use), _required_constants(second, other)
     return use.node == other.node and all(
         ours[place] == theirs[place] for place in ours.keys() & theirs.keys()
     )
 
 
-def _constants(unit: RuleNode, use: BodyAtom) -> dict[int, ir.Const]:
+def _required_constants(unit: RuleNode, use: BodyAtom) -> dict[int, ir.Const]:
     """Return the constants that a rule wants in the columns of an atom."""
     equal = {}
     for condition in unit.conditions:
