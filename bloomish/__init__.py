@@ -333,7 +333,7 @@ LANGUAGE = frozenset(_HOMES) - _TOOLS.keys()
 """The names that programs are written with."""
 
 
-def _take_memory_in_small_steps() -> None:
+def _limit_allocator_reservation() -> None:
     """Under a `ulimit`, keep the engine's allocator from reserving 128 MB or more at a time.
 
     Reserved memory counts towards such a limit.  The allocator reads its setting at its start.
@@ -346,7 +346,7 @@ def _take_memory_in_small_steps() -> None:
         os.environ.setdefault("MIMALLOC_ARENA_RESERVE", "16MiB")
 
 
-_take_memory_in_small_steps()
+_limit_allocator_reservation()
 
 
 def __getattr__(name: str) -> Any:
