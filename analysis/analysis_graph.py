@@ -27,8 +27,8 @@ from bloomish.analysis.dependency_graph import (
 )
 from bloomish.analysis.ghost_collections import without_ghosts
 from bloomish.analysis.streams.batch_form import as_batch
-from bloomish.checks.ephemeral import output_views
-from bloomish.checks.growth import tolerated
+from bloomish.checks.ephemeral_collections import output_views
+from bloomish.checks.monotone_recursion import tolerated_non_monotone_rules
 from bloomish.ir.binding import is_positive
 from bloomish.ir.waits import is_inserted
 
@@ -90,7 +90,7 @@ class AnalysisGraph(DependencyGraph):
         return {
             unit: why
             for name, role in self.roles.items()
-            for rule, why in tolerated(role.program).items()
+            for rule, why in tolerated_non_monotone_rules(role.program).items()
             for unit in self.units_of_rule(name, rule)
         }
 

@@ -16,10 +16,10 @@ from bloomish.analysis.target_loading import LoadedTarget as LoadedTarget
 from bloomish.analysis.target_loading import load_for_analysis as load_for_analysis
 from bloomish.analysis.verdicts.judge import VerdictJudge
 from bloomish.analysis.verdicts.verdict_evidence import VerdictEvidence
-from bloomish.checks.growth import tolerated_warnings
-from bloomish.checks.impure import impure_warnings
-from bloomish.checks.lattice_laws import broken_laws
-from bloomish.checks.strata import strata
+from bloomish.checks.impure_functions import impure_warnings
+from bloomish.checks.lattice_laws import law_violations
+from bloomish.checks.monotone_recursion import non_monotone_warnings
+from bloomish.checks.stratification import strata
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.notation.cluster import CompiledCluster
@@ -46,14 +46,14 @@ def analyse(
     for program, externals in source.programs:
         strata(program)
         if externals is not None and program.lattices:
-            for broken in broken_laws(program, externals):
-                raise broken.error()
+            for broken in law_violations(program, externals):
+                raise broken.as_program_error()
     judge = make_judge(source, replicas, explain)
     report = judge.report()
     apart = local_input_warnings(judge.system, judge.replicas)
     impure = dict.fromkeys(_impurity_warnings(source, judge.system))
     falling = dict.fromkeys(
-        text for program, _ in source.programs for text in tolerated_warnings(program)
+        text for program, _ in source.programs for text in non_monotone_warnings(program)
     )
     from_loading = (*source.all_diagnostics, *source.warnings)
     warnings = (*from_loading, *report.warnings, *apart, *impure, *falling)

@@ -13,7 +13,7 @@ from functools import cached_property
 from typing import TypeVar
 
 from bloomish import ir
-from bloomish.checks.types import RuleChecker
+from bloomish.checks.rule_types import RuleChecker
 from bloomish.ir.walk import group_of
 
 Target = ir.Program | ir.Deployment

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from bloomish import ir
-from bloomish.checks.expression_types import Clash
-from bloomish.checks.type_relations import constant
-from bloomish.checks.types import RuleChecker
+from bloomish.checks.expression_types import TypeMismatch
+from bloomish.checks.rule_types import RuleChecker
+from bloomish.checks.type_relations import type_of_constant
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.walk import atoms_of, walk
 from bloomish.lattices.structure import expand, has_any, leaves
@@ -21,16 +21,16 @@ def may_store_set_in_any(
 ) -> bool:
     """Return whether a rule or a fact may put a set where a column's type only says `Any`."""
     loose = [i for i, type_ in enumerate(columns) if has_any(type_)]
-    given = [(i, constant(row[i])) for i in loose for row in facts]
+    given = [(i, type_of_constant(row[i])) for i in loose for row in facts]
     try:
         if loose:
             for rule in rules:
                 types = checker.rule(rule)
                 parts = ((i, expr) for i in loose for expr in walk(rule.args[i]))
                 given += (
-                    (i, checker.expr(arg, types)) for i, arg in parts if isinstance(arg, ir.Expr)
+                    (i, checker.type_of(arg, types)) for i, arg in parts if isinstance(arg, ir.Expr)
                 )
-    except (ProgramError, Clash):
+    except (ProgramError, TypeMismatch):
         return True
     return any(_count_set_types(type_) > _count_set_types(columns[i]) for i, type_ in given)
 

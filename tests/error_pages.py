@@ -26,7 +26,7 @@ from contextlib import chdir
 from dataclasses import dataclass
 from pathlib import Path
 
-from bloomish.checks.lattice_laws import broken_laws
+from bloomish.checks.lattice_laws import law_violations
 from bloomish.ir.errors import ProgramError
 from bloomish.targets.load import load
 from tests.pages import ROOT, Block, blocks
@@ -86,8 +86,8 @@ def refusal(case: Case, folder: Path) -> ProgramError:
     with chdir(folder):
         try:
             for compiled in load(case.file).programs:
-                for law in broken_laws(compiled.program, compiled.externals):
-                    raise law.error()
+                for law in law_violations(compiled.program, compiled.externals):
+                    raise law.as_program_error()
         except ProgramError as error:
             return error
     raise AssertionError(f"{case.block.where}: nothing is wrong here")

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
 from bloomish.analysis.properties.seal_contracts import is_in_module
-from bloomish.checks.behind_logs import ORDERED, SEEN
+from bloomish.checks.snapshot_coverage import ORDERED, SEEN
 
 
 def local_input_warnings(system: AnalysisGraph, replicas: Mapping[str, int]) -> Iterator[str]:

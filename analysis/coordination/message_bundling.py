@@ -34,7 +34,7 @@ from bloomish.analysis.coordination.template_instantiation import (
 )
 from bloomish.analysis.coordination.templates import bundles as templates
 from bloomish.analysis.coordination.templates import log as log_templates
-from bloomish.checks.ephemeral import is_ephemeral
+from bloomish.checks.ephemeral_collections import is_ephemeral
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program

@@ -10,7 +10,7 @@ from bloomish.analysis.analysis_graph import reachable_from
 from bloomish.analysis.coordination.message_paths.node_visits import Visit
 from bloomish.analysis.coordination.message_paths.path_tracing import MessagePaths
 from bloomish.analysis.coordination.message_paths.symbolic_terms import RowTerm
-from bloomish.checks.ephemeral import is_volatile
+from bloomish.checks.ephemeral_collections import is_volatile
 
 
 @dataclass(frozen=True, slots=True)

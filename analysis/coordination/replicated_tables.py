@@ -28,7 +28,7 @@ from bloomish.analysis.coordination.declared_intent import DeclaredIntent
 from bloomish.analysis.coordination.message_paths.node_visits import TableAccess, Visit
 from bloomish.analysis.coordination.message_paths.path_tracing import MessagePaths
 from bloomish.analysis.coordination.message_paths.symbolic_terms import RowTerm
-from bloomish.checks.ephemeral import is_volatile
+from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.ir.walk import conjuncts, variables_of
 
 RouteHop = tuple[str, RowTerm]

@@ -21,8 +21,8 @@ from bloomish.analysis.logic.formulas import TRUE
 from bloomish.analysis.logic.integer_encoding import IntegerEncoder
 from bloomish.analysis.logic.solver import solve
 from bloomish.analysis.logic.values import UnsupportedRule
-from bloomish.checks.ephemeral import SOURCES
-from bloomish.checks.types import RuleChecker
+from bloomish.checks.ephemeral_collections import SOURCES
+from bloomish.checks.rule_types import RuleChecker
 
 RLIMIT = 100_000
 

@@ -51,7 +51,7 @@ from bloomish.analysis.streams.window_analysis import (
 )
 from bloomish.analysis.streams.window_guards import GuardedWaitInserter
 from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
-from bloomish.checks.watermarks import is_time, watermarks
+from bloomish.checks.watermarks import declared_watermarks, is_time_type
 from bloomish.ir.text import expr_text, type_text
 from bloomish.ir.waits import inserted_paths
 from bloomish.notation.cluster import CompiledCluster
@@ -92,7 +92,7 @@ def _may_wait(attempt: PlanAttempt) -> bool:
 
 def wants_windows(attempt: PlanAttempt) -> bool:
     roles = attempt.start.deployed.deployment.roles
-    return _may_wait(attempt) and any(watermarks(role.program) for role in roles)
+    return _may_wait(attempt) and any(declared_watermarks(role.program) for role in roles)
 
 
 def _is_a_batch(attempt: PlanAttempt) -> bool:
@@ -503,7 +503,7 @@ def _with_watermark_hint(insertion: Insertion, start: AnalysedDeployment) -> Ins
         for i, column in enumerate(collection.columns)
     ]
     for column in dict.fromkeys(
-        replace(column, key=False) for _, column in columns if is_time(column.type)
+        replace(column, key=False) for _, column in columns if is_time_type(column.type)
     ):
         marked = [at for at, other in columns if replace(other, key=False) == column]
         if _has_windows(analyse_windows(flow, marked), insertion):

@@ -28,7 +28,7 @@ from bloomish.analysis.induction.values import (
     untranslatable_error,
 )
 from bloomish.analysis.logic.formulas import Term, and_, apply, compare, implies, not_, number, or_
-from bloomish.checks.types import RuleChecker
+from bloomish.checks.rule_types import RuleChecker
 from bloomish.ir.text import expr_text, type_text
 from bloomish.lattices.structure import has_any
 from bloomish.notation.elaborate import Compiled
@@ -285,7 +285,7 @@ class ExpressionTranslator:
         self, expr: ir.Method, receiver: Value, arguments: Sequence[Value]
     ) -> Value:
         checker = RuleChecker(self._source.program)
-        type_ = checker.expr(expr.receiver, checker.rule(self._rule))
+        type_ = checker.type_of(expr.receiver, checker.rule(self._rule))
         # Python's sets treat 1 and 1.0 as equal.
         if has_any(type_) and expr.name not in ("value", "version"):
             raise Untranslatable(f"the method `{expr.name}` on values of type Any")

@@ -43,8 +43,8 @@ from bloomish.analysis.logic.formulas import (
     not_,
     or_,
 )
-from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral
-from bloomish.checks.regained import regained_tables
+from bloomish.checks.ephemeral_collections import ephemeral_collections, is_ephemeral
+from bloomish.checks.recoverable_tables import regained_tables
 from bloomish.notation.claims import Observed
 
 

@@ -40,8 +40,8 @@ from bloomish.analysis.logic.values import (
     is_chain,
     lattice_arguments,
 )
+from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_relations import ANY, BOOL, DECIMAL, FLOAT, INT
-from bloomish.checks.types import RuleChecker
 from bloomish.ir.binding import assigned, firmness, is_positive, ranged
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.walk import conjuncts, mentions, variables_of

@@ -31,8 +31,17 @@ from bloomish.analysis.logic.values import (
     is_ordered,
     lattice_arguments,
 )
-from bloomish.checks.expression_types import COMPARISONS, Clash, ExpressionChecker
-from bloomish.checks.type_relations import ANY, BOOL, DECIMAL, FLOAT, INT, NUMBERS, STR, constant
+from bloomish.checks.expression_types import COMPARISONS, ExpressionChecker, TypeMismatch
+from bloomish.checks.type_relations import (
+    ANY,
+    BOOL,
+    DECIMAL,
+    FLOAT,
+    INT,
+    NUMBERS,
+    STR,
+    type_of_constant,
+)
 from bloomish.ir.scalars import ARITHMETIC
 from bloomish.ir.text import expr_text
 from bloomish.lattices.methods import method_of
@@ -95,7 +104,7 @@ class MatchScope:
             case ir.Var(name):
                 return self.bound[name]
             case ir.Const(value):
-                return values.constant(value, constant(value))
+                return values.constant(value, type_of_constant(value))
             case ir.Here():
                 return SymbolicValue(self.outside(expr), STR)
             case ir.Now() | ir.Random():
@@ -156,8 +165,8 @@ class MatchScope:
     def _type_of(self, expr: ir.Expr) -> ir.Type:
         """Return the type that the checks give an expression; raise Unsupported."""
         try:
-            return self.checker.expr(expr, self.types)
-        except Clash:
+            return self.checker.type_of(expr, self.types)
+        except TypeMismatch:
             raise UnsupportedRule(f"`{expr_text(expr)}` has no type") from None
 
     def _encode_when(self, expr: ir.When) -> SymbolicValue:

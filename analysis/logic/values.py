@@ -40,7 +40,7 @@ from bloomish.analysis.logic.formulas import (
     or_,
 )
 from bloomish.checks.type_relations import ADDRESS, ANY, BOOL, BYTES, FLOAT, INT, STR
-from bloomish.checks.type_relations import constant as type_of
+from bloomish.checks.type_relations import type_of_constant as type_of
 from bloomish.ir.scalars import BY_CLASS
 from bloomish.lattices.structure import expand, takes_none
 

@@ -9,14 +9,14 @@ from __future__ import annotations
 
 from bloomish import ir
 from bloomish.analysis.logic.values import carrier
-from bloomish.checks.type_relations import ANY, DECIMAL, FLOAT, INT, plain
+from bloomish.checks.type_relations import ANY, DECIMAL, FLOAT, INT, plain_type
 from bloomish.lattices.structure import item_of
 
 
 def is_identity_cast(value: ir.Type, column: ir.Type) -> bool:
     """Return whether a column holds each value of a type as it is."""
-    value = plain(value)
-    column = plain(column)
+    value = plain_type(value)
+    column = plain_type(column)
     if column == ANY or carrier(value) == carrier(column):
         return True
     if (item := item_of(column)) is not None:
@@ -29,8 +29,8 @@ def is_identity_cast(value: ir.Type, column: ir.Type) -> bool:
 
 def is_injective_cast(value: ir.Type, column: ir.Type) -> bool:
     """Return whether different values stay different in a column, and keep their order."""
-    value = plain(value)
-    column = plain(column)
+    value = plain_type(value)
+    column = plain_type(column)
     if is_identity_cast(value, column) or (value, column) == (INT, DECIMAL):
         return True
     return _is_itemwise(value, column, exact=False)
@@ -42,7 +42,10 @@ def is_order_preserving_cast(value: ir.Type, column: ir.Type) -> bool:
     Rounding keeps the order of numbers.  It can reverse the order of two tuples: if rounding makes
     their first items equal, their later items decide the order.
     """
-    return is_injective_cast(value, column) or (plain(value), plain(column)) == (INT, FLOAT)
+    return is_injective_cast(value, column) or (plain_type(value), plain_type(column)) == (
+        INT,
+        FLOAT,
+    )
 
 
 def _is_itemwise(value: ir.Type, column: ir.Type, exact: bool) -> bool:

@@ -15,7 +15,7 @@ from bloomish import ir
 from bloomish.analysis.logic.values import carrier
 from bloomish.analysis.proofs.normal_form import Place, protocol_interference, slice_of
 from bloomish.analysis.proofs.protocol_promises import SUBMITTED, embedded_name, is_shipped
-from bloomish.checks.ephemeral import is_volatile
+from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.ir import transform
 from bloomish.ir.walk import atoms_of, conjuncts, mentions, walk
 

@@ -15,7 +15,7 @@ from bloomish.analysis.proofs.kernel import Claim, Fact, Premises, proves, requi
 from bloomish.analysis.proofs.monotonicity_premises import Reads, no_retraction_claims
 from bloomish.analysis.proofs.normal_form import NormalRole, Place, same_tick_dependencies
 from bloomish.analysis.proofs.protocol_promises import is_shipped
-from bloomish.checks.ephemeral import is_volatile
+from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.checks.type_relations import INT
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions, walk
@@ -98,7 +98,7 @@ def grouped(place: Place, reads: Reads) -> Premises:
             values = {arg.value, arg.by or arg.value} if arg.name == "index" else set()
             require(values <= {rule.args[position] for position in place.key})
         elif not isinstance(arg, ir.Const):
-            require(is_injective_cast(checker.expr(arg, checker.rule(rule)), type_))
+            require(is_injective_cast(checker.type_of(arg, checker.rule(rule)), type_))
     if place.table and rule.op != "<+-":
         yield from no_retraction_claims(place, range(len(place.rules)), reads)
 
@@ -117,7 +117,7 @@ def _supplies_missing_keys(place: Place, total: ir.Rule, zero: ir.Rule) -> bool:
     for arg, type_ in zip(key, types, strict=True):
         if isinstance(arg, ir.Aggregate):
             return False
-        if not is_identity_cast(checker.expr(arg, checker.rule(zero)), type_):
+        if not is_identity_cast(checker.type_of(arg, checker.rule(zero)), type_):
             return False
     wanted = ("<=", tuple(total.args[i] for i in place.key), total.body)
     absent = (
@@ -156,7 +156,7 @@ def ranked(place: Place) -> Premises:
         part
         for i in place.key
         if not isinstance(arg := rule.args[i], ir.Aggregate)
-        if is_injective_cast(checker.expr(arg, checker.rule(rule)), place.types[i])
+        if is_injective_cast(checker.type_of(arg, checker.rule(rule)), place.types[i])
         for part in _nested_items(arg)
     }
     require(_is_determined_by(rank.by, known))

@@ -29,9 +29,9 @@ from bloomish.analysis.proofs.protocol_promises import (
     is_within,
 )
 from bloomish.analysis.shipped_programs import is_library_file
-from bloomish.checks.ephemeral import SOURCES, ephemeral_collections, is_volatile
-from bloomish.checks.types import RuleChecker
-from bloomish.checks.waking import waiting_rules
+from bloomish.checks.empty_ticks import rules_needing_empty_tick
+from bloomish.checks.ephemeral_collections import SOURCES, ephemeral_collections, is_volatile
+from bloomish.checks.rule_types import RuleChecker
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.structure import has_any
@@ -267,7 +267,11 @@ class NormalRole:
     @cached_property
     def rules_needing_empty_tick(self) -> set[str]:
         """The names of the rules that need an empty tick, which a sleeping node may not take."""
-        return {name for name, events in waiting_rules(self.written).items() if events is None}
+        return {
+            name
+            for name, events in rules_needing_empty_tick(self.written).items()
+            if events is None
+        }
 
     def _add_sent(self, channel: Place) -> None:
         """Add the place that holds the rows which this role sends on a channel.

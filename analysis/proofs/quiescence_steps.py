@@ -35,7 +35,7 @@ from bloomish.analysis.proofs.syntactic_monotonicity import (
     is_ignored,
 )
 from bloomish.analysis.proofs.tick_encoding import SymbolicNode, SymbolicTick
-from bloomish.checks.ephemeral import is_volatile
+from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.checks.type_relations import ADDRESS
 from bloomish.ir.walk import atoms_of, walk
 

@@ -26,8 +26,8 @@ from bloomish.analysis.proofs.snapshot_rules import is_restored_by_snapshot
 from bloomish.analysis.proofs.syntactic_monotonicity import broadcast_target_role, is_ignored
 from bloomish.analysis.proofs.verdict_steps import Sources, ends_empty
 from bloomish.analysis.shipped_programs import is_library_file
-from bloomish.checks.behind_logs import behind_logs
-from bloomish.checks.ephemeral import is_volatile
+from bloomish.checks.ephemeral_collections import is_volatile
+from bloomish.checks.snapshot_coverage import log_dependents
 from bloomish.ir.walk import atoms_of, chooses, mentions, walk
 from bloomish.programs.log.interface import LOCAL_ORDER
 
@@ -170,7 +170,7 @@ def _may_skip_by_snapshot(log: Place) -> bool:
         or embedded_name(guard, INSTALLED) not in log.role.places
     ):
         return False
-    behind = behind_logs(log.role.written).get(guard.scope)
+    behind = log_dependents(log.role.written).get(guard.scope)
     return behind is None or not behind.needs_every_command
 
 

@@ -38,7 +38,7 @@ from bloomish.analysis.proofs.normal_form import NormalForm, NormalRole, Place
 from bloomish.analysis.proofs.pattern_rewrites import are_distinct_variables
 from bloomish.analysis.proofs.protocol_promises import Promise
 from bloomish.analysis.proofs.syntactic_monotonicity import broadcast_target_role
-from bloomish.checks.ephemeral import is_volatile
+from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.checks.type_relations import ADDRESS, INT, STR
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import mentions, walk

@@ -25,7 +25,7 @@ from bloomish.analysis.proofs.protocol_promises import (
     embedded_name,
     is_shipped_seal,
 )
-from bloomish.checks.ephemeral import is_volatile
+from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions
 

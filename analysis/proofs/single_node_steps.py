@@ -43,7 +43,7 @@ from bloomish.analysis.proofs.tick_encoding import (
     is_state,
     no_arrivals,
 )
-from bloomish.checks.ephemeral import is_volatile
+from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import mentions
 

@@ -16,9 +16,9 @@ from bloomish import ir
 from bloomish.analysis.proofs.casts import is_order_preserving_cast
 from bloomish.analysis.proofs.normal_form import REMOVING, NormalRole, Place
 from bloomish.analysis.proofs.protocol_promises import Promise
-from bloomish.checks.ephemeral import is_volatile
-from bloomish.checks.expression_types import Clash
-from bloomish.checks.monotonicity import Doubt, Monotonicity, lattice_positions
+from bloomish.checks.ephemeral_collections import is_volatile
+from bloomish.checks.expression_types import TypeMismatch
+from bloomish.checks.monotonicity import MonotonicityChecker, Uncertainty, lattice_positions
 from bloomish.ir.binding import UnboundVariables, is_positive
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.walk import atoms_of, chooses, group_of, mentions, walk
@@ -44,7 +44,7 @@ def as_monotone_rule(role: NormalRole, rule: ir.Rule) -> MonotoneRule | None:
     """Return the shape of a rule, or None if it is not monotone by its form."""
     if id(rule) not in role.known:
         role.known[id(rule)] = None, rule  # a shape that depends on itself is None
-        with suppress(NotMonotone, UnboundVariables, ProgramError, Clash):
+        with suppress(NotMonotone, UnboundVariables, ProgramError, TypeMismatch):
             role.known[id(rule)] = _require_monotone_rule(role, rule), rule
     return cast("MonotoneRule | None", role.known[id(rule)][0])
 
@@ -100,23 +100,23 @@ def _check_monotone_in(
     head = role.places[rule.head].collection
     read = lattice_positions(checker.schema, rule, {atom.collection for atom in changing})
     positions = {at: lattice for at, lattice in read.items() if rule.body[at[0]] in changing}
-    found = Monotonicity(checker, rule, positions, head.columns)
+    found = MonotonicityChecker(checker, rule, positions, head.columns)
     counts = False
     if found.objections:
         raise NotMonotone
     for arg, column in zip(rule.args, head.columns, strict=True):
         if not isinstance(arg, ir.Aggregate):
             continue
-        if not found.rises(arg, column.type, Doubt.NONE):
+        if not found.is_monotone_aggregate(arg, column.type, Uncertainty.NONE):
             raise NotMonotone
         if arg.name == "count":
             counts = True
         elif arg.value and not is_order_preserving_cast(
-            checker.expr(arg.value, checker.rule(rule)), column.type
+            checker.type_of(arg.value, checker.rule(rule)), column.type
         ):
             raise NotMonotone  # the column would pick another value than the aggregate
     promises.update(found.marks, [head] if found.mixes else [])
-    return not counts and not found.needed_whole(found.cells.keys())
+    return not counts and not found.cells_needing_full_merge(found.cells.keys())
 
 
 def _repeats_on_timer(place: Place, promises: set[Promise]) -> bool:

@@ -23,7 +23,7 @@ from bloomish.analysis.proofs.normal_form import (
 )
 from bloomish.analysis.proofs.pattern_rewrites import are_distinct_variables, head_as_atom
 from bloomish.analysis.proofs.syntactic_monotonicity import as_monotone_rule
-from bloomish.checks.ephemeral import is_ephemeral, is_volatile
+from bloomish.checks.ephemeral_collections import is_ephemeral, is_volatile
 
 Sources = frozenset[Place]
 

@@ -11,12 +11,12 @@ from dataclasses import dataclass, replace
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
-from bloomish.checks.monotonicity import Doubt, Monotonicity, Position
+from bloomish.checks.monotonicity import MonotonicityChecker, Position, Uncertainty
 from bloomish.lattices.structure import BOOL, INT
 
-ACCEPTED = Doubt.CORNER
-"""The highest `Doubt` at which the inference still treats a use of a lattice value as monotone.  A
-proof of such a use needs the solver."""
+ACCEPTED = Uncertainty.CORNER
+"""The highest `Uncertainty` at which the inference still treats a use of a lattice value as
+monotone.  A proof of such a use needs the solver."""
 RISING = {"count": "Max", "sum": "Max", "max": "Max", "min": "Min"}
 """Maps each aggregate to the lattice in which its result may rise as rows arrive."""
 
@@ -71,14 +71,14 @@ class LatticeUsage:
             head = ()
         elif unit.op == "<-":  # a deletion merges nothing
             head = tuple(replace(column, type=BOOL) for column in head)
-        self._found = found = Monotonicity(system.checkers[unit.role], rule, growing, head)
+        self._found = found = MonotonicityChecker(system.checkers[unit.role], rule, growing, head)
         self.reveals = {
             index for index in found.compared if system.nodes[uses[index].node].lattices
         }
         """Atoms whose lattice column the rule compares with a given value."""
         self.opaque |= found.compared - self.reveals
         cells = {name: uses[index] for name, (index, _) in found.cells.items()}
-        whole = found.needed_whole(
+        whole = found.cells_needing_full_merge(
             {name for name, use in cells.items() if not system.nodes[use.node].persisted}
         )
         blame = {
@@ -94,7 +94,7 @@ class LatticeUsage:
 
     def is_monotone_aggregate(self, aggregate: ir.Aggregate, column: ir.Type) -> bool:
         """Return whether an aggregate over growing rows only rises in the lattice of its column."""
-        return self._found.rises(aggregate, column, ACCEPTED)
+        return self._found.is_monotone_aggregate(aggregate, column, ACCEPTED)
 
 
 def implicit_cells(system: AnalysisGraph, node: str) -> dict[int, ir.Lattice | None] | None:

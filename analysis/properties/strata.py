@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.checks.strata import edges, strata
+from bloomish.checks.stratification import dependency_edges, strata
 
 
 def stratum_numbers(system: AnalysisGraph) -> dict[str, int]:
@@ -14,7 +14,7 @@ def stratum_numbers(system: AnalysisGraph) -> dict[str, int]:
         negative: dict[str, list[tuple[str, bool]]] = {}
         for rule in program.rules:
             if rule.op == "<=":
-                for edge in edges(program, rule):
+                for edge in dependency_edges(program, rule):
                     negative.setdefault(rule.head, []).append((edge.source, edge.negative))
         local: dict[str, int] = {}
         for component in strata(program):

@@ -176,5 +176,5 @@ def _summand(rule: ir.Rule, moment: EvaluationContext) -> tuple[int, ir.Expr] | 
     if arg == ir.Aggregate("count") and type_ == INT:
         return place, ir.Const(1)
     if arg.name == "sum" and arg.value is not None and type_ in (INT, DECIMAL):
-        return (place, arg.value) if checker.expr(arg.value, types) == type_ else None
+        return (place, arg.value) if checker.type_of(arg.value, types) == type_ else None
     return None

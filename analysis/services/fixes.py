@@ -17,7 +17,7 @@ from bloomish.analysis.services.stale_reads import (
     unbounded_permissions,
     writes_table,
 )
-from bloomish.checks.service import of_missing_row
+from bloomish.checks.service import missing_row_refusal
 from bloomish.ir.binding import is_positive
 from bloomish.ir.service import Written
 from bloomish.ir.text import expr_text
@@ -230,7 +230,7 @@ def with_column_updates(service: Written, name: str) -> tuple[ir.Program, str] |
     }
     if not rules:
         return None
-    refusals = [of_missing_row(rule, name) for rule in rules.values()]
+    refusals = [missing_row_refusal(rule, name) for rule in rules.values()]
     own = [rules.get(rule.name, rule) for rule in service.rules_of(name)]
     program = _with_rules(service, name, [*own, *refusals])
     heads = (f"`{_head_text(rule)}` in line {rule.span.line}" for rule in rules.values())

@@ -12,9 +12,9 @@ from functools import cache
 
 from bloomish import ir
 from bloomish.analysis.services.stale_reads import stale_reads
-from bloomish.checks.drops import blind_body
+from bloomish.checks.blind_deletes import blind_delete_body
 from bloomish.checks.expression_types import COMPARISONS
-from bloomish.checks.strata import strata
+from bloomish.checks.stratification import strata
 from bloomish.ir.binding import is_positive
 from bloomish.ir.service import DUE, REFUSE, Write, Written, part
 from bloomish.ir.walk import atoms_of, walk
@@ -226,7 +226,7 @@ class Footprints:
         if (write := self.written.write_of(rule)) is None:
             return None
         table, kind = write
-        blind = blind_body(self.written, rule) if kind == "drop" else None
+        blind = blind_delete_body(self.written, rule) if kind == "drop" else None
         minted = frozenset(
             place
             for place, arg in enumerate(rule.args)

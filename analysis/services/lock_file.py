@@ -17,7 +17,7 @@ from typing import Any, Literal, NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.logic.solver import solver_version
-from bloomish.checks.drops import filters_its_keys
+from bloomish.checks.blind_deletes import filters_its_keys
 from bloomish.files import WriteFailed, replace_file
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import ANSWER, Written, part

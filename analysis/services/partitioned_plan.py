@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from bloomish import ir
 from bloomish.analysis.services.explanation import Explained, OperationExplanation
 from bloomish.analysis.services.lock_file import Decision
-from bloomish.checks.origins import ARGUMENTS, CALL, Origin, accesses
-from bloomish.checks.partition import UNSPLIT, Partitioning
+from bloomish.checks.call_footprints import ARGUMENTS, CALL, CallValue, table_accesses
+from bloomish.checks.partitioning import UNSPLIT, Partitioning
 from bloomish.ir.service import Written
 from bloomish.ir.text import expr_text
 
@@ -40,7 +40,7 @@ def explain_operations(service: Written) -> Explained:
 def _classify_operation(service: Written, keys: Partitioning, name: str) -> Decision:
     reach = keys.reach[name]
     texts = [_key_text(service, name, key) for key in reach.keys]
-    if reach.several:
+    if reach.has_several_keys:
         return Decision(
             "commit", f"locks its keys if they are in several groups: {', '.join(texts)}"
         )
@@ -52,20 +52,24 @@ def _classify_operation(service: Written, keys: Partitioning, name: str) -> Deci
 def _warnings(service: Written, keys: Partitioning, name: str) -> Iterator[str]:
     reach = keys.reach[name]
     if UNSPLIT in reach.keys:
-        tables = {access.table for access in accesses(service, name)}.difference(keys.split)
+        tables = {access.table for access in table_accesses(service, name)}.difference(keys.split)
         yield (
             f"the tables that do not begin with `{keys.by}` share one key in group 0, which each "
             f"call takes for {', '.join(sorted(tables))}; such calls run one after the other"
         )
-    carried = (rows for rows in reach.rows if not rows.bounded and rows.key != reach.anchor)
-    for table, key in dict.fromkeys((rows.table, rows.key) for rows in carried if reach.several):
+    carried = (
+        rows for rows in reach.rows if not rows.bounded and rows.key != reach.coordinator_key
+    )
+    for table, key in dict.fromkeys(
+        (rows.table, rows.key) for rows in carried if reach.has_several_keys
+    ):
         yield (
             f"a commit may carry all rows of {table} under {_key_text(service, name, key)} to "
             "another group, and fails if that is more than 1 MiB"
         )
 
 
-def _key_text(service: Written, name: str, key: Origin) -> str:
+def _key_text(service: Written, name: str, key: CallValue) -> str:
     """Return a key in the words of the declaration, such as `each(lines)[1]`."""
     parameters = service.collections[name].columns
     sources = {range_.items[0]: range_.source for range_ in key.ranging}

@@ -35,7 +35,7 @@ from bloomish.analysis.services.solver_budget import solve
 from bloomish.analysis.services.stale_reads import stale_writes
 from bloomish.analysis.services.state_encoding import ServiceEncoder, SymbolicState
 from bloomish.analysis.services.timestamp_columns import TimestampColumns
-from bloomish.checks.types import RuleChecker
+from bloomish.checks.rule_types import RuleChecker
 from bloomish.ir.service import REFUSE, Written, part
 from bloomish.ir.walk import atoms_of
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Set
 
 from bloomish import ir
-from bloomish.checks.caller import CALLER
+from bloomish.checks.caller_identity import CALLER
 from bloomish.ir.diagnostics import Diagnostic
 from bloomish.ir.service import ANSWER, REFUSE, Written, part
 from bloomish.ir.walk import atoms_of, conjuncts, variables_of

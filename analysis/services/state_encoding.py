@@ -43,8 +43,8 @@ from bloomish.analysis.services.aggregate_axioms import ZERO, AggregateEncoder, 
 from bloomish.analysis.services.footprints import Footprints
 from bloomish.analysis.services.key_determinism import has_one_row_per_key
 from bloomish.analysis.services.key_encoding import KeyEncoder
+from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_relations import STR
-from bloomish.checks.types import RuleChecker
 from bloomish.ir.service import ANSWER, HASHED, ID, part
 from bloomish.ir.walk import atoms_of, mentions
 

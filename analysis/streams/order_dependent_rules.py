@@ -17,7 +17,7 @@ from bloomish.analysis.dependency_graph import RuleNode
 from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
 from bloomish.analysis.streams.wait_insertion import has_lattice_column
 from bloomish.analysis.streams.window_analysis import CannotWait, TimeOrderQueue
-from bloomish.checks.ephemeral import SOURCES, is_volatile
+from bloomish.checks.ephemeral_collections import SOURCES, is_volatile
 from bloomish.ir.walk import atoms_of, mentions
 
 

@@ -43,7 +43,7 @@ from bloomish.analysis.streams.window_analysis import (
     WindowedRule,
 )
 from bloomish.analysis.streams.window_guards import GuardedWaitInserter
-from bloomish.checks.ephemeral import is_volatile
+from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.ir.waits import PREFIX
 from bloomish.notation.cluster import CompiledCluster
 

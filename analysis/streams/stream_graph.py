@@ -10,7 +10,7 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.analysis.dependency_graph import CollectionNode, DependencyGraph, RuleNode
 from bloomish.analysis.ghost_collections import ghost_names
-from bloomish.checks.ephemeral import SOURCES, ephemeral_collections, is_volatile
+from bloomish.checks.ephemeral_collections import SOURCES, ephemeral_collections, is_volatile
 from bloomish.ir.walk import atoms_of
 
 
@@ -65,7 +65,7 @@ class StreamGraph:
     def type_of(self, unit: RuleNode, value: ir.Expr) -> ir.Type:
         """Return the type of an expression in a rule."""
         checker = self._graph.checkers[unit.role]
-        return checker.expr(value, checker.rule(unit.rule))
+        return checker.type_of(value, checker.rule(unit.rule))
 
     def is_event(self, role: str, atom: ir.Atom) -> bool:
         """Return whether the rows that an atom reads last for one tick."""

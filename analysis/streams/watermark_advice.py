@@ -9,7 +9,7 @@ from bloomish import ir
 from bloomish.analysis.streams.order_dependent_rules import order_dependent_rules
 from bloomish.analysis.streams.stream_graph import StreamGraph
 from bloomish.analysis.streams.watermarks import watermarked_columns, with_watermarks
-from bloomish.checks.watermarks import watermarks
+from bloomish.checks.watermarks import declared_watermarks
 from bloomish.ir.externals import Externals
 from bloomish.ir.waits import inserted_paths
 from bloomish.notation.cluster import CompiledCluster
@@ -26,7 +26,9 @@ CANNOT = "`--coordinate` cannot make the rule wait for its windows"
 
 def watermark_advice(roles: tuple[ir.Role, ...]) -> Mapping[tuple[str, str], str]:
     """Map `(role, rule)` to a text that says that the rule will wait, or why it cannot."""
-    return _compute_advice(roles) if any(watermarks(role.program) for role in roles) else {}
+    return (
+        _compute_advice(roles) if any(declared_watermarks(role.program) for role in roles) else {}
+    )
 
 
 @lru_cache(4)

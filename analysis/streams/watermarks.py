@@ -38,7 +38,7 @@ from bloomish.analysis.streams.window_analysis import (
     WindowedRule,
 )
 from bloomish.analysis.streams.window_guards import GuardedWaitInserter
-from bloomish.checks.watermarks import watermarks
+from bloomish.checks.watermarks import declared_watermarks
 from bloomish.ir.waits import ORDER, PREFIX, flat
 from bloomish.notation.cluster import CompiledCluster
 
@@ -52,7 +52,7 @@ def watermarked_columns(flow: StreamGraph) -> dict[ColumnRef, ColumnRef]:
             CollectionName(role, watermark.input), watermark.place
         )
         for role, program in flow.programs.items()
-        for watermark in watermarks(program)
+        for watermark in declared_watermarks(program)
         for input, place in watermark.covered.items()
     }
 
@@ -84,7 +84,7 @@ def with_watermarks(
     The roles in `ordered` get a queue in the order of time, if they can.  For `is_narrow`, see
     `WindowAnalysis`.
     """
-    if not any(watermarks(role.program) for role in deployed.deployment.roles):
+    if not any(declared_watermarks(role.program) for role in deployed.deployment.roles):
         return None
     flow = StreamGraph(deployed.deployment)
     unordered = dict[str, str]()

@@ -24,8 +24,8 @@ from bloomish.analysis.streams.monotone_time_functions import MonotoneFunction, 
 from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
 from bloomish.analysis.streams.time_intervals import ordered_columns
 from bloomish.analysis.streams.window_latency import TimeScale, estimated_delay, scale_of
-from bloomish.checks.ephemeral import is_volatile
-from bloomish.checks.watermarks import is_time
+from bloomish.checks.ephemeral_collections import is_volatile
+from bloomish.checks.watermarks import is_time_type
 from bloomish.ir.text import expr_text
 from bloomish.ir.walk import atoms_of, mentions
 
@@ -188,7 +188,7 @@ class WindowAnalysis:
             ColumnRef(name, place)
             for name in bases
             for place, column in enumerate(flow.declared[name].columns)
-            if is_time(column.type) and (allowed is None or ColumnRef(name, place) in allowed)
+            if is_time_type(column.type) and (allowed is None or ColumnRef(name, place) in allowed)
         }
         self._why_not: dict[CollectionName, CannotWait] = {}
         """For each base: the most informative reason why one of its columns is not timed."""
@@ -226,7 +226,7 @@ class WindowAnalysis:
             candidates += (arg for atom in atoms_of(rule) if not atom.negated for arg in atom.args)
         self.check_arrival_independence(unit)
         for window in dict.fromkeys(candidates):
-            if not mentions(window, ir.Wild) and is_time(self.flow.type_of(unit, window)):
+            if not mentions(window, ir.Wild) and is_time_type(self.flow.type_of(unit, window)):
                 try:
                     found.append(WindowedRule(unit, window, self._derive_time(unit, window, ())))
                 except CannotWait as why:
@@ -272,7 +272,7 @@ class WindowAnalysis:
     def follows_time(self, unit: RuleNode, value: ir.Expr) -> bool:
         """Return whether a bound on the times to come is a bound on a value in a rule."""
         try:
-            return is_time(self.flow.type_of(unit, value)) and bool(
+            return is_time_type(self.flow.type_of(unit, value)) and bool(
                 self._derive_time(unit, value, ()).paths
             )
         except CannotWait:
@@ -455,7 +455,7 @@ class WindowAnalysis:
         for place, column in enumerate(self.flow.declared[name].columns):
             if queue and (queue.times.get(name, place) != place or name in queue.early):
                 continue
-            if is_time(column.type) and (rise := self._rise(unit, value, atom.args[place])):
+            if is_time_type(column.type) and (rise := self._rise(unit, value, atom.args[place])):
                 rises.append((ColumnRef(name, place), rise))
         for timed, rise in sorted(rises, key=lambda pair: pair[1].is_endless):
             try:

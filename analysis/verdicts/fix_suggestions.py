@@ -12,7 +12,7 @@ from bloomish.analysis.fixes.declaration_edits import with_durability, with_latt
 from bloomish.analysis.fixes.monotone_rewrites import is_refilled
 from bloomish.analysis.result import COSTS, Edit, Fix
 from bloomish.analysis.streams.watermark_advice import CANNOT, watermark_advice
-from bloomish.checks.ephemeral import is_ephemeral
+from bloomish.checks.ephemeral_collections import is_ephemeral
 from bloomish.ir.text import type_text
 from bloomish.ir.walk import mentions, variables_of
 

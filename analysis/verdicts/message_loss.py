@@ -27,7 +27,7 @@ from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.proofs.protocol_promises import covers_rule
 from bloomish.analysis.verdicts.outboxes import OutboxAnalysis
 from bloomish.analysis.verdicts.retransmission import RetransmissionAnalysis, is_durable
-from bloomish.checks.ephemeral import command_steps
+from bloomish.checks.ephemeral_collections import multi_tick_command_collections
 from bloomish.ir.walk import variables_of
 
 
@@ -323,7 +323,7 @@ class MessageLossAnalysis:
 
         Such a view is committed together with the command.
         """
-        steps = command_steps(self.system.program(view.role))
+        steps = multi_tick_command_collections(self.system.program(view.role))
         return any(unit.rule.head in steps for unit in self.system.readers[view.id])
 
     def _sending_rules(self, nodes: Iterable[str]) -> list[RuleNode]:

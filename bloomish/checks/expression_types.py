@@ -20,14 +20,14 @@ from bloomish.checks.type_relations import (
     NUMBERS,
     STR,
     TEXTS,
+    are_comparable,
     choices_of,
-    comparable,
-    constant,
-    fits,
+    is_assignable,
     items_of,
     join,
     meet,
-    plain,
+    plain_type,
+    type_of_constant,
 )
 from bloomish.ir.errors import ProgramError, counted
 from bloomish.ir.scalars import AMOUNTS, ARITHMETIC
@@ -56,7 +56,7 @@ _STORE_THE_MAP = (
 )
 
 
-class Clash(Exception):
+class TypeMismatch(Exception):
     """Two types that do not agree, or an operation that a type does not have."""
 
     def __init__(self, code: str, what: str, fix: str = "") -> None:
@@ -77,7 +77,7 @@ class ExpressionChecker:
         self.schema = schema_of(program)
         self.values = values or Values(self.schema.program.lattices)
 
-    def expr(self, expr: ir.Expr, variables: Mapping[str, ir.Type]) -> ir.Type:
+    def type_of(self, expr: ir.Expr, variables: Mapping[str, ir.Type]) -> ir.Type:
         """Return the type of an expression; raise Clash.  A variable without a type is `Any`."""
         match expr:
             case ir.Var(name):
@@ -85,29 +85,29 @@ class ExpressionChecker:
             case ir.Wild():
                 return ANY
             case ir.Const(value):
-                return constant(value)
+                return type_of_constant(value)
             case ir.Unary("-", operand):
-                type_ = plain(self.expr(operand, variables))
+                type_ = plain_type(self.type_of(operand, variables))
                 if type_ in (*NUMBERS, *_AMOUNTS, ANY):
                     return type_
-                raise Clash(
+                raise TypeMismatch(
                     "TYP05",
                     f"`-{expr_text(operand)}`: `-` does not work on {type_text(type_)}",
                     "use a number",
                 )
             case ir.Unary(_, operand):
-                self.condition(operand, variables, "`not_`")
+                self.check_condition(operand, variables, "`not_`")
                 return BOOL
             case ir.Binary(op, left, right):
-                return self._binary(op, left, right, variables)
+                return self._binary_type(op, left, right, variables)
             case ir.When():
-                return self._when(expr, variables)
+                return self._when_type(expr, variables)
             case ir.Call(name, args):
-                return self._call(name, args, variables)
+                return self._call_type(name, args, variables)
             case ir.Method():
-                return self._method(expr, variables)
+                return self._method_type(expr, variables)
             case ir.Size(of):
-                return self._size(of, variables)
+                return self._size_type(of, variables)
             case ir.Here():
                 return ADDRESS
             case ir.Now() | ir.Random():
@@ -115,20 +115,22 @@ class ExpressionChecker:
             case ir.TickNumber():
                 return INT
             case ir.TupleExpr(items):
-                return ir.TupleOf(tuple(self.expr(item, variables) for item in items))
+                return ir.TupleOf(tuple(self.type_of(item, variables) for item in items))
             case ir.SetExpr(items):
-                return ir.Lattice("SetUnion", (self._common(items, variables),))
+                return ir.Lattice("SetUnion", (self._common_type(items, variables),))
             case ir.MapExpr(pairs):
-                keys = self._common(tuple(key for key, _ in pairs), variables)
-                values = self._common(tuple(entry_value for _, entry_value in pairs), variables)
+                keys = self._common_type(tuple(key for key, _ in pairs), variables)
+                values = self._common_type(
+                    tuple(entry_value for _, entry_value in pairs), variables
+                )
                 return ir.Lattice("MapUnion", (keys, values))
             case ir.Field():
-                return self._field(expr, variables)
+                return self._field_type(expr, variables)
             case _:
                 assert_never(expr)
 
-    def _common(self, items: tuple[ir.Expr, ...], variables: Mapping[str, ir.Type]) -> ir.Type:
-        types = [self.expr(item, variables) for item in items]
+    def _common_type(self, items: tuple[ir.Expr, ...], variables: Mapping[str, ir.Type]) -> ir.Type:
+        types = [self.type_of(item, variables) for item in items]
         if not types:
             return ANY
         common = types[0]
@@ -136,23 +138,25 @@ class ExpressionChecker:
             common = join(common, type_)
         return common
 
-    def _binary(
+    def _binary_type(
         self, op: str, left: ir.Expr, right: ir.Expr, variables: Mapping[str, ir.Type]
     ) -> ir.Type:
         if op in ("and", "or"):
             for side in (left, right):
-                self.condition(side, variables, "`either`" if op == "or" else "`&`")
+                self.check_condition(side, variables, "`either`" if op == "or" else "`&`")
             return BOOL
-        side_type, two = self.expr(left, variables), self.expr(right, variables)
+        side_type, two = self.type_of(left, variables), self.type_of(right, variables)
         text = expr_text(ir.Binary(op, left, right))  # type: ignore[arg-type]
         if op in COMPARISONS:
-            if not (comparable(side_type, two) or self._literal_fits(left, side_type, right, two)):
+            if not (
+                are_comparable(side_type, two) or self._literal_fits(left, side_type, right, two)
+            ):
                 fix = "compare values of the same type; convert in a function marked @function"
-                fix = _fix(side_type, two) or fix
+                fix = _conversion_hint(side_type, two) or fix
                 for side, type_ in ((left, side_type), (right, two)):
-                    if isinstance(type_, ir.Lattice) and plain(type_) == type_:
+                    if isinstance(type_, ir.Lattice) and plain_type(type_) == type_:
                         fix = f"the number of its elements is `size({expr_text(side)})`"
-                raise Clash(
+                raise TypeMismatch(
                     "TYP04", f"`{text}` compares {type_text(side_type)} with {type_text(two)}", fix
                 )
             for side, type_ in ((left, two), (right, side_type)):
@@ -160,10 +164,10 @@ class ExpressionChecker:
                     if (choices := choices_of(type_)) and side.value not in choices:
                         what = f"`{text}`: {type_text(type_)} has no value {expr_text(side)}"
                         fix = f"its values are {', '.join(map(value_text, choices))}"
-                        raise Clash("TYP04", what, fix)
+                        raise TypeMismatch("TYP04", what, fix)
             if op not in ("==", "!=") and _is_set(side_type) and _is_set(two):
                 part, whole = (left, right) if op in ("<", "<=") else (right, left)
-                raise Clash(
+                raise TypeMismatch(
                     "TYP04",
                     f"`{text}` does not ask whether one set contains the other",
                     f"write `{expr_text(whole)}.contains_all({expr_text(part)})`, or compare the "
@@ -175,7 +179,7 @@ class ExpressionChecker:
             if met is None or not (
                 isinstance(side_type, ir.Lattice) or isinstance(two, ir.Lattice) or met == ANY
             ):
-                raise Clash(
+                raise TypeMismatch(
                     "LAT04",
                     f"`{text}`: `|` merges two values of one lattice, but these are "
                     f"{type_text(side_type)} and {type_text(two)}",
@@ -184,14 +188,14 @@ class ExpressionChecker:
             met = two if _has_plain_values(met) and isinstance(two, ir.Lattice) else met
             if _has_plain_values(met):
                 what = f"`{text}`: the values of these maps are no lattices, so they cannot merge"
-                raise Clash("LAT04", what, _STORE_THE_MAP)
+                raise TypeMismatch("LAT04", what, _STORE_THE_MAP)
             return met
-        side_type, two = plain(side_type), plain(two)
+        side_type, two = plain_type(side_type), plain_type(two)
         if ANY in (side_type, two):
             return FLOAT if op == "/" else ANY
         if side_type in NUMBERS and two in NUMBERS:
             if op == "div" and FLOAT in (side_type, two):
-                raise Clash("TYP05", f"`{text}`: `div` is for ints", "write `/` or `//`")
+                raise TypeMismatch("TYP05", f"`{text}`: `div` is for ints", "write `/` or `//`")
             if op == "/" or FLOAT in (side_type, two):
                 return FLOAT
             return INT
@@ -208,14 +212,14 @@ class ExpressionChecker:
             if isinstance(side_type, ir.TupleOf) and isinstance(two, ir.TupleOf):
                 return ir.TupleOf(side_type.items + two.items)
         fix = (
-            _fix(side_type, two)
+            _conversion_hint(side_type, two)
             or "arithmetic takes numbers; `+` also joins two str, bytes or tuples"
         )
         if BOOL in (side_type, two):
             fix = "a bool is not a number; count rows with `count()`"
         elif isinstance(side_type, ir.Lattice) or isinstance(two, ir.Lattice):
             fix = "lattice values merge with `|`; the number of their elements is `size(x)`"
-        raise Clash(
+        raise TypeMismatch(
             "TYP05",
             f"`{text}`: `{op}` does not work on {type_text(side_type)} and {type_text(two)}",
             fix,
@@ -224,51 +228,55 @@ class ExpressionChecker:
     def _literal_fits(self, left: ir.Expr, first: ir.Type, right: ir.Expr, second: ir.Type) -> bool:
         """Return whether a constant is compared with a lattice value, as in `voters == {"a"}`."""
         for expr, type_ in ((left, second), (right, first)):
-            if isinstance(type_, ir.Lattice) and self.misfit(expr, type_, {}) is None:
+            if isinstance(type_, ir.Lattice) and self.mismatched_type_text(expr, type_, {}) is None:
                 return True
         return False
 
-    def condition(self, test: ir.Expr, variables: Mapping[str, ir.Type], of: str) -> None:
-        type_ = plain(self.expr(test, variables))
+    def check_condition(self, test: ir.Expr, variables: Mapping[str, ir.Type], of: str) -> None:
+        type_ = plain_type(self.type_of(test, variables))
         if type_ not in (BOOL, ANY):
-            raise Clash(
+            raise TypeMismatch(
                 "TYP06",
                 f"`{expr_text(test)}` is {type_text(type_)}, but {of} takes a condition",
                 "compare it with something",
             )
 
-    def _when(self, expr: ir.When, variables: Mapping[str, ir.Type]) -> ir.Type:
-        test = plain(self.expr(expr.test, variables))
+    def _when_type(self, expr: ir.When, variables: Mapping[str, ir.Type]) -> ir.Type:
+        test = plain_type(self.type_of(expr.test, variables))
         if test != BOOL:
             what = f"`{expr_text(expr.test)}` is {type_text(test)}, but `when` takes a condition"
-            raise Clash("TYP06", what, "compare it with something")
-        side_type, two = (self.expr(side, variables) for side in (expr.then, expr.otherwise))
+            raise TypeMismatch("TYP06", what, "compare it with something")
+        side_type, two = (self.type_of(side, variables) for side in (expr.then, expr.otherwise))
         if side_type == two:
             return side_type
-        for type_, other in ((plain(side_type), expr.otherwise), (plain(two), expr.then)):
+        for type_, other in ((plain_type(side_type), expr.otherwise), (plain_type(two), expr.then)):
             is_none = other == ir.Const(None)
-            if type_ != ANY and (is_none or self.misfit(other, type_, variables) is None):
+            if type_ != ANY and (
+                is_none or self.mismatched_type_text(other, type_, variables) is None
+            ):
                 if is_none or is_optional(side_type) or is_optional(two):
                     has_lattice = any(isinstance(part, ir.Lattice) for part in leaves(type_))
                     return ANY if has_lattice else ir.Plain("Optional", type_)
                 return type_
         return join(side_type, two)
 
-    def _call(
+    def _call_type(
         self, name: str, args: tuple[ir.Expr, ...], variables: Mapping[str, ir.Type]
     ) -> ir.Type:
         decl = self.schema.functions.get(name)
         if decl is None:
-            raise Clash("PYT15", f"the function `{name}` is not declared", "mark it @function")
+            raise TypeMismatch(
+                "PYT15", f"the function `{name}` is not declared", "mark it @function"
+            )
         if len(args) != len(decl.params):
-            raise Clash(
+            raise TypeMismatch(
                 "FUN04",
                 f"`{name}` has {counted(len(decl.params), 'parameter')}, but {len(args)} are given",
             )
         for number, (arg, param) in enumerate(zip(args, decl.params, strict=True), 1):
-            problem = self.misfit(arg, param, variables)
+            problem = self.mismatched_type_text(arg, param, variables)
             if problem is not None:
-                raise Clash(
+                raise TypeMismatch(
                     "FUN11",
                     f"parameter {number} of `{name}` is {type_text(param)}, but `{expr_text(arg)}` "
                     f"is {problem}",
@@ -276,34 +284,34 @@ class ExpressionChecker:
                 )
         return decl.result
 
-    def _method(self, expr: ir.Method, variables: Mapping[str, ir.Type]) -> ir.Type:
-        receiver = self.expr(expr.receiver, variables)
-        args = tuple(self.expr(arg, variables) for arg in expr.args)
+    def _method_type(self, expr: ir.Method, variables: Mapping[str, ir.Type]) -> ir.Type:
+        receiver = self.type_of(expr.receiver, variables)
+        args = tuple(self.type_of(arg, variables) for arg in expr.args)
         text = expr_text(expr.receiver)
         if not isinstance(receiver, ir.Lattice):
-            return self._plain_method(expr, plain(receiver), variables)
+            return self._plain_method_type(expr, plain_type(receiver), variables)
         if _has_plain_values(receiver):
             what = (
                 f"`{expr_text(expr)}`: the values of `{text}` are no lattices, so it has no methods"
             )
-            raise Clash("LAT01", what, _STORE_THE_MAP)
+            raise TypeMismatch("LAT01", what, _STORE_THE_MAP)
         try:
             method = method_of(self.schema.lattices, receiver, expr.name)
         except NoSuchMethod as error:
-            raise Clash("LAT02", f"`{expr_text(expr)}`: {error.what}", error.fix) from None
+            raise TypeMismatch("LAT02", f"`{expr_text(expr)}`: {error.what}", error.fix) from None
         if receiver.name in ARITY:
             wanted = method.parameters(receiver)
             if len(wanted) != len(args):
-                raise Clash(
+                raise TypeMismatch(
                     "LAT03",
                     f"`{text}.{expr.name}()` takes {counted(len(wanted), 'argument')}, but "
                     f"{len(args)} {'is' if len(args) == 1 else 'are'} given",
                     f"their types are ({', '.join(map(type_text, wanted))})",
                 )
             for arg, type_ in zip(expr.args, wanted, strict=True):
-                problem = self.misfit(arg, type_, variables)
-                if problem is not None and not comparable(self.expr(arg, variables), type_):
-                    raise Clash(
+                problem = self.mismatched_type_text(arg, type_, variables)
+                if problem is not None and not are_comparable(self.type_of(arg, variables), type_):
+                    raise TypeMismatch(
                         "LAT03",
                         f"`{text}.{expr.name}()` takes {type_text(type_)}, "
                         f"but `{expr_text(arg)}` is {problem}",
@@ -311,7 +319,7 @@ class ExpressionChecker:
                     )
         return method.result(receiver, args)
 
-    def _plain_method(
+    def _plain_method_type(
         self, expr: ir.Method, receiver: ir.Type, variables: Mapping[str, ir.Type]
     ) -> ir.Type:
         methods = plain_methods(receiver)
@@ -327,31 +335,31 @@ class ExpressionChecker:
                     f"declare its column as str, or write `field(({text},), 0, str).{expr.name}()`"
                 )
             what = f"{call}: `{text}` is {type_text(receiver)}, which has no such method"
-            raise Clash("LAT01", what, fix)
+            raise TypeMismatch("LAT01", what, fix)
         method = methods[expr.name]
         wanted = method.parameters
         given = len(expr.args)
         if given < len(wanted) - method.optional or (given > len(wanted) and not method.more):
-            raise Clash(
+            raise TypeMismatch(
                 "LAT03",
                 f"{call} takes {counted(len(wanted), 'argument')}, not {given}",
                 f"their types are ({', '.join(map(type_text, wanted))})",
             )
         for arg, type_ in zip(expr.args, wanted, strict=False):
-            if (problem := self.misfit(arg, type_, variables)) is not None:
+            if (problem := self.mismatched_type_text(arg, type_, variables)) is not None:
                 what = f"{call} takes {type_text(type_)}, but `{expr_text(arg)}` is {problem}"
-                raise Clash("LAT03", what, f"use a value of type {type_text(type_)}")
+                raise TypeMismatch("LAT03", what, f"use a value of type {type_text(type_)}")
         if expr.name == "format":
             _check_template(expr.receiver, given)
         return INT if expr.name == "round" and not given else method.result
 
-    def _field(self, expr: ir.Field, variables: Mapping[str, ir.Type]) -> ir.Type:
-        of = plain(self.expr(expr.of, variables))
+    def _field_type(self, expr: ir.Field, variables: Mapping[str, ir.Type]) -> ir.Type:
+        of = plain_type(self.type_of(expr.of, variables))
         text = expr_text(expr.of)
         if of == ANY or item_of(of):
             return expr.type
         if not isinstance(of, ir.TupleOf):
-            raise Clash(
+            raise TypeMismatch(
                 "TYP12",
                 f"`{expr_text(expr)}`: `{text}` is {type_text(of)}, not a tuple",
                 "use a method of the lattice"
@@ -360,36 +368,36 @@ class ExpressionChecker:
             )
         count = len(of.items)
         if expr.place >= count:
-            raise Clash(
+            raise TypeMismatch(
                 "TYP11",
                 f"`{expr_text(expr)}`: `{text}` is {type_text(of)} and has no item {expr.place}",
                 f"items are counted from 0, so the last one is {count - 1}",
             )
         item = of.items[expr.place]
-        if not fits(item, expr.type) and meet(item, expr.type) is None:
-            raise Clash(
+        if not is_assignable(item, expr.type) and meet(item, expr.type) is None:
+            raise TypeMismatch(
                 "TYP13",
                 f"`{expr_text(expr)}`: item {expr.place} of `{text}` is {type_text(item)}",
                 f"write `field({text}, {expr.place}, {type_text(item)})`",
             )
         return expr.type
 
-    def _size(self, of: ir.Expr | str, variables: Mapping[str, ir.Type]) -> ir.Type:
+    def _size_type(self, of: ir.Expr | str, variables: Mapping[str, ir.Type]) -> ir.Type:
         if isinstance(of, str):
             roster = self.schema.collections.get(of)
             if roster is None or roster.kind != "roster":
-                raise Clash("TYP10", f"`size({of})`: `{of}` is not a roster of this program")
+                raise TypeMismatch("TYP10", f"`size({of})`: `{of}` is not a roster of this program")
             return INT
-        type_ = self.expr(of, variables)
+        type_ = self.type_of(of, variables)
         if isinstance(type_, ir.Plain):
-            type_ = plain(type_)
+            type_ = plain_type(type_)
         if type_ in (ANY, BYTES, *TEXTS) or items_of(type_) is not None:
             return INT
         if isinstance(type_, ir.Lattice):
             core = expand(type_)
             if core.name in ("SetUnion", "MapUnion", "Antichain") or core.name not in ARITY:
                 return INT
-        raise Clash(
+        raise TypeMismatch(
             "TYP10",
             f"`size({expr_text(of)})`: {type_text(type_)} has no size",
             "`size` takes texts, tuples, sets, maps and rosters; `count()` in a head counts rows",
@@ -397,7 +405,7 @@ class ExpressionChecker:
 
     # -------------------------------------------------------------------- columns
 
-    def misfit(
+    def mismatched_type_text(
         self, expr: ir.Expr, column: ir.Type, variables: Mapping[str, ir.Type]
     ) -> str | None:
         """Return the type of an expression as text if it cannot go into a column, or None."""
@@ -405,32 +413,36 @@ class ExpressionChecker:
             try:
                 self.values.lift(expr.value, column)
             except Misfit:
-                return "no value" if expr.value is None else type_text(constant(expr.value))
+                return "no value" if expr.value is None else type_text(type_of_constant(expr.value))
             return None
         if isinstance(expr, ir.TupleExpr) and not isinstance(column, ir.Lattice):
-            if isinstance(inner := plain(column), ir.TupleOf):
-                return self._parts(expr, expr.items, inner.items, variables)
+            if isinstance(inner := plain_type(column), ir.TupleOf):
+                return self._mismatched_items_text(expr, expr.items, inner.items, variables)
         if isinstance(column, ir.Lattice):
             core = expand(column)
             match core.name, expr:
                 case "SetUnion", ir.SetExpr(items):
-                    return self._parts(expr, items, core.args * len(items), variables)
+                    return self._mismatched_items_text(
+                        expr, items, core.args * len(items), variables
+                    )
                 case "Antichain", ir.SetExpr(items):
                     pair = ir.TupleOf(core.args)
-                    return self._parts(expr, items, (pair,) * len(items), variables)
+                    return self._mismatched_items_text(expr, items, (pair,) * len(items), variables)
                 case "MapUnion", ir.MapExpr(pairs):
                     flat = tuple(part for pair in pairs for part in pair)
-                    return self._parts(expr, flat, core.args * len(pairs), variables)
+                    return self._mismatched_items_text(
+                        expr, flat, core.args * len(pairs), variables
+                    )
                 case "Pair" | "Lex", ir.TupleExpr(items):
-                    return self._parts(expr, items, core.args, variables)
-        type_ = self.expr(expr, variables)
+                    return self._mismatched_items_text(expr, items, core.args, variables)
+        type_ = self.type_of(expr, variables)
         if isinstance(column, ir.Lattice) and column.name in self.schema.lattices:
             # A value of the carrier becomes a value of the user's lattice.
-            if fits(type_, self.schema.lattices[column.name].carrier):
+            if is_assignable(type_, self.schema.lattices[column.name].carrier):
                 return None
-        return None if fits(type_, column) else type_text(type_)
+        return None if is_assignable(type_, column) else type_text(type_)
 
-    def _parts(
+    def _mismatched_items_text(
         self,
         expr: ir.Expr,
         items: tuple[ir.Expr, ...],
@@ -438,28 +450,28 @@ class ExpressionChecker:
         variables: Mapping[str, ir.Type],
     ) -> str | None:
         if len(items) == len(types) and all(
-            self.misfit(item, type_, variables) is None
+            self.mismatched_type_text(item, type_, variables) is None
             for item, type_ in zip(items, types, strict=True)
         ):
             return None
-        return type_text(self.expr(expr, variables))
+        return type_text(self.type_of(expr, variables))
 
     def aggregate(self, aggregate: ir.Aggregate, variables: Mapping[str, ir.Type]) -> ir.Type:
         """Return the type of an aggregate; raise Clash."""
-        value = ANY if aggregate.value is None else self.expr(aggregate.value, variables)
+        value = ANY if aggregate.value is None else self.type_of(aggregate.value, variables)
         if aggregate.by is not None:
-            self.expr(aggregate.by, variables)
+            self.type_of(aggregate.by, variables)
         match aggregate.name:
             case "count" | "index":
                 return INT
             case "collect":
                 return ANY
             case "sum" | "avg":
-                value = plain(value)
+                value = plain_type(value)
                 if value in _AMOUNTS:
                     return value
                 if value not in (*NUMBERS, ANY):
-                    raise Clash(
+                    raise TypeMismatch(
                         "AGG07",
                         f"`{expr_text(aggregate)}`: `{expr_text(aggregate.value or ir.Wild())}` "
                         f"is {type_text(value)}, not a number",
@@ -471,7 +483,7 @@ class ExpressionChecker:
             case _:
                 assert_never(aggregate.name)
 
-    def elements(self, type_: ir.Type, each: ir.Each) -> tuple[ir.Type, ...]:
+    def element_types(self, type_: ir.Type, each: ir.Each) -> tuple[ir.Type, ...]:
         """Return the types of the items that `each` binds, given the type of its source."""
         text = expr_text(each.source)
         items: tuple[ir.Type, ...]
@@ -481,12 +493,12 @@ class ExpressionChecker:
                 items = core.args
             elif core.name == "Antichain":
                 items = (ir.TupleOf(core.args),)
-            elif plain(type_) != type_:
-                return self.elements(plain(type_), each)
+            elif plain_type(type_) != type_:
+                return self.element_types(plain_type(type_), each)
             else:
-                raise _no_elements(text, type_)
+                raise _not_iterable_error(text, type_)
         elif is_optional(type_):
-            return self.elements(plain(type_), each)
+            return self.element_types(plain_type(type_), each)
         elif item := item_of(type_):
             pairs = len(each.items) == 2 and isinstance(item, ir.TupleOf)
             items = (items_of(item) or ()) if pairs else (item,)
@@ -498,10 +510,10 @@ class ExpressionChecker:
         elif type_ == ANY:
             items = (ANY,) * len(each.items)
         else:
-            raise _no_elements(text, type_)
+            raise _not_iterable_error(text, type_)
         if len(items) != len(each.items):
             fix = f"each(k, v, {text})" if len(items) == 2 else f"each(x, {text})"
-            raise Clash(
+            raise TypeMismatch(
                 "TYP08",
                 f"`{text}` is {type_text(type_)}, so `each` needs {counted(len(items), 'variable')}"
                 f", not {len(each.items)}",
@@ -514,25 +526,25 @@ def _check_template(template: ir.Expr, values: int) -> None:
     """Refuse a template that is not a constant, or that reads attributes or items of its values."""
     fix = 'write a `{}` for each value: `formatted("{}: {:.2f}", item, price)`'
     if not isinstance(template, ir.Const):
-        raise Clash("LAT03", f"the template `{expr_text(template)}` is not a constant", fix)
+        raise TypeMismatch("LAT03", f"the template `{expr_text(template)}` is not a constant", fix)
     try:
         fields = [piece for piece in Formatter().parse(str(template.value)) if piece[1] is not None]
     except ValueError as error:
-        raise Clash("LAT03", f"the template {expr_text(template)}: {error}", fix) from None
+        raise TypeMismatch("LAT03", f"the template {expr_text(template)}: {error}", fix) from None
     for place, (_, name, spec, _) in enumerate(fields):
         number = name or str(place)
         if not number.isdecimal() or int(number) >= values or "{" in (spec or ""):
             what = f"the template {expr_text(template)} has no value for `{{{name}}}`"
-            raise Clash("LAT03", what, fix)
+            raise TypeMismatch("LAT03", what, fix)
 
 
-def _fix(left: ir.Type, right: ir.Type) -> str:
-    first, second = sorted(type_text(plain(type_)) for type_ in (left, right))
+def _conversion_hint(left: ir.Type, right: ir.Type) -> str:
+    first, second = sorted(type_text(plain_type(type_)) for type_ in (left, right))
     return _FIXES.get((first, second), "")
 
 
-def _no_elements(text: str, type_: ir.Type) -> Clash:
-    return Clash(
+def _not_iterable_error(text: str, type_: ir.Type) -> TypeMismatch:
+    return TypeMismatch(
         "TYP07",
         f"`each` cannot range over `{text}`, which is {type_text(type_)}",
         "use a SetUnion, a MapUnion or a tuple",

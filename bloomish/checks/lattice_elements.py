@@ -24,7 +24,7 @@ _SMALL: dict[str, tuple[Any, ...]] = {
 }
 
 
-class Elements:
+class ElementGenerator:
     """Makes elements of the types of one program.
 
     For a user's lattice these are its `elements`, or elements of its carrier's type; in
@@ -36,7 +36,7 @@ class Elements:
         self._limit = limit
         self._known: dict[ir.Type, list[Any]] = {}
 
-    def small(self, type_: ir.Type) -> list[Any]:
+    def small_elements(self, type_: ir.Type) -> list[Any]:
         """Return a few different elements, the simplest first."""
         if type_ not in self._known:
             self._known[type_] = self._distinct(self._enumerate(type_))
@@ -52,18 +52,18 @@ class Elements:
 
     def _enumerate(self, type_: ir.Type) -> Iterator[Any]:
         if isinstance(type_, ir.Plain):
-            yield from self._plain(type_)
+            yield from self._plain_elements(type_)
             return
         if isinstance(type_, ir.TupleOf):
-            yield from _product(map(self.small, type_.items), self._limit)
+            yield from _product(map(self.small_elements, type_.items), self._limit)
             return
         if type_.name not in ARITY:
-            yield from self._users(type_)
+            yield from self._user_lattice_elements(type_)
             return
         operations = self._values.operations(type_)
         yield operations.bottom
         core = expand(type_)
-        parts = [self.small(arg) for arg in core.args]
+        parts = [self.small_elements(arg) for arg in core.args]
         match core.name:
             case "Max" | "Min":
                 yield from parts[0]
@@ -82,58 +82,63 @@ class Elements:
                 for pair in _product(parts, self._limit):
                     yield conform(pair)
 
-    def _plain(self, type_: ir.Plain) -> Iterable[Any]:
+    def _plain_elements(self, type_: ir.Plain) -> Iterable[Any]:
         if type_.of is not None:
-            inner = self.small(type_.of)
+            inner = self.small_elements(type_.of)
             return (None, *inner) if type_.name == "Optional" else _subsets(inner[:3])
         if scalar := BY_NAME.get(type_.name):
             return map(scalar.example, _SMALL["int"])
         return type_.choices or _SMALL[type_.name]
 
-    def _users(self, type_: ir.Lattice) -> Iterator[Any]:
+    def _user_lattice_elements(self, type_: ir.Lattice) -> Iterator[Any]:
         operations = self._values.operations(type_)
         conform = self._values.conform(type_)
         listed = [conform(element) for element in self._values.lattice_class(type_.name).elements]
-        own = listed or self.small(self._values.declaration(type_).carrier)
+        own = listed or self.small_elements(self._values.declaration(type_).carrier)
         yield operations.bottom
         yield from own
         for a, b in itertools.combinations(own, 2):
             yield operations.merge(a, b)
 
-    def draw(self, type_: ir.Type, rng: random.Random) -> Any:
+    def random_element(self, type_: ir.Type, rng: random.Random) -> Any:
         """Return a random element, often larger than the small ones."""
         if isinstance(type_, ir.Plain):
             if type_.choices or type_.name not in _SMALL:
-                return rng.choice(self.small(type_))
+                return rng.choice(self.small_elements(type_))
             return _random_plain(type_.name, rng)
         if isinstance(type_, ir.TupleOf):
-            return tuple(self.draw(item, rng) for item in type_.items)
+            return tuple(self.random_element(item, rng) for item in type_.items)
         if type_.name not in ARITY:
-            return self._random_users(type_, rng)
+            return self._random_user_element(type_, rng)
         core = expand(type_)
         if rng.random() < 0.1:
             return self._values.operations(type_).bottom
         match core.name:
             case "Max" | "Min":
-                return self.draw(core.args[0], rng)
+                return self.random_element(core.args[0], rng)
             case "Bool":
                 return rng.random() < 0.5
             case "SetUnion":
-                return frozenset(self.draw(core.args[0], rng) for _ in range(rng.randrange(5)))
+                return frozenset(
+                    self.random_element(core.args[0], rng) for _ in range(rng.randrange(5))
+                )
             case "MapUnion" | "Antichain":
                 pairs = [
-                    tuple(self.draw(arg, rng) for arg in core.args) for _ in range(rng.randrange(5))
+                    tuple(self.random_element(arg, rng) for arg in core.args)
+                    for _ in range(rng.randrange(5))
                 ]
                 return self._values.lift(pairs, type_)
             case _:
-                return self._values.lift([self.draw(arg, rng) for arg in core.args], type_)
+                return self._values.lift(
+                    [self.random_element(arg, rng) for arg in core.args], type_
+                )
 
-    def _random_users(self, type_: ir.Lattice, rng: random.Random) -> Any:
-        known = self.small(type_)
+    def _random_user_element(self, type_: ir.Lattice, rng: random.Random) -> Any:
+        known = self.small_elements(type_)
         cls = self._values.lattice_class(type_.name)
         if cls.elements or rng.random() < 0.3:
             return self._values.operations(type_).merge(rng.choice(known), rng.choice(known))
-        return self.draw(self._values.declaration(type_).carrier, rng)
+        return self.random_element(self._values.declaration(type_).carrier, rng)
 
 
 def _product(parts: Iterable[list[Any]], limit: int) -> Iterator[tuple[Any, ...]]:

@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.lattice_elements import Elements
+from bloomish.checks.lattice_elements import ElementGenerator
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.externals import Externals
 from bloomish.lattices.methods import LatticeMethod, OutOfDomain, method_of, methods_of
@@ -29,7 +29,7 @@ ARGUMENT_TRIALS = 6
 
 
 @dataclass(frozen=True)
-class Broken:
+class LawViolation:
     """A broken law, and the elements that break it."""
 
     lattice: str
@@ -39,35 +39,37 @@ class Broken:
     fix: str
     span: ir.Span = field(default_factory=ir.Span)
 
-    def error(self) -> ProgramError:
+    def as_program_error(self) -> ProgramError:
         """Return the broken law as an error with file and line."""
         what = f"in the lattice {self.lattice}, {self.what}"
         return ProgramError(self.span, what, self.fix, code="LAT12")
 
     def __str__(self) -> str:
-        return str(self.error())
+        return str(self.as_program_error())
 
 
-def broken_laws(program: ir.Program, externals: Externals, seed: int = 0) -> tuple[Broken, ...]:
+def law_violations(
+    program: ir.Program, externals: Externals, seed: int = 0
+) -> tuple[LawViolation, ...]:
     """Return the laws that a program's own lattices break."""
     values = Values(program.lattices, externals.lattices)
-    broken: list[Broken] = []
+    broken: list[LawViolation] = []
     for decl in program.lattices:
         broken += check_laws(ir.Lattice(decl.name), values, seed)
     return tuple(broken)
 
 
-def check_laws(type_: ir.Lattice, values: Values, seed: int = 0) -> list[Broken]:
+def check_laws(type_: ir.Lattice, values: Values, seed: int = 0) -> list[LawViolation]:
     """Return the laws that one lattice breaks, each with the first elements that break it."""
     span = ir.Span() if type_.name in ARITY else values.declaration(type_).span
     try:
         operations = values.operations(type_)
-        elements = Elements(values)
-        elements.small(type_)
-        broken = list(_merge_laws(operations, elements, random.Random(seed), span))
+        elements = ElementGenerator(values)
+        elements.small_elements(type_)
+        broken = list(_check_merge_laws(operations, elements, random.Random(seed), span))
     except ValueError as misfit:
         fix = f"`merge` and `bottom` of {type_.name} must return values of its carrier"
-        return [Broken(type_.name, "carrier", str(misfit), (), fix, span)]
+        return [LawViolation(type_.name, "carrier", str(misfit), (), fix, span)]
     if broken:
         return broken  # without a correct merge there is no order that methods could keep
     if type_.name in ARITY:
@@ -80,7 +82,7 @@ def check_laws(type_: ir.Lattice, values: Values, seed: int = 0) -> list[Broken]
     for method in methods:
         if method.kind != "plain":
             rng = random.Random(seed)
-            broken += _method_laws(type_, method, values, elements, rng, span)
+            broken += _check_method_laws(type_, method, values, elements, rng, span)
     return broken
 
 
@@ -98,36 +100,36 @@ _MERGE_FIXES = {
 }
 
 
-def _merge_laws(
-    operations: Operations, elements: Elements, rng: random.Random, span: ir.Span
-) -> Iterator[Broken]:
+def _check_merge_laws(
+    operations: Operations, elements: ElementGenerator, rng: random.Random, span: ir.Span
+) -> Iterator[LawViolation]:
     name = operations.type.name
     merge = operations.merge
     bottom = operations.bottom
 
-    def broken(law: str, what: str, *used: Any) -> Broken:
-        return Broken(name, law, what, used, _MERGE_FIXES[law], span)
+    def broken(law: str, what: str, *used: Any) -> LawViolation:
+        return LawViolation(name, law, what, used, _MERGE_FIXES[law], span)
 
-    def idempotent(a: Any) -> Broken | None:
+    def idempotent(a: Any) -> LawViolation | None:
         if same(merge(a, a), a):
             return None
         text = f"merge({a!r}, {a!r}) = {merge(a, a)!r}, not {a!r}"
         return broken("idempotent", f"merge is not idempotent: {text}", a)
 
-    def has_bottom(a: Any) -> Broken | None:
+    def has_bottom(a: Any) -> LawViolation | None:
         if same(merge(bottom, a), a):
             return None
         text = f"merge(bottom, {a!r}) = merge({bottom!r}, {a!r}) = {merge(bottom, a)!r}"
         return broken("bottom", f"bottom is not neutral: {text}, not {a!r}", a)
 
-    def commutative(a: Any, b: Any) -> Broken | None:
+    def commutative(a: Any, b: Any) -> LawViolation | None:
         first, second = merge(a, b), merge(b, a)
         if same(first, second):
             return None
         text = f"merge({a!r}, {b!r}) = {first!r}, but merge({b!r}, {a!r}) = {second!r}"
         return broken("commutative", f"merge is not commutative: {text}", a, b)
 
-    def associative(a: Any, b: Any, c: Any) -> Broken | None:
+    def associative(a: Any, b: Any, c: Any) -> LawViolation | None:
         first, second = merge(merge(a, b), c), merge(a, merge(b, c))
         if same(first, second):
             return None
@@ -137,52 +139,52 @@ def _merge_laws(
         )
         return broken("associative", f"merge is not associative: {text}", a, b, c)
 
-    laws: tuple[tuple[int, Callable[..., Broken | None]], ...] = (
+    laws: tuple[tuple[int, Callable[..., LawViolation | None]], ...] = (
         (1, idempotent),
         (2, commutative),
         (3, associative),
         (1, has_bottom),
     )
     for count, law in laws:
-        for used in _trials(elements, operations.type, count, rng):
+        for used in _test_inputs(elements, operations.type, count, rng):
             found = law(*used)
             if found is not None:
                 yield found
                 break
 
 
-def _trials(
-    elements: Elements, type_: ir.Lattice, count: int, rng: random.Random
+def _test_inputs(
+    elements: ElementGenerator, type_: ir.Lattice, count: int, rng: random.Random
 ) -> Iterator[tuple[Any, ...]]:
     """Yield every combination of the small elements, then random ones."""
-    yield from itertools.product(elements.small(type_), repeat=count)
+    yield from itertools.product(elements.small_elements(type_), repeat=count)
     for _ in range(RANDOM_TRIALS):
-        yield tuple(elements.draw(type_, rng) for _ in range(count))
+        yield tuple(elements.random_element(type_, rng) for _ in range(count))
 
 
 # -------------------------------------------------------------------- methods
 
 
-class _Raised(Exception):
+class _MethodRaised(Exception):
     """A method that raised on an element."""
 
 
-def _method_laws(
+def _check_method_laws(
     type_: ir.Lattice,
     method: LatticeMethod,
     values: Values,
-    elements: Elements,
+    elements: ElementGenerator,
     rng: random.Random,
     span: ir.Span,
-) -> list[Broken]:
+) -> list[LawViolation]:
     operations = values.operations(type_)
     parameters = method.parameters(type_)
     result = method.result(type_, parameters)
-    span = _place(type_, method, values, span)
+    span = _method_span(type_, method, values, span)
     if not isinstance(result, ir.Lattice):
         what = f"{method.name} is marked @{method.kind}, but its result is not a lattice value"
         fix = f"name the lattice of the result: `@{method.kind}(Max(int))`"
-        return [Broken(type_.name, method.kind, what, (), fix, span)]
+        return [LawViolation(type_.name, method.kind, what, (), fix, span)]
     into = values.operations(result)
     conform = values.conform(result)
     function = method.bind(values, type_)
@@ -193,39 +195,39 @@ def _method_laws(
         except OutOfDomain:
             raise
         except Exception as error:
-            text = f"{_call(method, a, args)} raised {type(error).__name__}: {error}"
-            raise _Raised(text) from error
+            text = f"{_call_text(method, a, args)} raised {type(error).__name__}: {error}"
+            raise _MethodRaised(text) from error
 
-    def broken(what: str, fix: str, *used: Any) -> list[Broken]:
+    def broken(what: str, fix: str, *used: Any) -> list[LawViolation]:
         text = f"{method.name} is not {'monotone' if method.kind == 'monotone' else 'a morphism'}"
-        return [Broken(type_.name, method.kind, f"{text}: {what}", used, fix, span)]
+        return [LawViolation(type_.name, method.kind, f"{text}: {what}", used, fix, span)]
 
     def in_domain(args: tuple[Any, ...]) -> bool:
         try:
-            for a in elements.small(type_):
+            for a in elements.small_elements(type_):
                 apply(a, args)
         except OutOfDomain:
             return False
         return True
 
     try:
-        tried = [args for args in _arguments(parameters, elements, rng) if in_domain(args)]
+        tried = [args for args in _sample_arguments(parameters, elements, rng) if in_domain(args)]
         for args in tried:
             if method.kind == "morphism" and not into.is_bottom(apply(operations.bottom, args)):
-                given = _call(method, operations.bottom, args)
+                given = _call_text(method, operations.bottom, args)
                 value = apply(operations.bottom, args)
                 return broken(
                     f"{given} = {value!r}, but for bottom it must return bottom, {into.bottom!r}",
                     "mark it @monotone",
                     operations.bottom,
                 )
-            for a, b in _trials(elements, type_, 2, rng):
+            for a, b in _test_inputs(elements, type_, 2, rng):
                 top = operations.merge(a, b)
                 low, high = apply(a, args), apply(top, args)
                 if not into.leq(low, high):
                     return broken(
-                        f"{a!r} is below {top!r}, but {_call(method, a, args)} = {low!r} "
-                        f"is not below {_call(method, top, args)} = {high!r}",
+                        f"{a!r} is below {top!r}, but {_call_text(method, a, args)} = {low!r} "
+                        f"is not below {_call_text(method, top, args)} = {high!r}",
                         "remove the mark: the result may shrink while the value grows",
                         a,
                         top,
@@ -234,19 +236,19 @@ def _method_laws(
                     apart = into.merge(low, apply(b, args))
                     if not same(apart, high):
                         return broken(
-                            f"{_call(method, top, args)} = {high!r}, but merging the results for "
-                            f"{a!r} and {b!r} gives {apart!r}",
+                            f"{_call_text(method, top, args)} = {high!r}, but merging the results "
+                            f"for {a!r} and {b!r} gives {apart!r}",
                             "mark it @monotone: it needs the whole value, not parts of it",
                             a,
                             b,
                         )
-        return _argument_laws(type_, method, parameters, tried, into, apply, values, elements)
-    except _Raised as raised:
+        return _check_argument_laws(type_, method, parameters, tried, into, apply, values, elements)
+    except _MethodRaised as raised:
         fix = "a marked method must return a value for every element"
-        return [Broken(type_.name, method.kind, f"{method.name}: {raised}", (), fix, span)]
+        return [LawViolation(type_.name, method.kind, f"{method.name}: {raised}", (), fix, span)]
 
 
-def _argument_laws(
+def _check_argument_laws(
     type_: ir.Lattice,
     method: LatticeMethod,
     parameters: tuple[ir.Type, ...],
@@ -254,8 +256,8 @@ def _argument_laws(
     into: Operations,
     apply: Callable[[Any, tuple[Any, ...]], Any],
     values: Values,
-    elements: Elements,
-) -> list[Broken]:
+    elements: ElementGenerator,
+) -> list[LawViolation]:
     """Check how the result changes when a lattice argument grows.
 
     Only built-in methods declare this.  A user's mark is only about the receiver.
@@ -265,7 +267,9 @@ def _argument_laws(
             continue
         inner = values.operations(parameter)
         for args in tried:
-            for a, more in itertools.product(elements.small(type_), elements.small(parameter)):
+            for a, more in itertools.product(
+                elements.small_elements(type_), elements.small_elements(parameter)
+            ):
                 risen = inner.merge(args[place], more)
                 after = (*args[:place], risen, *args[place + 1 :])
                 low, high = apply(a, args), apply(a, after)
@@ -275,27 +279,33 @@ def _argument_laws(
                     what = (
                         f"{method.name}: argument {place + 1} does not have the polarity {sign!r}"
                     )
-                    return [Broken(type_.name, "polarity", what, (a, args, after), "")]
+                    return [LawViolation(type_.name, "polarity", what, (a, args, after), "")]
     return []
 
 
-def _arguments(
-    parameters: tuple[ir.Type, ...], elements: Elements, rng: random.Random
+def _sample_arguments(
+    parameters: tuple[ir.Type, ...], elements: ElementGenerator, rng: random.Random
 ) -> list[tuple[Any, ...]]:
     """Return a few lists of arguments; for a method without parameters one empty list."""
     if not parameters:
         return [()]
     few = [
-        tuple(elements.small(type_)[turn % len(elements.small(type_))] for type_ in parameters)
+        tuple(
+            elements.small_elements(type_)[turn % len(elements.small_elements(type_))]
+            for type_ in parameters
+        )
         for turn in range(3)
     ]
     many = [
-        tuple(elements.draw(type_, rng) for type_ in parameters) for _ in range(ARGUMENT_TRIALS - 3)
+        tuple(elements.random_element(type_, rng) for type_ in parameters)
+        for _ in range(ARGUMENT_TRIALS - 3)
     ]
     return few + many
 
 
-def _place(type_: ir.Lattice, method: LatticeMethod, values: Values, span: ir.Span) -> ir.Span:
+def _method_span(
+    type_: ir.Lattice, method: LatticeMethod, values: Values, span: ir.Span
+) -> ir.Span:
     """Return the place of a user's method."""
     if type_.name in ARITY:
         return span
@@ -307,5 +317,5 @@ def _place(type_: ir.Lattice, method: LatticeMethod, values: Values, span: ir.Sp
     return ir.Span(span.file, line, 1, "".join(lines).rstrip())
 
 
-def _call(method: LatticeMethod, a: Any, args: tuple[Any, ...]) -> str:
+def _call_text(method: LatticeMethod, a: Any, args: tuple[Any, ...]) -> str:
     return f"{method.name}({', '.join(map(repr, (a, *args)))})"

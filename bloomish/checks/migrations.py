@@ -9,8 +9,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.checks.caller import CALLER
-from bloomish.checks.service import unseeded
+from bloomish.checks.caller_identity import CALLER
+from bloomish.checks.service import with_deterministic_choose
 from bloomish.ir.binding import is_positive
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.migrations import old_tables, stored_name, written_table
@@ -29,15 +29,17 @@ def without_migrations(
 ) -> tuple[ir.Program, ir.Service]:
     """Return a program without the named migrations, and a service that lists them."""
     declared = {collection.name: collection for collection in program.collections}
-    found = [_migration(program, service, declared[name], names) for name in names]
+    found = [_extract_migration(program, service, declared[name], names) for name in names]
     if not found:
         return program, service
     for place, migration in enumerate(found):
-        _Check(declared, service, migration, found[:place], found[place + 1 :]).run()
+        _MigrationChecker(declared, service, migration, found[:place], found[place + 1 :]).run()
     own = {
         name for migration in found for name in _own_collections(program, service, migration.name)
     }
-    rules = (rule for rule in program.rules if own.isdisjoint((rule.head, *_read(rule))))
+    rules = (
+        rule for rule in program.rules if own.isdisjoint((rule.head, *_collections_read_by(rule)))
+    )
     for facts in program.facts:
         if facts.collection not in own:
             continue
@@ -48,7 +50,7 @@ def without_migrations(
     return program, replace(service, migrations=tuple(found))
 
 
-def _read(rule: ir.Rule) -> list[str]:
+def _collections_read_by(rule: ir.Rule) -> list[str]:
     return [atom.collection for atom in atoms_of(rule)]
 
 
@@ -67,12 +69,12 @@ def _own_collections(program: ir.Program, service: ir.Service, name: str) -> lis
         if collection.name.partition(".")[0] == name
     ]
     for own_name in own:  # the list grows while it is read
-        heads = {rule.head for rule in program.rules if own_name in _read(rule)}
+        heads = {rule.head for rule in program.rules if own_name in _collections_read_by(rule)}
         own += sorted(heads.intersection(scratches).difference(own))
     return own
 
 
-def _migration(
+def _extract_migration(
     program: ir.Program, service: ir.Service, declared: ir.Collection, names: Sequence[str]
 ) -> ir.Migration:
     """Return a migration with its own rules, and with the rules of the scratches that it reads."""
@@ -84,26 +86,31 @@ def _migration(
     rules = [
         rule
         for rule in program.rules
-        if not own.isdisjoint(_read(rule)) or (rule.head in own and others.isdisjoint(_read(rule)))
+        if not own.isdisjoint(_collections_read_by(rule))
+        or (rule.head in own and others.isdisjoint(_collections_read_by(rule)))
     ]
     for rule in rules:  # the list grows while it is read
-        views = {name for name in _read(rule) if kinds[name] in ("scratch", "invariant")}
+        views = {
+            name for name in _collections_read_by(rule) if kinds[name] in ("scratch", "invariant")
+        }
         rules += [
             view_rule
             for view_rule in program.rules
             if view_rule.head in views and view_rule not in rules
         ]
-    used = {*own, *(name for rule in rules for name in (rule.head, *_read(rule)))}
+    used = {*own, *(name for rule in rules for name in (rule.head, *_collections_read_by(rule)))}
     used |= {written_table(service, rule.head) for rule in rules}
     collections = (
         collection
         for collection in program.collections
         if collection.name in used - {declared.name}
     )
-    return ir.Migration(declared.name, tuple(collections), (*map(unseeded, rules),), declared.span)
+    return ir.Migration(
+        declared.name, tuple(collections), (*map(with_deterministic_choose, rules),), declared.span
+    )
 
 
-class _Check:
+class _MigrationChecker:
     def __init__(
         self,
         declared: Mapping[str, ir.Collection],
@@ -123,12 +130,12 @@ class _Check:
     def run(self) -> None:
         old = self.own | self.earlier | self.later
         for rule in self.migration.rules:
-            for name in {rule.head, *_read(rule)} - old:
+            for name in {rule.head, *_collections_read_by(rule)} - old:
                 if "." in name and self.declared[name].kind == "table":
                     what = f"uses `{name}`, which is a table of an embedded program"
                     raise self.error(rule, what, "copy its rows with a timer")
-            self.body(rule)
-            self.head(rule)
+            self.check_body(rule)
+            self.check_head(rule)
             if self.service.partition is not None:
                 self.partition(rule, self.service.partition.by)
 
@@ -137,10 +144,10 @@ class _Check:
             rule.span, f"the migration `{self.migration.name}` {what}", fix, code=code
         )
 
-    def body(self, rule: ir.Rule) -> None:
+    def check_body(self, rule: ir.Rule) -> None:
         name = self.migration.name
         words = [word for kind, word in _NOT_STORED if mentions(rule, kind)]
-        if CALLER.name in _read(rule):
+        if CALLER.name in _collections_read_by(rule):
             words = ["caller()"]
         for word in words:
             what = f"reads `{word}`, but may depend only on stored rows"
@@ -160,7 +167,7 @@ class _Check:
                 fix = f"declare its old shape in the migration, and read `{name}.{read.name}`"
                 raise self.error(rule, f"both reads and writes `{read.name}`", fix)
 
-    def head(self, rule: ir.Rule) -> None:
+    def check_head(self, rule: ir.Rule) -> None:
         name = written_table(self.service, rule.head)
         head = self.declared[name]
         is_counter = any(counter.name == name for counter in self.service.counters)
@@ -168,7 +175,7 @@ class _Check:
             is_part = any(
                 operation.name == name.partition(".")[0] for operation in self.service.operations
             )
-            is_read = any(name in _read(other) for other in self.migration.rules)
+            is_read = any(name in _collections_read_by(other) for other in self.migration.rules)
             if is_part or rule.op != "<=" or (head.kind != "scratch" and not is_read):
                 what = f"cannot derive `{name}` with `{rule.op}`"
                 raise self.error(rule, what, "derive a table with `<+`, or a scratch with `<=`")

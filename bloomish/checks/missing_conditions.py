@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from bloomish import ir
-from bloomish.checks.endless import only_atom
+from bloomish.checks.infinite_recursion import only_atom
 from bloomish.ir.diagnostics import Diagnostic
 from bloomish.ir.service import REFUSE, part
 

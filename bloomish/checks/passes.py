@@ -6,12 +6,12 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.checks.growth import growth
-from bloomish.checks.outputs import one_kind
-from bloomish.checks.safety import order_body
-from bloomish.checks.sizes import check_rule_size, check_width
-from bloomish.checks.strata import strata
-from bloomish.checks.types import RuleChecker
+from bloomish.checks.mixed_outputs import warn_of_mixed_outputs
+from bloomish.checks.monotone_recursion import check_monotone_recursion
+from bloomish.checks.range_restriction import order_body
+from bloomish.checks.rule_types import RuleChecker
+from bloomish.checks.size_limits import check_rule_size, check_width
+from bloomish.checks.stratification import strata
 from bloomish.ir.errors import ProgramError, counted, with_article
 from bloomish.ir.schema import Schema
 from bloomish.ir.text import expr_text
@@ -55,7 +55,7 @@ def check(
             each_pass(schema, values)
 
 
-def sizes(schema: Schema, values: Values) -> None:
+def check_sizes(schema: Schema, values: Values) -> None:
     """Check that rules and collections are within the limits."""
     for collection in schema.program.collections:
         check_width(collection)
@@ -63,16 +63,16 @@ def sizes(schema: Schema, values: Values) -> None:
         check_rule_size(rule)
 
 
-def heads(schema: Schema, values: Values) -> None:
+def check_heads(schema: Schema, values: Values) -> None:
     """Check that collections exist, have these columns, and take these operators."""
     for rule in schema.program.rules:
-        _atom(schema, rule.span, rule.head, len(rule.args))
+        _check_atom(schema, rule.span, rule.head, len(rule.args))
         for literal in rule.body:
             if isinstance(literal, ir.Atom):
-                _atom(schema, rule.span, literal.collection, len(literal.args))
+                _check_atom(schema, rule.span, literal.collection, len(literal.args))
         head = schema.collections[rule.head]
         if rule.op not in OPERATORS[head.kind]:
-            raise _wrong_operator(rule, head)
+            raise _wrong_operator_error(rule, head)
         if rule.op == "<+-" and not any(column.key for column in head.columns):
             raise ProgramError(
                 rule.span,
@@ -91,7 +91,7 @@ def heads(schema: Schema, values: Values) -> None:
             )
 
 
-def _atom(schema: Schema, span: ir.Span, name: str, count: int) -> None:
+def _check_atom(schema: Schema, span: ir.Span, name: str, count: int) -> None:
     collection = schema.collections.get(name)
     if collection is None:
         raise ProgramError(
@@ -110,7 +110,7 @@ def _atom(schema: Schema, span: ir.Span, name: str, count: int) -> None:
         )
 
 
-def _wrong_operator(rule: ir.Rule, head: ir.Collection) -> ProgramError:
+def _wrong_operator_error(rule: ir.Rule, head: ir.Collection) -> ProgramError:
     name = head.name
     if head.kind in _FED_BY:
         return ProgramError(
@@ -143,20 +143,20 @@ def _wrong_operator(rule: ir.Rule, head: ir.Collection) -> ProgramError:
     )
 
 
-def safety(schema: Schema, values: Values) -> None:
+def check_safety(schema: Schema, values: Values) -> None:
     """Check that every variable is bound before it is used."""
     for rule in schema.program.rules:
         order_body(rule)
 
 
-def types(schema: Schema, values: Values) -> None:
+def check_types(schema: Schema, values: Values) -> None:
     """Check the types of expressions and columns."""
     typing = RuleChecker(schema, values)
     for rule in schema.program.rules:
         typing.check(rule)
 
 
-def facts(schema: Schema, values: Values) -> None:
+def check_facts(schema: Schema, values: Values) -> None:
     """Check that only tables and consts have facts, and that no two have the same key."""
     rows: dict[str, dict[tuple[object, ...], tuple[object, ...]]] = {}
     for given in schema.program.facts:
@@ -190,29 +190,29 @@ def facts(schema: Schema, values: Values) -> None:
             if other != row:
                 raise ProgramError(
                     given.span,
-                    f"two facts of `{head.name}` have the same key {_row(key)}, but differ: "
-                    f"{_row(other)} and {_row(row)}",
+                    f"two facts of `{head.name}` have the same key {_row_literal_text(key)}, but "
+                    f"differ: {_row_literal_text(other)} and {_row_literal_text(row)}",
                     "keep one of them, or make the column that differs part of the key",
                     code="KEY05",
                 )
 
 
-def _row(row: tuple[object, ...]) -> str:
+def _row_literal_text(row: tuple[object, ...]) -> str:
     return expr_text(ir.Const(row))
 
 
-def outputs(schema: Schema, values: Values) -> None:
+def check_outputs(schema: Schema, values: Values) -> None:
     """Warn if an output mixes events with a view."""
-    one_kind(schema)
+    warn_of_mixed_outputs(schema)
 
 
-def recursion(schema: Schema, values: Values) -> None:
+def check_recursion(schema: Schema, values: Values) -> None:
     """Check that no collection depends on its own absence, and that recursive lattices grow."""
-    growth(schema, RuleChecker(schema, values), strata(schema))
+    check_monotone_recursion(schema, RuleChecker(schema, values), strata(schema))
 
 
 Pass = Callable[[Schema, Values], None]
-RULE_PASSES: tuple[Pass, ...] = (sizes, heads, safety, types)
+RULE_PASSES: tuple[Pass, ...] = (check_sizes, check_heads, check_safety, check_types)
 """The passes that look at one rule at a time."""
-PROGRAM_PASSES: tuple[Pass, ...] = (facts, outputs, recursion)
+PROGRAM_PASSES: tuple[Pass, ...] = (check_facts, check_outputs, check_recursion)
 """The passes that look at the whole program."""

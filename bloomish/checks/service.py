@@ -36,16 +36,16 @@ def checked_service(program: ir.Program, service: ir.Service) -> ir.Program:
     takes the least value, so that no seed decides what a call does.  Each operation has its own
     copy of a scratch that several of them derive.  A rule refuses each `set` of a missing row.
     """
-    program = _unshared(program, service)
-    check = _Check(program, service)
-    check.declarations()
+    program = _duplicate_shared_scratches(program, service)
+    check = _ServiceChecker(program, service)
+    check.check_declarations()
     for rule in program.rules:
-        check.words(rule)
-    owners = check.owners()
+        check.check_determinism(rule)
+    owners = check.operation_by_rule()
     for rule in program.rules:
-        check.head(rule, owners.get(rule.name))
+        check.check_head(rule, owners.get(rule.name))
     for rule in [rule for rule in program.rules if rule.sets]:
-        refusal = of_missing_row(rule, owners[rule.name])
+        refusal = missing_row_refusal(rule, owners[rule.name])
         owners[refusal.name] = owners[rule.name]
         program = replace(program, rules=(*program.rules, refusal))
     operations = tuple(
@@ -59,14 +59,17 @@ def checked_service(program: ir.Program, service: ir.Service) -> ir.Program:
     )
     for operation in operations:
         if operation.attempts and part(operation.name, FAILED) not in owners.values():
-            raise _unnoticed(check.collections[part(operation.name, FAILED)], operation.name)
+            raise _unhandled_failure_error(
+                check.collections[part(operation.name, FAILED)], operation.name
+            )
     rules = tuple(
-        check.reading_the_call(unseeded(rule), owners.get(rule.name)) for rule in program.rules
+        check.with_call_atom(with_deterministic_choose(rule), owners.get(rule.name))
+        for rule in program.rules
     )
     return replace(program, rules=rules, service=replace(service, operations=operations))
 
 
-def callers(program: ir.Program, service: ir.Service) -> dict[str, list[str]]:
+def operations_by_call_collection(program: ir.Program, service: ir.Service) -> dict[str, list[str]]:
     """Return the collections that hold rows of a call, with the operations that can fill each."""
     names = [operation.name for operation in service.operations]
     found = {
@@ -94,9 +97,9 @@ def callers(program: ir.Program, service: ir.Service) -> dict[str, list[str]]:
     return {name: sorted(owners) for name, owners in found.items()}
 
 
-def _unshared(program: ir.Program, service: ir.Service) -> ir.Program:
+def _duplicate_shared_scratches(program: ir.Program, service: ir.Service) -> ir.Program:
     """Copy each scratch that several operations derive, and the rules that mention it."""
-    found = callers(program, service)
+    found = operations_by_call_collection(program, service)
     taken = {collection.name for collection in program.collections}
     copies = {}
     for name, names in found.items():
@@ -128,7 +131,7 @@ def _unshared(program: ir.Program, service: ir.Service) -> ir.Program:
         for owner in sorted(owners or found[rule.head]):
             for name in read:
                 if owner not in found.get(name, (owner,)):
-                    raise _of_both(rule, *sorted((owner, found[name][0])))
+                    raise _two_operations_error(rule, *sorted((owner, found[name][0])))
             copy = rename.rule(rule, partial(own, owner))
             yield replace(copy, name=f"{rule.name}_of_{owner}" if len(owners) != 1 else rule.name)
 
@@ -146,7 +149,7 @@ def _unshared(program: ir.Program, service: ir.Service) -> ir.Program:
     return replace(program, collections=tuple(collections), rules=tuple(rules))
 
 
-def of_missing_row(rule: ir.Rule, owner: str) -> ir.Rule:
+def missing_row_refusal(rule: ir.Rule, owner: str) -> ir.Rule:
     """Return the rule that refuses a call if the row that it sets is missing."""
     body = stated_body(rule)
     key = key_of(rule)
@@ -157,7 +160,7 @@ def of_missing_row(rule: ir.Rule, owner: str) -> ir.Rule:
     return ir.Rule(name, part(owner, REFUSE), (reason,), "<=", (*body, missing), "set", rule.span)
 
 
-def unseeded(rule: ir.Rule) -> ir.Rule:
+def with_deterministic_choose(rule: ir.Rule) -> ir.Rule:
     """Return a rule in which `choose` takes the least value."""
     args = (
         replace(arg, name="min") if isinstance(arg, ir.Aggregate) and arg.name == "choose" else arg
@@ -166,7 +169,7 @@ def unseeded(rule: ir.Rule) -> ir.Rule:
     return replace(rule, args=tuple(args))
 
 
-class _Check:
+class _ServiceChecker:
     def __init__(self, program: ir.Program, service: ir.Service) -> None:
         self.program = program
         self.collections = {collection.name: collection for collection in program.collections}
@@ -185,7 +188,7 @@ class _Check:
         self.counters = {counter.name: counter for counter in service.counters}
         self.adds = {part(name, ADD) for name in self.counters}
 
-    def declarations(self) -> None:
+    def check_declarations(self) -> None:
         for collection in self.program.collections:
             if collection.kind in _INSTEAD and collection.name not in self.calls:
                 what = f"a service has no {collection.kind}, such as `{collection.name}`"
@@ -200,9 +203,9 @@ class _Check:
             raise ProgramError(promise.span, what, "state an `invariant`", code="SRV10")
         for facts in self.program.facts:
             if facts.at is not None:
-                raise _no_ticks(facts.span)
+                raise _numbered_tick_error(facts.span)
 
-    def words(self, rule: ir.Rule) -> None:
+    def check_determinism(self, rule: ir.Rule) -> None:
         for kind, word, fix in _NOT_AGREED:
             if mentions(rule, kind):
                 what = f"{word} differs between replicas, so a service cannot use it"
@@ -210,15 +213,15 @@ class _Check:
         for atom in atoms_of(rule):
             name = atom.collection
             if atom.at is not None:
-                raise _no_ticks(rule.span)
+                raise _numbered_tick_error(rule.span)
             if name in self.results or name in self.adds:
                 what = f"rules derive `{name}`, but cannot read it"
                 fix = "derive the rows into a scratch, and read that in both rules"
                 raise ProgramError(rule.span, what, fix, code="SRV12")
             if atom.negated and name in self.calls:
-                raise _negated(rule, self.calls[name])
+                raise _negated_call_error(rule, self.calls[name])
 
-    def owners(self) -> dict[str, str]:
+    def operation_by_rule(self) -> dict[str, str]:
         """Return the operation to which each rule belongs, unless it reads only state."""
         reads = self.calls | self.results
         owners: dict[str, str] = {}
@@ -228,7 +231,7 @@ class _Check:
                 names = (rule.head, *(atom.collection for atom in atoms_of(rule)))
                 found = sorted({reads[name] for name in names if name in reads})
                 if len(found) > 1:
-                    raise _of_both(rule, *found[:2])
+                    raise _two_operations_error(rule, *found[:2])
                 if found:
                     owners[rule.name] = found[0]
                     if self.collections[rule.head].kind == "scratch" and rule.head not in self.adds:
@@ -240,10 +243,10 @@ class _Check:
                 is_positive(literal) and literal.collection in reads for literal in rule.body
             )
             if rule.name in owners and rule.head not in reads and not tied:
-                raise _negated(rule, owners[rule.name])
+                raise _negated_call_error(rule, owners[rule.name])
         return owners
 
-    def head(self, rule: ir.Rule, owner: str | None) -> None:
+    def check_head(self, rule: ir.Rule, owner: str | None) -> None:
         name = rule.head
         kind = self.collections[rule.head].kind
         if kind == "table" or name in self.adds:
@@ -294,14 +297,14 @@ class _Check:
             ]
         return False
 
-    def reading_the_call(self, rule: ir.Rule, owner: str | None) -> ir.Rule:
+    def with_call_atom(self, rule: ir.Rule, owner: str | None) -> ir.Rule:
         if owner is None or any(atom.collection == owner for atom in atoms_of(rule)):
             return rule
         call = ir.Atom(owner, tuple(ir.Wild() for _ in self.collections[owner].columns))
         return replace(rule, body=(call, *rule.body))
 
 
-def _unnoticed(failed: ir.Collection, task: str) -> ProgramError:
+def _unhandled_failure_error(failed: ir.Collection, task: str) -> ProgramError:
     columns = ", ".join(column.name for column in failed.columns)
     return ProgramError(
         failed.span,
@@ -311,11 +314,11 @@ def _unnoticed(failed: ir.Collection, task: str) -> ProgramError:
     )
 
 
-def _no_ticks(span: ir.Span) -> ProgramError:
+def _numbered_tick_error(span: ir.Span) -> ProgramError:
     return ProgramError(span, "a service has no numbered ticks", "leave out `at`", code="SRV11")
 
 
-def _of_both(rule: ir.Rule, first: str, second: str) -> ProgramError:
+def _two_operations_error(rule: ir.Rule, first: str, second: str) -> ProgramError:
     return ProgramError(
         rule.span,
         f"this rule belongs to both `{first}` and `{second}`, but a service runs one call at a "
@@ -325,7 +328,7 @@ def _of_both(rule: ir.Rule, first: str, second: str) -> ProgramError:
     )
 
 
-def _negated(rule: ir.Rule, owner: str) -> ProgramError:
+def _negated_call_error(rule: ir.Rule, owner: str) -> ProgramError:
     return ProgramError(
         rule.span,
         f"this rule asks for the absence of a call of `{owner}`, but a service sees only one call",

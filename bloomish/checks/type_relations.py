@@ -20,31 +20,31 @@ NUMBERS = (INT, FLOAT)
 TEXTS = (STR, ADDRESS)
 
 
-def plain(type_: ir.Type) -> ir.Type:
+def plain_type(type_: ir.Type) -> ir.Type:
     """Return the type that a value has in comparisons and arithmetic.
 
     `Max(int)`, `int | None` and an Enum of ints count as int.
     """
     if isinstance(type_, ir.Plain):
         if type_.of is not None and is_optional(type_):
-            return plain(type_.of)
+            return plain_type(type_.of)
         return ir.Plain(type_.name) if type_.choices else type_
     if isinstance(type_, ir.Lattice):
         if type_.name in ("Max", "Min") and type_.args:
-            return plain(type_.args[0])
+            return plain_type(type_.args[0])
         if type_.name == "Bool":
             return BOOL
     return type_
 
 
-def _required(type_: ir.Type) -> ir.Type:
+def _without_optional(type_: ir.Type) -> ir.Type:
     """Return the `T` of `T | None`, and any other type as it is."""
     return type_.of if isinstance(type_, ir.Plain) and is_optional(type_) and type_.of else type_
 
 
 def choices_of(type_: ir.Type) -> tuple[str | int, ...]:
     """Return the values of an Enum or a Literal, which may be optional; () for any other type."""
-    inner = _required(type_)
+    inner = _without_optional(type_)
     return inner.choices if isinstance(inner, ir.Plain) else ()
 
 
@@ -64,17 +64,17 @@ def meet(type_: ir.Type, two: ir.Type) -> ir.Type | None:
         return two
     if type_ in TEXTS and two in TEXTS:
         return ADDRESS
-    if isinstance(type_, ir.Lattice) and plain(type_) != type_:
-        return type_ if meet(plain(type_), plain(two)) is not None else None
-    if isinstance(two, ir.Lattice) and plain(two) != two:
-        return two if meet(type_, plain(two)) is not None else None
+    if isinstance(type_, ir.Lattice) and plain_type(type_) != type_:
+        return type_ if meet(plain_type(type_), plain_type(two)) is not None else None
+    if isinstance(two, ir.Lattice) and plain_type(two) != two:
+        return two if meet(type_, plain_type(two)) is not None else None
     if is_optional(type_) or is_optional(two):
-        inner = meet(_required(type_), _required(two))
+        inner = meet(_without_optional(type_), _without_optional(two))
         return inner and ir.Plain("Optional", inner)
-    if plain(type_) != type_ or plain(two) != two:
+    if plain_type(type_) != type_ or plain_type(two) != two:
         mine, theirs = choices_of(type_), choices_of(two)
         apart = mine and theirs and set(mine).isdisjoint(theirs)
-        return None if apart else meet(plain(type_), plain(two))
+        return None if apart else meet(plain_type(type_), plain_type(two))
     for listed, other in ((type_, two), (two, type_)):
         if (item := item_of(listed)) and (others := items_of(other)) is not None:
             return listed if all(meet(item, part) for part in others) else None
@@ -100,44 +100,51 @@ def join(type_: ir.Type, two: ir.Type) -> ir.Type:
         return type_
     if type_ in TEXTS and two in TEXTS:
         return STR
-    if plain(type_) == plain(two) and isinstance(type_, ir.Plain) and isinstance(two, ir.Plain):
+    if (
+        plain_type(type_) == plain_type(two)
+        and isinstance(type_, ir.Plain)
+        and isinstance(two, ir.Plain)
+    ):
         optional = is_optional(type_) or is_optional(two)
-        return ir.Plain("Optional", plain(type_)) if optional else plain(type_)
+        return ir.Plain("Optional", plain_type(type_)) if optional else plain_type(type_)
     return ANY
 
 
-def comparable(type_: ir.Type, two: ir.Type) -> bool:
+def are_comparable(type_: ir.Type, two: ir.Type) -> bool:
     """Return whether it makes sense to compare values of these types."""
-    type_, two = plain(type_), plain(two)
+    type_, two = plain_type(type_), plain_type(two)
     if type_ in NUMBERS and two in NUMBERS:
         return True
     if isinstance(type_, ir.TupleOf) and isinstance(two, ir.TupleOf):
         pairs = zip(type_.items, two.items, strict=False)
         # Inside tuples, all ints come before all Decimals.
-        return all(comparable(a, b) and {plain(a), plain(b)} != {INT, DECIMAL} for a, b in pairs)
+        return all(
+            are_comparable(a, b) and {plain_type(a), plain_type(b)} != {INT, DECIMAL}
+            for a, b in pairs
+        )
     if {type_, two} == {INT, DECIMAL}:
         return True
     return meet(type_, two) is not None
 
 
-def fits(value: ir.Type, column: ir.Type) -> bool:
+def is_assignable(value: ir.Type, column: ir.Type) -> bool:
     """Return whether a value of this type can go into a column.
 
-    It may still be None, or none of the column's choices: `narrow.py` checks that.
+    It may still be None, or none of the column's choices: `type_narrowing.py` checks that.
     """
     if value == column or column == ANY:
         return True
     if isinstance(column, ir.Lattice):
-        return _lifts(value, column)
-    value = plain(value)
-    column = plain(column)
+        return _can_lift_into(value, column)
+    value = plain_type(value)
+    column = plain_type(column)
     if (item := item_of(column)) is not None:
         # Items of an unknown type, and those of a set or a map, are checked when the rule runs.
         if value == ANY or isinstance(value, ir.Lattice):
             return True
         items = items_of(value)
         return items is not None and all(
-            item_type == ANY or fits(item_type, item) for item_type in items
+            item_type == ANY or is_assignable(item_type, item) for item_type in items
         )
     if value == column or (value in TEXTS and column in TEXTS):
         return True
@@ -145,33 +152,33 @@ def fits(value: ir.Type, column: ir.Type) -> bool:
         return True
     if isinstance(value, ir.TupleOf) and isinstance(column, ir.TupleOf):
         return len(value.items) == len(column.items) and all(
-            fits(a, b) for a, b in zip(value.items, column.items, strict=True)
+            is_assignable(a, b) for a, b in zip(value.items, column.items, strict=True)
         )
     return False
 
 
-def _lifts(value: ir.Type, lattice: ir.Lattice) -> bool:
+def _can_lift_into(value: ir.Type, lattice: ir.Lattice) -> bool:
     """Return whether a value is one of the lattice, or a plain value that becomes one."""
     core = expand(lattice)
     if isinstance(value, ir.Lattice):
         mine = expand(value)
         if mine.name == core.name and len(mine.args) == len(core.args):
-            return all(fits(a, b) for a, b in zip(mine.args, core.args, strict=True))
+            return all(is_assignable(a, b) for a, b in zip(mine.args, core.args, strict=True))
         if core.name not in ("Max", "Min", "Bool"):
             return False
     match core.name:
         case "Max" | "Min":
-            return fits(value, core.args[0])
+            return is_assignable(value, core.args[0])
         case "Bool":
-            return plain(value) == BOOL
+            return plain_type(value) == BOOL
         case "Pair" | "Lex":
-            return isinstance(value, ir.TupleOf) and fits(value, ir.TupleOf(core.args))
+            return isinstance(value, ir.TupleOf) and is_assignable(value, ir.TupleOf(core.args))
         case "Antichain":
             return False
     return False
 
 
-def constant(value: object) -> ir.Type:
+def type_of_constant(value: object) -> ir.Type:
     """Return the type of a constant."""
     if isinstance(value, bool):
         return BOOL
@@ -186,8 +193,8 @@ def constant(value: object) -> ir.Type:
     if scalar := BY_CLASS.get(type(value)):
         return ir.Plain(scalar.name)
     if isinstance(value, tuple):
-        return ir.TupleOf(tuple(constant(item) for item in value))
+        return ir.TupleOf(tuple(type_of_constant(item) for item in value))
     if isinstance(value, frozenset):
-        types = {constant(item) for item in value}
+        types = {type_of_constant(item) for item in value}
         return ir.Lattice("SetUnion", (types.pop() if len(types) == 1 else ANY,))
     return ANY

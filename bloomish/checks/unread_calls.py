@@ -11,8 +11,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Set
 
 from bloomish import ir
-from bloomish.checks.caller import CALLER
-from bloomish.checks.service import callers
+from bloomish.checks.caller_identity import CALLER
+from bloomish.checks.service import operations_by_call_collection
 from bloomish.ir.diagnostics import Diagnostic
 from bloomish.ir.service import ANSWER, REFUSE, SECRET, part
 from bloomish.ir.walk import atoms_of, variables_of
@@ -23,7 +23,9 @@ def unread_calls(
 ) -> Iterator[Diagnostic]:
     """Yield a warning for each of these rules that answers, refuses or writes in that way."""
     declared = {collection.name: collection for collection in program.collections}
-    owners = {name: owning[0] for name, owning in callers(program, service).items()}
+    owners = {
+        name: owning[0] for name, owning in operations_by_call_collection(program, service).items()
+    }
     for operation in service.operations:
         parts = (part(operation.name, name) for name in (ANSWER, REFUSE, SECRET))
         owners |= dict.fromkeys(parts, operation.name)

@@ -10,12 +10,12 @@ from bloomish import ir
 TIMES = frozenset(map(ir.Plain, ("int", "float", "Decimal", "date", "datetime", "timedelta")))
 
 
-def is_time(type_: ir.Type) -> bool:
+def is_time_type(type_: ir.Type) -> bool:
     """Return whether the values of a type can be the times of a stream, or its windows."""
     return type_ in TIMES
 
 
-class Watermark(NamedTuple):
+class DeclaredWatermark(NamedTuple):
     """A row of `input` says that the `covered` inputs get no more rows with a smaller time."""
 
     input: str
@@ -27,7 +27,7 @@ class Watermark(NamedTuple):
     column's position."""
 
 
-def watermarks(program: ir.Program) -> list[Watermark]:
+def declared_watermarks(program: ir.Program) -> list[DeclaredWatermark]:
     """Return the watermarks that a program declares."""
     inputs = {
         collection.name: collection.columns
@@ -51,5 +51,5 @@ def watermarks(program: ir.Program) -> list[Watermark]:
             for at, column in enumerate(columns)
             if input not in ending and (column.name, column.type) == (name, own[place].type)
         }
-        found.append(Watermark(assumption.collection, place, own[place].type, covered))
+        found.append(DeclaredWatermark(assumption.collection, place, own[place].type, covered))
     return found

@@ -6,7 +6,7 @@ import keyword
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.caller import CALLER
+from bloomish.checks.caller_identity import CALLER
 from bloomish.ir.text import expr_text
 from bloomish.lattices.plain_methods import ENUMERATED
 from bloomish.notation.collections import Collection

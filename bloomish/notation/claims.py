@@ -13,7 +13,7 @@ from functools import partial
 from typing import Any, Literal
 
 from bloomish import ir
-from bloomish.checks.regained import regained_tables
+from bloomish.checks.recoverable_tables import regained_tables
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.notation import scope

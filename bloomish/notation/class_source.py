@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from types import FrameType
 
 from bloomish import ir
-from bloomish.checks.impure import Names
+from bloomish.checks.impure_functions import Names
 from bloomish.notation.scope import Scope
 from bloomish.notation.source import blocks_around, lines_at, span_of
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
 from bloomish import ir
-from bloomish.checks.caller import CALLER, CALLERS, READS_CALLER
+from bloomish.checks.caller_identity import CALLER, CALLERS, READS_CALLER
 from bloomish.deprecated import stored_path
 from bloomish.ir.embedding import embedded, merged
 from bloomish.ir.errors import ProgramError, counted

@@ -9,10 +9,10 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.checks.expression_types import Clash
-from bloomish.checks.safety import order_body
-from bloomish.checks.type_relations import ANY, choices_of, plain
-from bloomish.checks.types import RuleChecker
+from bloomish.checks.expression_types import TypeMismatch
+from bloomish.checks.range_restriction import order_body
+from bloomish.checks.rule_types import RuleChecker
+from bloomish.checks.type_relations import ANY, choices_of, plain_type
 from bloomish.ir import transform
 from bloomish.ir.scalars import BY_NAME
 from bloomish.ir.schema import Schema
@@ -45,7 +45,7 @@ def with_places(rule: ir.Rule, declarations: ir.Program, records: Records) -> ir
             args=tuple(transform.head_arg(arg, change) for arg in rule.args),
             body=tuple(transform.literal(literal, change) for literal in rule.body),
         )
-    except Clash as clash:
+    except TypeMismatch as clash:
         raise clash.at(rule.span) from None
 
 
@@ -56,24 +56,24 @@ class _Checker(RuleChecker):
         super().__init__(schema)
         self.records = records
 
-    def expr(self, expr: ir.Expr, variables: Mapping[str, ir.Type]) -> ir.Type:
+    def type_of(self, expr: ir.Expr, variables: Mapping[str, ir.Type]) -> ir.Type:
         if isinstance(expr, ir.Method) and expr.name[0] == ".":
             found = self.named(expr, variables)
-            return found.type if isinstance(found, ir.Field) else self.expr(found, variables)
+            return found.type if isinstance(found, ir.Field) else self.type_of(found, variables)
         if expr in self.records:
             return column_type(self.records[expr])
-        return super().expr(expr, variables)
+        return super().type_of(expr, variables)
 
     def named(self, expr: ir.Method, variables: Mapping[str, ir.Type]) -> ir.Expr:
         """Return what `x.name` means: a field, a part of a date, an Enum's value; raise Clash."""
         name = expr.name[1:]
         of = expr.receiver
         text = expr_text(expr)
-        written = self.expr(of, variables)
-        type_ = plain(written)
+        written = self.type_of(of, variables)
+        type_ = plain_type(written)
         if isinstance(type_, ir.TupleOf) and type_.record:
             if name not in type_.fields:
-                raise Clash(
+                raise TypeMismatch(
                     "TYP17",
                     f"`{text}`: {type_.record} has no field `{name}`",
                     f"its fields are {', '.join(type_.fields)}",
@@ -90,8 +90,8 @@ class _Checker(RuleChecker):
             if scalar and name in scalar.methods and not callable(getattr(scalar.cls, name)):
                 return ir.Method(name, of)
         if isinstance(written, ir.Lattice) or name in plain_methods(type_):
-            raise Clash("FUN01", f"`{text}` is not called", f"write `{text}(...)`")
-        raise Clash(
+            raise TypeMismatch("FUN01", f"`{text}` is not called", f"write `{text}(...)`")
+        raise TypeMismatch(
             "TYP17",
             f"`{text}`: `{expr_text(of)}` is {type_text(type_)}, and only records have fields",
             f"say which NamedTuple class it is: `as_record({expr_text(of)}, Record).{name}`"

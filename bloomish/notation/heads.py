@@ -17,7 +17,7 @@ from dataclasses import replace
 from typing import NoReturn
 
 from bloomish import ir
-from bloomish.checks.safety import order_body
+from bloomish.checks.range_restriction import order_body
 from bloomish.ir.errors import counted
 from bloomish.ir.updates import fetch_of
 from bloomish.ir.walk import variables_of

@@ -12,7 +12,7 @@ import inspect
 import os
 from collections.abc import Iterable, Iterator
 
-from bloomish.checks.impure import CHANCE, CLOCK, Source, impure_reads, source_of_call
+from bloomish.checks.impure_functions import CHANCE, CLOCK, Source, impure_reads, source_of_call
 from bloomish.ir.diagnostics import Diagnostic
 from bloomish.notation.class_source import ClassSource
 from bloomish.notation.recorded import Declared

@@ -13,8 +13,8 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.checks.crossed_columns import crossed_columns
-from bloomish.checks.lists import merged_items
-from bloomish.checks.merged_rows import merged_rows
+from bloomish.checks.duplicate_list_items import merged_items
+from bloomish.checks.lost_duplicates import merged_rows
 from bloomish.checks.missing_conditions import missing_conditions
 from bloomish.checks.unread_calls import unread_calls
 from bloomish.checks.unused_declarations import unused_in_service, unused_inputs

@@ -15,8 +15,8 @@ from types import FrameType, FunctionType
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from bloomish import ir
-from bloomish.checks.narrow import narrow
 from bloomish.checks.passes import check
+from bloomish.checks.type_narrowing import check_narrowing
 from bloomish.deprecated.notation import moved_collection
 from bloomish.deprecated.programs import repaired
 from bloomish.ir.errors import BloomishError, ProgramError
@@ -238,7 +238,7 @@ class ProgramMeta(type):
         if is_dedalus:
             result = replace(result, program=replace(result.program, notation="dedalus"))
         check(result.program, Values(result.program.lattices, result.externals.lattices), new)
-        narrow(result.program, new)
+        check_narrowing(result.program, new)
         stated = result.program
         result = with_service(cls, result)
         lint_rules(cls, stated, result.program, new)

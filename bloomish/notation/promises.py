@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Literal
 
 from bloomish import ir
-from bloomish.checks.watermarks import is_time
+from bloomish.checks.watermarks import is_time_type
 from bloomish.deprecated.notation import sealed_as_third
 from bloomish.notation import scope
 from bloomish.notation.collections import Collection
@@ -221,7 +221,7 @@ def _check_watermark(kind: str, collection: Collection, below: Any, has_more: bo
             "PRO05", '`below` belongs to `assume("ends", ...)` of an input, without a key', example
         )
     named = [column for column in columns if column.name == below or len(columns) == 1]
-    if not named or not is_time(named[0].type):
+    if not named or not is_time_type(named[0].type):
         fail(
             "PRO05",
             f"the watermark `{collection.name}` has no column `{below}` with numbers or dates",

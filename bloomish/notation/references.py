@@ -5,7 +5,7 @@ The IR has no node for `reference`.  `of_issue = reference(comments, "issue", to
     of_issue = invariant(issue=int)
     of_issue(issue) <= comments(issue=issue) & notin(issues(issue, _))
 
-`checks/cascades.py` adds the drops of a cascade.
+`checks/cascading_deletes.py` adds the drops of a cascade.
 """
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ from collections.abc import Sequence
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.cascades import Cascade
-from bloomish.checks.type_relations import plain
+from bloomish.checks.cascading_deletes import Cascade
+from bloomish.checks.type_relations import plain_type
 from bloomish.ir.errors import counted
 from bloomish.ir.text import type_text
 from bloomish.lattices.structure import is_optional
@@ -106,7 +106,7 @@ def _check_key(source: Collection, places: tuple[int, ...], target: Collection) 
             f"name a different column of `{source.name}` for each, in this order",
         )
     for own, wanted in zip((source.columns[place] for place in places), key, strict=True):
-        if isinstance(own.type, ir.Lattice) or plain(own.type) != plain(wanted.type):
+        if isinstance(own.type, ir.Lattice) or plain_type(own.type) != plain_type(wanted.type):
             fail(
                 "KEY07",
                 f"`{own.name}` of `{source.name}` is {type_text(own.type)}, but `{wanted.name}` of "

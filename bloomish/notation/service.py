@@ -12,10 +12,14 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Self
 
 from bloomish import ir
-from bloomish.checks.caller import READS_CALLER, tied_to_calls, with_caller_parameters
-from bloomish.checks.cascades import with_cascades
+from bloomish.checks.call_secrets import with_secrets
+from bloomish.checks.caller_identity import (
+    READS_CALLER,
+    tie_caller_rules_to_calls,
+    with_caller_parameters,
+)
+from bloomish.checks.cascading_deletes import with_cascades
 from bloomish.checks.migrations import without_migrations
-from bloomish.checks.secrets import with_secrets
 from bloomish.checks.service import checked_service
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.service import (
@@ -587,10 +591,12 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
         declaration.name for declaration in declared if isinstance(declaration, Migration)
     ]
     program, service = without_migrations(result.program, service_of(cls), migrations)
-    program = checked_service(tied_to_calls(with_secrets(program, service), service), service)
+    program = checked_service(
+        tie_caller_rules_to_calls(with_secrets(program, service), service), service
+    )
     program = with_cascades(with_caller_parameters(program), cascades)
     if split is not None:
-        from bloomish.checks.partition import Partitioning  # few programs need it
+        from bloomish.checks.partitioning import Partitioning  # few programs need it
 
         Partitioning(Written(program), span)
     return Compiled(program, externals)

@@ -14,8 +14,8 @@ from dataclasses import replace
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.caller import CALLER
-from bloomish.checks.type_relations import plain
+from bloomish.checks.caller_identity import CALLER
+from bloomish.checks.type_relations import plain_type
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.scalars import AMOUNTS, BY_NAME
 from bloomish.ir.walk import variables_of
@@ -94,7 +94,7 @@ def with_zeros(
 
 
 def _zero(aggregate: ir.Aggregate, column: ir.Column) -> ir.Const:
-    type_ = plain(column.type)
+    type_ = plain_type(column.type)
     if aggregate.name == "sum" and isinstance(type_, ir.Plain) and type_.name in AMOUNTS:
         return ir.Const(BY_NAME[type_.name].example(0))
     return ir.Const(_OF_NO_ROWS[aggregate.name])

@@ -13,8 +13,8 @@ from dataclasses import replace
 from heapq import heappop, heappush
 
 from bloomish import ir
-from bloomish.checks.expression_types import Clash, ExpressionChecker
-from bloomish.checks.type_relations import ADDRESS, ANY, FLOAT, INT, STR, constant
+from bloomish.checks.expression_types import ExpressionChecker, TypeMismatch
+from bloomish.checks.type_relations import ADDRESS, ANY, FLOAT, INT, STR, type_of_constant
 from bloomish.ir.binding import assignments, ranged
 from bloomish.ir.errors import ProgramError, counted
 from bloomish.ir.walk import variables_of
@@ -101,7 +101,7 @@ def _types(program: ir.Program, given: Mapping[Place, ir.Type]) -> Types:
     for fact in program.facts:
         for row in fact.rows:
             for column, value in enumerate(row):
-                found[fact.collection, column].add(constant(value))
+                found[fact.collection, column].add(type_of_constant(value))
     checker = ExpressionChecker(program)
     values = [pair for number, rule in enumerate(program.rules) for pair in _values(number, rule)]
     readers: defaultdict[Place, list[int]] = defaultdict(list)
@@ -156,9 +156,9 @@ def _type_of(
         if isinstance(value, ir.Aggregate):
             return {checker.aggregate(value, variables)}
         if isinstance(value, ir.Each):
-            return {*checker.elements(checker.expr(value.source, variables), value)}
-        return {checker.expr(value, variables)}
-    except Clash:  # if the clash remains once all types are known, the checks report it
+            return {*checker.element_types(checker.type_of(value.source, variables), value)}
+        return {checker.type_of(value, variables)}
+    except TypeMismatch:  # if the clash remains once all types are known, the checks report it
         return set()
 
 

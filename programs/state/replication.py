@@ -24,7 +24,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from bloomish import Program, ProgramError, Service, ir, protocol, roster, use
-from bloomish.checks.service import callers
+from bloomish.checks.service import operations_by_call_collection
 from bloomish.ir import transform
 from bloomish.ir.service import ANSWER, DUE, ID, REFUSE, part
 from bloomish.ir.walk import atoms_of, mentions
@@ -60,7 +60,7 @@ class replicate:
         source, declared = elaborate(service)[0].program, service_of(service)
         self._rules, self._operations = source.rules, {o.name: o for o in declared.operations}
         self._collections = {one.name: one for one in source.collections}
-        self._callers = callers(source, declared)
+        self._callers = operations_by_call_collection(source, declared)
         self._refusing = {one for one in self._operations if self._rules_for(one, REFUSE)}
         _check_supported(source, declared)
         self._inside["replicas"] = roster("replica")

@@ -16,7 +16,7 @@ from datetime import date, timedelta
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.watermarks import Watermark, watermarks
+from bloomish.checks.watermarks import DeclaredWatermark, declared_watermarks
 from bloomish.ir.order import order_key
 from bloomish.runtime.evaluate.evaluator import Row
 
@@ -36,7 +36,7 @@ class EndInput:
 
     collection: ir.Collection
     key: tuple[ir.Column, ...]
-    watermark: Watermark | None = None
+    watermark: DeclaredWatermark | None = None
     """If the input is a watermark, its only key is the column with the time."""
 
     def row(self, part: Row) -> Row | None:
@@ -67,7 +67,7 @@ def end_inputs(program: ir.Program) -> tuple[EndInput, ...]:
             collection = declared[assumption.collection]
             columns = {column.name: column for column in collection.columns}
             inputs.append(EndInput(collection, tuple(columns[name] for name in assumption.key)))
-    for watermark in watermarks(program):
+    for watermark in declared_watermarks(program):
         collection = declared[watermark.input]
         inputs.append(EndInput(collection, (collection.columns[watermark.place],), watermark))
     return tuple(inputs)

@@ -1,8 +1,8 @@
 """One running node: puts its parts together, and begins, stops and closes them.
 
 `loop.py` takes rows in and ticks, and `native_loop.py` lets the engine do that without Python.
-`commit_schedule.py` and `commits.py` write to the disk, and `sender.py` and `repeats.py` send to
-the peers.  `observer.py` logs what is unusual, and `recorder.py` writes the trace.
+`commit_schedule.py` and `commit_pipeline.py` write to the disk, and `sender.py` and `repeats.py`
+send to the peers.  `observer.py` logs what is unusual, and `recorder.py` writes the trace.
 `clients/requests.py` answers the requests of applications, and `administration.py` those of
 operators.  `upkeep.py` keeps the store small.
 """
@@ -16,7 +16,7 @@ from secrets import token_hex
 from typing import cast
 
 from bloomish import ir
-from bloomish.checks.ephemeral import has_standing_sends
+from bloomish.checks.ephemeral_collections import has_standing_sends
 from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import STALL
 from bloomish.runtime.evaluate.evaluator import Evaluator

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from bloomish.checks.watermarks import watermarks
+from bloomish.checks.watermarks import declared_watermarks
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.jumps import Held, Jumps
 from bloomish.targets.roles import Roles
@@ -17,7 +17,9 @@ class FeedJumps:
     """Filters the rows of one feed.  Without a `bound`, or without a watermark, all rows pass."""
 
     def __init__(self, declared: Roles, node: str, input: str, bound: float | None) -> None:
-        covering = (watermark.covered for watermark in watermarks(declared.of(node).program))
+        covering = (
+            watermark.covered for watermark in declared_watermarks(declared.of(node).program)
+        )
         place = next((covered[input] for covered in covering if input in covered), None)
         self._place = None if bound is None else place
         self._jumps = Jumps(bound or 0)

@@ -23,7 +23,7 @@ from pathlib import Path
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.partition import Partitioning
+from bloomish.checks.partitioning import Partitioning
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.hidden import HIDDEN_ROWS, HIDDEN_SHAPES, hidden_parts
 from bloomish.ir.migrations import ACCEPTED, FINISHED, PAST, VOID

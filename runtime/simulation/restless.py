@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.checks.strata import components
+from bloomish.checks.stratification import strongly_connected_components
 from bloomish.ir.errors import where
 from bloomish.ir.order import order_key
 from bloomish.ir.text import rule_text
@@ -60,7 +60,7 @@ def busy_rules(cluster: SimulatedCluster, restless: Iterable[tuple[str, str]]) -
                 rules[head].append(rule)
     busy: list[str] = []
     protocols: list[str] = []
-    for group in components(sorted(changing), reads):
+    for group in strongly_connected_components(sorted(changing), reads):
         # No changing collection outside this group feeds it, so the change starts here.
         if all(place in group for head in group for place in reads[head]):
             found = [rule for head in group for rule in rules[head]]

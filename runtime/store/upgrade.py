@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any, cast
 
 from bloomish import ir
-from bloomish.checks.partition import moved_answers
+from bloomish.checks.partitioning import rerouted_retries
 from bloomish.ir.errors import BloomishError, Message, counted
 from bloomish.ir.json import stored_program, stored_text
 from bloomish.ir.migrations import CLOSING, new_migrations, old_tables, stored_name
@@ -380,7 +380,7 @@ def _check_shapes(old: ir.Program, new: ir.Program, path: Path) -> None:
             "  help: first upgrade to this release without the migration, and then add it"
         )
         _refuse([why], path)
-    calls = [*misread_calls(old, new), *moved_answers(old, new)]
+    calls = [*misread_calls(old, new), *rerouted_retries(old, new)]
     calls += [*edited_migrations(old, new), *misleading_migrations(old, new)]
     try:
         old = migrated_program(old, new)
@@ -448,7 +448,7 @@ def check_restore(old: ir.Program, new: ir.Program, tables: Tables) -> None:
     problems = [*misread_rows(old, new, tables), *hidden_conflicts(old, new, tables, goes_back)]
     old = with_tables_of(new, old) if goes_back else old
     problems += misread_state(old, new, _has_keys(tables))
-    problems += moved_answers(old, new) if _has_keys(tables) else ()
+    problems += rerouted_retries(old, new) if _has_keys(tables) else ()
     try:
         problems += moved_rows(migrated_program(old, new, is_backup=True), new)
     except UpgradeRefused as refusal:

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.checks.partition import moved_answers
+from bloomish.checks.partitioning import rerouted_retries
 from bloomish.ir.hidden import HIDDEN_ROWS
 from bloomish.ir.meaning import former_names
 from bloomish.ir.migrations import PAST, new_migrations, rules_mark
@@ -69,7 +69,7 @@ def obstacles(earlier: ir.Program, later: ir.Program) -> Iterator[str]:
         yield from _of_tables(earlier, later, services)
     yield from _of_references(*services)
     yield from _of_calls(*services)
-    for problems in (misread_calls, moved_rows, moved_answers):
+    for problems in (misread_calls, moved_rows, rerouted_retries):
         yield from first_lines(problems(earlier, later))
 
 

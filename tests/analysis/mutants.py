@@ -15,8 +15,8 @@ from itertools import count
 
 from bloomish import Program, ir
 from bloomish.checks.passes import check
+from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_relations import ANY
-from bloomish.checks.types import RuleChecker
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.walk import walk
 from bloomish.runtime.evaluate.evaluator import Row
@@ -70,7 +70,7 @@ def _calls_a_method_of_any(program: ir.Program) -> bool:
     """Return whether the program is a module that runs only once its columns have types."""
     checker = RuleChecker(program)
     return any(
-        checker.expr(part.receiver, checker.rule(rule)) == ANY
+        checker.type_of(part.receiver, checker.rule(rule)) == ANY
         for rule in program.rules
         for part in walk(rule)
         if isinstance(part, ir.Method)

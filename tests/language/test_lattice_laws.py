@@ -9,8 +9,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from bloomish import Bool, Lattice, Max, SetUnion, ir, monotone, morphism
-from bloomish.checks.lattice_elements import Elements
-from bloomish.checks.lattice_laws import Broken, broken_laws, check_laws
+from bloomish.checks.lattice_elements import ElementGenerator
+from bloomish.checks.lattice_laws import LawViolation, check_laws, law_violations
 from bloomish.ir.externals import Externals
 from bloomish.lattices import methods_of
 from bloomish.lattices.operations import same
@@ -48,7 +48,7 @@ SHIPPED = [
     lattice("ORSet", STR),
 ]
 VALUES = Values()
-ELEMENTS = Elements(VALUES)
+ELEMENTS = ElementGenerator(VALUES)
 
 
 def test_every_shipped_lattice_is_among_those_tried() -> None:
@@ -69,7 +69,7 @@ def test_merge_is_the_least_upper_bound_of_the_order_that_it_defines(
     type_: ir.Lattice, seed: int
 ) -> None:
     rng = random.Random(seed)
-    a, b, c = (ELEMENTS.draw(type_, rng) for _ in range(3))
+    a, b, c = (ELEMENTS.random_element(type_, rng) for _ in range(3))
     operations = VALUES.operations(type_)
     merge, leq = operations.merge, operations.leq
     top = merge(a, b)
@@ -92,7 +92,7 @@ def test_named_lattices_are_their_structure(type_: ir.Lattice) -> None:
     assert structure(core) == core
     rng = random.Random(1)
     for _ in range(30):
-        a, b = ELEMENTS.draw(type_, rng), ELEMENTS.draw(type_, rng)
+        a, b = ELEMENTS.random_element(type_, rng), ELEMENTS.random_element(type_, rng)
         assert same(VALUES.operations(type_).merge(a, b), VALUES.operations(core).merge(a, b))
 
 
@@ -108,9 +108,9 @@ def test_methods_have_a_polarity_for_each_argument_and_types(type_: ir.Lattice) 
 # ------------------------------------------------------------------------ teeth
 
 
-def broken(cls: type[Lattice]) -> dict[str, Broken]:
+def broken(cls: type[Lattice]) -> dict[str, LawViolation]:
     program = ir.Program("Test", (), (), lattices=(cls.__ir_decl__(),))
-    found = broken_laws(program, Externals(lattices={cls.__name__: cls}))
+    found = law_violations(program, Externals(lattices={cls.__name__: cls}))
     return {law.law: law for law in found}
 
 

@@ -6,10 +6,10 @@ import pytest
 
 from bloomish import ir
 from bloomish.analysis import check as judged_whole
-from bloomish.checks.expression_types import Clash
-from bloomish.checks.monotonicity import Doubt, Monotonicity, lattice_positions
+from bloomish.checks.expression_types import TypeMismatch
+from bloomish.checks.monotonicity import MonotonicityChecker, Uncertainty, lattice_positions
 from bloomish.checks.passes import check
-from bloomish.checks.types import RuleChecker
+from bloomish.checks.rule_types import RuleChecker
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.externals import Externals
 from bloomish.ir.text import rule_text
@@ -43,13 +43,13 @@ def expression(rng, types, depth):
     choices = [ir.Binary(rng.choice(OPERATORS), *rng.sample([inner, other], 2)) for _ in range(4)]
     choices += [ir.Unary(rng.choice(("-", "not")), inner), ir.Size(inner)]
     choices += [ir.TupleExpr((inner, other))]
-    if isinstance(type_ := CHECKER.expr(inner, types), ir.Lattice):
+    if isinstance(type_ := CHECKER.type_of(inner, types), ir.Lattice):
         choices += [ir.MapExpr(((K, inner),))]
         methods = rng.choices([*methods_of(type_).values()], k=4)
         choices += (ir.Method(m.name, inner, (other,) * len(m.parameters(type_))) for m in methods)
     try:
-        CHECKER.expr(chosen := rng.choice(choices), types)
-    except Clash:
+        CHECKER.type_of(chosen := rng.choice(choices), types)
+    except TypeMismatch:
         return inner
     return chosen
 
@@ -70,7 +70,7 @@ def random_program(rng):
 def judged(program):
     checker, (rule,) = RuleChecker(program), program.rules
     positions = lattice_positions(checker.schema, rule, {"given"})
-    return Monotonicity(checker, rule, positions, program.collections[1].columns)
+    return MonotonicityChecker(checker, rule, positions, program.collections[1].columns)
 
 
 def end(program, *rows):
@@ -105,19 +105,19 @@ def test_a_rule_without_a_doubt_derives_no_less_from_merged_values(count):
             tried += 1
             case = rule_text(program.rules[0]), types, one, two
             assert after_parts == whole, case
-            assert apart == whole or found.needed_whole(found.cells.keys()), case
+            assert apart == whole or found.cells_needing_full_merge(found.cells.keys()), case
     assert tried > count / 4
 
 
 @pytest.mark.parametrize(
     "column, test, doubt",
     [
-        ("Max(int)", "n + 1 >= 3", Doubt.NONE),
-        ("Max(int)", "not_(n < 3)", Doubt.CORNER),
-        ("Max(str)", 'n + "a" > "b"', Doubt.TYPES),
-        ("Max(int)", "n < 3", Doubt.FALLS),
-        ("Min(int)", "n.plus(n) < 3", Doubt.CORNER),
-        ("Min(int)", "n.minus(n) < 3", Doubt.FALLS),
+        ("Max(int)", "n + 1 >= 3", Uncertainty.NONE),
+        ("Max(int)", "not_(n < 3)", Uncertainty.CORNER),
+        ("Max(str)", 'n + "a" > "b"', Uncertainty.TYPES),
+        ("Max(int)", "n < 3", Uncertainty.FALLS),
+        ("Min(int)", "n.plus(n) < 3", Uncertainty.CORNER),
+        ("Min(int)", "n.minus(n) < 3", Uncertainty.FALLS),
     ],
 )
 def test_a_use_has_the_doubt_that_it_deserves(column, test, doubt):
@@ -125,7 +125,10 @@ def test_a_use_has_the_doubt_that_it_deserves(column, test, doubt):
         f"class Near(Program):\n    given = input(k=Key(int), n={column}); left = table(k=int)\n"
         f"    left(k) <= given(k, n) & ({test})\n"
     )
-    assert max((one.doubt for one in judged(made.program).objections), default=Doubt.NONE) is doubt
+    assert (
+        max((one.doubt for one in judged(made.program).objections), default=Uncertainty.NONE)
+        is doubt
+    )
 
 
 PATHS = """

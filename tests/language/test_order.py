@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 import bloomish
 from bloomish import ir
-from bloomish.checks.strata import strata
+from bloomish.checks.stratification import strata
 from bloomish.ir.text import rule_text
 from tests.language import examples
 

@@ -34,11 +34,11 @@ from bloomish import (
     tick_number,
     variables,
 )  # fmt: skip
-from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral, output_views
-from bloomish.checks.expression_types import Clash, ExpressionChecker
-from bloomish.checks.safety import order_body
-from bloomish.checks.strata import edges, strata
-from bloomish.checks.types import rule_types
+from bloomish.checks.ephemeral_collections import ephemeral_collections, is_ephemeral, output_views
+from bloomish.checks.expression_types import ExpressionChecker, TypeMismatch
+from bloomish.checks.range_restriction import order_body
+from bloomish.checks.rule_types import rule_types
+from bloomish.checks.stratification import dependency_edges, strata
 from bloomish.ir.schema import Schema
 from bloomish.ir.text import literal_text
 from tests.language.examples import Closure, Expressions
@@ -78,10 +78,10 @@ def test_variables_have_types() -> None:
         "d": FLOAT,
     }
     typing = ExpressionChecker(Typed.ir)
-    assert typing.expr(ir.Binary("+", ir.Var("n"), ir.Const(1)), types) == INT
+    assert typing.type_of(ir.Binary("+", ir.Var("n"), ir.Const(1)), types) == INT
     assert typing.aggregate(ir.Aggregate("avg", ir.Var("n")), types) == FLOAT
-    with pytest.raises(Clash):
-        typing.expr(ir.Binary("+", ir.Var("n"), ir.Const("a")), types)
+    with pytest.raises(TypeMismatch):
+        typing.type_of(ir.Binary("+", ir.Var("n"), ir.Const("a")), types)
 
 
 def test_an_int_goes_into_a_float_column_and_not_the_other_way() -> None:
@@ -138,7 +138,7 @@ def test_edges_say_what_must_be_complete() -> None:
         total(max_(x)) <= a(x) & notin(a(3))
 
     schema = Schema(Edges.ir)
-    found = [[edge.negative for edge in edges(schema, rule)] for rule in Edges.ir.rules]
+    found = [[edge.negative for edge in dependency_edges(schema, rule)] for rule in Edges.ir.rules]
     assert found == [[False], [True], [False], [True, True]]
 
 
@@ -246,4 +246,4 @@ def test_every_expression_has_a_type() -> None:
             if isinstance(arg, ir.Aggregate):
                 typing.aggregate(arg, types)
             else:
-                typing.expr(arg, types)
+                typing.type_of(arg, types)

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
 from typing import Any
 
-from bloomish.checks.regained import regained_tables
+from bloomish.checks.recoverable_tables import regained_tables
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluator import Tick
 from bloomish.runtime.evaluate.evaluators import make_evaluator

@@ -4,7 +4,7 @@ import pytest
 
 from bloomish import compile
 from bloomish.analysis.services.footprints import Footprints
-from bloomish.checks.origins import accesses, checked_rows, values_at
+from bloomish.checks.call_footprints import invariant_check_accesses, table_accesses, values_at
 from bloomish.ir.service import Written
 from bloomish.programs.serving.functions import secret_of_call
 from bloomish.runtime.inspect.why.calls import After, Call
@@ -74,7 +74,10 @@ def keys_suffice(seed):
     for state, call, outcome in steps(machine, seed):
         if machine.violated(state):
             continue
-        touched = [*accesses(service, call.operation), *checked_rows(service, call.operation)]
+        touched = [
+            *table_accesses(service, call.operation),
+            *invariant_check_accesses(service, call.operation),
+        ]
 
         def is_named(table, row, touched=touched, call=call):
             return any(one.table == table and covers(one, call, row) for one in touched)

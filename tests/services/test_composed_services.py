@@ -16,7 +16,7 @@ from bloomish.analysis.services.compiler import (
     write_rules,
 )
 from bloomish.analysis.services.plan import plan_of
-from bloomish.checks.partition import Partitioning
+from bloomish.checks.partitioning import Partitioning
 from bloomish.ir.stops import ordered_places
 from bloomish.runtime.simulation.services.invent import Inventor
 from bloomish.runtime.simulation.services.pairs import Pairs

@@ -14,7 +14,7 @@ from time import monotonic as seconds
 import pytest
 
 from bloomish import Program, Service, compile, function, input, operation, table, variables
-from bloomish.checks import impure
+from bloomish.checks import impure_functions
 from bloomish.cli import main
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.random.runs import SimulationSettings, run_seed
@@ -65,7 +65,7 @@ def recursive(tags):
 
 
 READS = {
-    impure.CLOCK: [
+    impure_functions.CLOCK: [
         stamp,
         lambda: stamp(1),
         lambda: seconds(),
@@ -74,7 +74,7 @@ READS = {
         lambda: time.strftime("%Y"),
         lambda: time.gmtime(),
     ],
-    impure.CHANCE: [
+    impure_functions.CHANCE: [
         imported_inside,
         lambda: random.random(),
         lambda: choice("ab"),
@@ -82,10 +82,10 @@ READS = {
         lambda: uuid.uuid4(),
         lambda: secrets.token_hex(),
     ],
-    impure.HASH: [
+    impure_functions.HASH: [
         lambda text: hash(text) % 4,
     ],
-    impure.ORDER: [
+    impure_functions.ORDER: [
         first,
         joined,
         lambda text: list(set(text)),
@@ -111,7 +111,7 @@ READS = {
 def test_what_a_function_plainly_reads():
     for source, functions in READS.items():
         for one in functions:
-            found = {read for read, _ in impure.impure_reads(one, set())}
+            found = {read for read, _ in impure_functions.impure_reads(one, set())}
             assert found == {source} - {None}, one.__code__
 
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from bloomish import compile, ir
 from bloomish.analysis.services.compiler.service import compile_service
-from bloomish.checks.ephemeral import ephemeral_collections
+from bloomish.checks.ephemeral_collections import ephemeral_collections
 from bloomish.ir.service import BUDGET, FIRST_RANKS
 from bloomish.ir.walk import atoms_of
 from bloomish.programs.serving.records import EDIT

@@ -32,7 +32,7 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.services.plan import free_operations
-from bloomish.checks.lattice_elements import Elements
+from bloomish.checks.lattice_elements import ElementGenerator
 from bloomish.ir import scalars
 from bloomish.lattices.values import Values
 from bloomish.notation.columns import column, column_type
@@ -57,7 +57,7 @@ TYPES = [
 
 
 def examples(written):
-    return Elements(Values()).small(column_type(written))
+    return ElementGenerator(Values()).small_elements(column_type(written))
 
 
 @simulate(cluster, seeds=1)

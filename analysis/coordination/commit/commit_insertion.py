@@ -74,7 +74,7 @@ from bloomish.analysis.coordination.templates.common import Nodes
 from bloomish.analysis.mode_inference import Inference, infer_modes
 from bloomish.analysis.result import Point
 from bloomish.analysis.verdicts.judge import report_from_inference
-from bloomish.checks.ephemeral import is_volatile
+from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.notation.cluster import CompiledCluster
 
 TRANSACTIONS = "bloomish.programs.transactions"

@@ -31,8 +31,8 @@ from bloomish.analysis.coordination.template_instantiation import (
     unused_variables,
 )
 from bloomish.analysis.services.compiler.view_materialization import has_fallible_computation
-from bloomish.checks.ephemeral import SOURCES, VIEWS
-from bloomish.checks.late import checks_late
+from bloomish.checks.ephemeral_collections import SOURCES, VIEWS
+from bloomish.checks.runtime_type_errors import may_fail_on_type
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import atoms_of, chooses
 
@@ -104,7 +104,11 @@ class DryRun:
     def _may_fail(self, rule: ir.Rule) -> bool:
         own = {lattice.name for lattice in self.program.lattices}
         conflicts = rule.op not in ("<-", "<~") and _may_conflict(self.declared[rule.head])
-        return conflicts or has_fallible_computation(rule) or checks_late(rule, self.declared, own)
+        return (
+            conflicts
+            or has_fallible_computation(rule)
+            or may_fail_on_type(rule, self.declared, own)
+        )
 
     @cached_property
     def rules_to_try(self) -> list[ir.Rule]:

@@ -8,7 +8,7 @@ from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.commit.fan_out import FanOut, fan_outs, reaches_several_nodes
 from bloomish.analysis.coordination.commit.transaction_detection import RoleAndCollection
-from bloomish.checks.strata import components
+from bloomish.checks.stratification import strongly_connected_components
 from bloomish.ir.walk import atoms_of
 
 
@@ -88,7 +88,9 @@ def self_dependent_vote_reason(program: ir.Program, path: str) -> str:
             reads.setdefault(rule.head, []).extend(atom.collection for atom in atoms_of(rule))
     kinds = {collection.name: collection.kind for collection in program.collections}
     cycle = next(
-        component for component in components(kinds, reads) if f"{path}.declined" in component
+        component
+        for component in strongly_connected_components(kinds, reads)
+        if f"{path}.declined" in component
     )
     if tables := [name for name in cycle if kinds[name] == "table"]:
         return (

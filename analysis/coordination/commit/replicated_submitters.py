@@ -34,7 +34,7 @@ from bloomish.analysis.coordination.program_editing import (
 from bloomish.analysis.coordination.template_instantiation import insert_rules, instantiate_template
 from bloomish.analysis.coordination.templates import bundles as templates
 from bloomish.analysis.mode_inference import Inference
-from bloomish.checks.behind_logs import behind_logs
+from bloomish.checks.snapshot_coverage import log_dependents
 from bloomish.notation.cluster import CompiledCluster
 
 SUBMITTER = f"{TRANSACTIONS}:Submitter"
@@ -75,7 +75,7 @@ def _route_to_coordinator(
     program = role_of(before, speaker).program
     system = AnalysisGraph(before.deployment)
     commit = [module.path for module in program.modules if module.source == SUBMITTER][-1]
-    logs = [*behind_logs(program)]
+    logs = [*log_dependents(program)]
     if len(logs) != 1:
         return InsertionResult(before)
     path = unused_module_path(before, f"voice_{speaker}_to_{commit}")

@@ -17,7 +17,7 @@ from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.modes import CONST, SEQ
 from bloomish.analysis.proofs.casts import is_identity_cast
 from bloomish.analysis.properties.seal_contracts import is_in_module
-from bloomish.checks.types import RuleChecker
+from bloomish.checks.rule_types import RuleChecker
 
 COMMAND = ir.Var("command")
 """The variable that stands for the command in the expressions of its keys."""
@@ -245,7 +245,7 @@ class CommandEffects:
         """
         if isinstance(arg := args[place], (ir.Aggregate, ir.Wild)):
             return False
-        type_ = self._checker.expr(arg, self._checker.rule(unit.rule))
+        type_ = self._checker.type_of(arg, self._checker.rule(unit.rule))
         return is_identity_cast(type_, self.system.nodes[node].columns[place].type)
 
     @cached_property

@@ -35,7 +35,7 @@ from bloomish.analysis.coordination.log.row_keys import (
 )
 from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.modes import SEQ
-from bloomish.checks.ephemeral import is_volatile
+from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.ir.walk import variables_of
 
 

@@ -43,7 +43,7 @@ from bloomish.analysis.coordination.template_instantiation import (
     unused_variables,
 )
 from bloomish.analysis.coordination.templates import log as templates
-from bloomish.checks.ephemeral import is_ephemeral
+from bloomish.checks.ephemeral_collections import is_ephemeral
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import variables_of
 from bloomish.notation.cluster import CompiledCluster

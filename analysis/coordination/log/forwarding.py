@@ -14,7 +14,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 
 from bloomish import ir
-from bloomish.checks.ephemeral import is_volatile
+from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.checks.expression_types import COMPARISONS
 from bloomish.ir import transform
 from bloomish.ir.walk import atoms_of, variables_of, walk

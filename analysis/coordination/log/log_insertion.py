@@ -16,7 +16,7 @@ from a queue.
 A table that is derived from delivered rows alone is equal at all replicas (Schneider, "Implementing
 Fault-Tolerant Services Using the State Machine Approach", 1990).  It becomes durable like the log,
 and is part of the snapshots that a replica gets when it was away.  A table that depends on its node
-is in no snapshot: see `checks/behind_logs.py`.
+is in no snapshot: see `checks/snapshot_coverage.py`.
 """
 
 from __future__ import annotations
@@ -121,7 +121,7 @@ from bloomish.analysis.modes import PART
 from bloomish.analysis.result import Point, Report
 from bloomish.analysis.verdicts.judge import report_from_inference
 from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
-from bloomish.checks.behind_logs import UNPROVED, behind_logs, without_own_snapshots
+from bloomish.checks.snapshot_coverage import UNPROVED, log_dependents, without_node_local_snapshots
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program
@@ -820,7 +820,7 @@ def _with_snapshotted_tables(
                         rule = restrict_to_shard(rule, key_values, number, len(paths))
                 rules.append(rule)
     deployed = insert_rules(deployed, role, (), rules, ORIGIN)
-    program = without_own_snapshots(role_of(deployed, role).program)
+    program = without_node_local_snapshots(role_of(deployed, role).program)
     return with_role(deployed, role, program, deployed.externals[role])
 
 
@@ -832,7 +832,7 @@ def with_unproved_tables(
         verdict.collection for verdict in report.verdicts if verdict.own or verdict.word == FLAGGED
     }
     for role in deployed.deployment.roles:
-        for path in behind_logs(role.program):
+        for path in log_dependents(role.program):
             program = role_of(deployed, role.name).program
             saved = (
                 atom

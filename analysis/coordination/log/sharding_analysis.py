@@ -14,7 +14,7 @@ from operator import itemgetter
 
 from bloomish import ir
 from bloomish.analysis.proofs.casts import is_identity_cast
-from bloomish.checks.type_relations import ANY, plain
+from bloomish.checks.type_relations import ANY, plain_type
 from bloomish.ir.walk import atoms_of
 
 FREE = ("const", "roster")
@@ -124,7 +124,7 @@ class _ShardKeySearch:
                 if (stored or name in self.entries) and name not in self.keys:
                     return f"{rule.name} uses {name}, whose rows no rule ties to this key"
         types = {
-            plain(collection.columns[self.keys[collection.name]].type): collection.name
+            plain_type(collection.columns[self.keys[collection.name]].type): collection.name
             for collection in self.program.collections
             if collection.name in self.keys
         }

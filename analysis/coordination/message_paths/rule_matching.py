@@ -19,7 +19,7 @@ from bloomish.analysis.properties.functional_dependencies import (
     DependencyScope,
     FunctionalDependencies,
 )
-from bloomish.checks.ephemeral import ephemeral_collections, is_volatile
+from bloomish.checks.ephemeral_collections import ephemeral_collections, is_volatile
 from bloomish.ir.binding import assignments
 from bloomish.ir.walk import conjuncts, mentions, parts, variables_of
 

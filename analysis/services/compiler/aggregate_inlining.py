@@ -25,7 +25,7 @@ from bloomish.analysis.services.compiler.view_materialization import (
     has_fallible_computation,
 )
 from bloomish.analysis.services.key_determinism import has_one_match_per_key
-from bloomish.checks.late import checks_late
+from bloomish.checks.runtime_type_errors import may_fail_on_type
 from bloomish.ir import transform
 from bloomish.ir.binding import is_positive
 from bloomish.ir.service import Written
@@ -98,7 +98,7 @@ def _computing_rule(service: Written, views: ViewProperties, name: str) -> ir.Ru
         or mentions(rule, ir.Now, ir.Field)  # an item of an optional tuple may be None
         or any(views.is_view(read_name) or service.merges(read_name) for read_name in read)
         or any(facts.collection == name for facts in service.program.facts)
-        or checks_late(rule, service.collections, own_lattices)
+        or may_fail_on_type(rule, service.collections, own_lattices)
     )
     if not is_simple or len({*plain}) < len(plain):
         return None

@@ -19,19 +19,27 @@ from bloomish.analysis.services.compiler.builder import (
     atom,
     serving_name,
 )
-from bloomish.checks.origins import ARGUMENTS, EXACT, Access, Origin, accesses, checked_rows, exact
+from bloomish.checks.call_footprints import (
+    ARGUMENTS,
+    EXACT,
+    CallValue,
+    RowAccess,
+    exact_equality_type,
+    invariant_check_accesses,
+    table_accesses,
+)
 from bloomish.ir.service import Written
 from bloomish.programs.serving.records import BARRIER
 
 _COMMAND = ir.Var("command")
-_WHOLE = Origin(ir.Const(0), STR)
+_WHOLE = CallValue(ir.Const(0), STR)
 """The one key of a table without a key column."""
 
 
 def add_conflict_key_rules(out: ProgramBuilder, service: Written) -> None:
     """Add the rules that tell the log which keys each call touches."""
     touched = {
-        name: [*accesses(service, name), *checked_rows(service, name)]
+        name: [*table_accesses(service, name), *invariant_check_accesses(service, name)]
         for name, operation in service.operations.items()
         if operation.kind != "query"
     }
@@ -60,7 +68,7 @@ def add_conflict_key_rules(out: ProgramBuilder, service: Written) -> None:
             )
 
 
-def declare_touched_keys(out: ProgramBuilder, operation: str, keys: Iterable[Origin]) -> None:
+def declare_touched_keys(out: ProgramBuilder, operation: str, keys: Iterable[CallValue]) -> None:
     """Tell the log that each call of an operation touches `keys`, and the call's own id."""
     entering = atom(serving_name("entering_call"), _COMMAND, CALL, ir.Const(operation), ARGUMENTS)
     values: dict[tuple[ir.Each, ...], list[ir.Expr]] = {(): [CALL]}
@@ -71,7 +79,7 @@ def declare_touched_keys(out: ProgramBuilder, operation: str, keys: Iterable[Ori
         out.rule(head, entering, *ranging)
 
 
-def _best_column(service: Written, table: str, calls: Iterable[Sequence[Access]]) -> int | None:
+def _best_column(service: Written, table: str, calls: Iterable[Sequence[RowAccess]]) -> int | None:
     """Return the key column whose values the most operations can compute from their calls.
 
     Return None if the table has no key column.
@@ -87,25 +95,25 @@ def _best_column(service: Written, table: str, calls: Iterable[Sequence[Access]]
 
 
 def _touched_key_values(
-    service: Written, table: str, place: int | None, touched: Sequence[Access]
-) -> list[Origin] | None:
+    service: Written, table: str, place: int | None, touched: Sequence[RowAccess]
+) -> list[CallValue] | None:
     """Return the values that the touched rows of a table have in a column, if that is known."""
     own = [access for access in touched if access.table == table]
     if place is None:
         return [_WHOLE] if own else []
-    column = exact(service.collections[table].columns[place].type, EXACT)
-    found = list[Origin]()
+    column = exact_equality_type(service.collections[table].columns[place].type, EXACT)
+    found = list[CallValue]()
     for access in own:
         origins = access.columns[place]
         if (
             origins is None
             or not column
-            or any(exact(origin.type, EXACT) != column for origin in origins)
+            or any(exact_equality_type(origin.type, EXACT) != column for origin in origins)
         ):
             return None
         found += origins
     return list(dict.fromkeys(found))
 
 
-def _qualify_with_table(table: str, key: Origin) -> Origin:
+def _qualify_with_table(table: str, key: CallValue) -> CallValue:
     return replace(key, value=ir.TupleExpr((ir.Const(table), key.value)))

@@ -8,9 +8,9 @@ from dataclasses import dataclass, replace
 from itertools import chain
 
 from bloomish import ir
-from bloomish.checks import origins
-from bloomish.checks.narrow import has_choices, narrow_rule
-from bloomish.checks.types import RuleChecker
+from bloomish.checks import call_footprints
+from bloomish.checks.rule_types import RuleChecker
+from bloomish.checks.type_narrowing import check_rule_narrowing, has_choices
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.schema import Schema
 from bloomish.ir.service import SERVING
@@ -21,7 +21,7 @@ ANY = ir.Plain("Any")
 INT = ir.Plain("int")
 STR = ir.Plain("str")
 WILD = ir.Wild()
-CALL = origins.CALL
+CALL = call_footprints.CALL
 """The variable with the id of a call.  Many calls run in one tick, so each row of a call begins
 with the call's id."""
 NOW = ir.Var("now__")
@@ -173,7 +173,7 @@ class ProgramBuilder:
             # A None would only derive no row, but a text that is not among the choices would fail
             # the tick.
             if has_choices(column.type):
-                narrow_rule(self._checker, rule)
+                check_rule_narrowing(self._checker, rule)
         except ProgramError:
             return False
         finally:

@@ -31,7 +31,7 @@ from bloomish.analysis.services.compiler.magic_sets import (
 from bloomish.analysis.services.compiler.pagination import has_pages
 from bloomish.analysis.services.compiler.untyped_sets import may_store_untyped_sets
 from bloomish.analysis.services.compiler.write_rules import Body, WriteCompiler
-from bloomish.checks.origins import ARGUMENTS
+from bloomish.checks.call_footprints import ARGUMENTS
 from bloomish.ir.service import (
     ANSWER,
     DUE,

@@ -24,7 +24,7 @@ from bloomish.analysis.services.compiler.builder import (
     serving_name,
     without_keys,
 )
-from bloomish.checks.strata import components
+from bloomish.checks.stratification import strongly_connected_components
 from bloomish.ir.service import Written
 from bloomish.ir.text import type_text
 from bloomish.ir.walk import atoms_of
@@ -78,7 +78,7 @@ def _topological_table_ranks(service: Written) -> dict[str, int]:
         parents[child.collection].append(parent.collection)
     numbers: dict[str, int] = {}
     if any(parents.values()):
-        for circle in components(parents, parents):
+        for circle in strongly_connected_components(parents, parents):
             numbers |= dict.fromkeys(circle, len(numbers))
     return numbers
 

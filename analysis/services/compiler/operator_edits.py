@@ -28,7 +28,7 @@ from bloomish.analysis.services.compiler.builder import (
 from bloomish.analysis.services.compiler.invariant_deltas import new_violations
 from bloomish.analysis.services.compiler.magic_sets import BodyRewriter
 from bloomish.analysis.services.compiler.write_rules import LARGEST, exceeds_limit_test
-from bloomish.checks.partition import UNSPLIT
+from bloomish.checks.partitioning import UNSPLIT
 from bloomish.ir.hidden import ANEW
 from bloomish.ir.service import Written
 from bloomish.ir.walk import atoms_of

@@ -46,8 +46,8 @@ from bloomish.analysis.services.compiler.untyped_sets import (
     without_set_marks,
 )
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties
-from bloomish.checks.origins import ARGUMENTS, Origin
-from bloomish.checks.partition import Partitioning, Reach, Rows
+from bloomish.checks.call_footprints import ARGUMENTS, CallValue
+from bloomish.checks.partitioning import CallKeys, Partitioning, RowSelection
 from bloomish.ir import transform
 from bloomish.ir.service import DUE, Write, Written, is_scheduled, part
 from bloomish.lattices.values import Values
@@ -77,7 +77,7 @@ def compile_groups(source: Compiled, role: str = "") -> dict[str, Compiled]:
     _PartitionCompiler(out, service, keys).run()
     _add_groups(out, roles)
     protocol_binding.add_inputs(out, service, serving_name("client_request"))
-    several = (name for name, reach in keys.reach.items() if reach.several)
+    several = (name for name, reach in keys.reach.items() if reach.has_several_keys)
     kinds = {name: READING for name in several if service.operations[name].kind == "query"}
     protocol_binding.add_facts(out, service, frozenset(), kinds)
     protocol_binding.add_snapshots(out, service, protocol)
@@ -175,7 +175,7 @@ class _PartitionCompiler:
             self.add_key_rules(name, reach, "route")
             if is_tried := may_take_long(service, self.views, name):
                 out.state("may_take_long", (name,))
-            if operation.kind == "query" and not reach.several:
+            if operation.kind == "query" and not reach.has_several_keys:
                 self.add_key_rules(name, reach, "read")
                 CallCompiler(self.reader(f"viewed.{name}", LOCAL), name, LOCAL, True)
                 continue
@@ -184,7 +184,7 @@ class _PartitionCompiler:
             CallCompiler(self.reader(f"ordered.{name}", LOGGED), name, LOGGED, False)
             if is_tried:
                 CallCompiler(self.reader(f"viewed.{name}", LOCAL), name, LOCAL, True)
-            if reach.several or operation.kind == "timer":
+            if reach.has_several_keys or operation.kind == "timer":
                 self.add_commit_rules(name, reach)
             if is_scheduled(operation):
                 self.add_due_scan(name)
@@ -195,22 +195,24 @@ class _PartitionCompiler:
             )
             add_apply_rules(out, service, table, changes, ALL)
 
-    def add_key_rules(self, name: str, reach: Reach, where: str) -> None:
+    def add_key_rules(self, name: str, reach: CallKeys, where: str) -> None:
         """Add the rules of an operation to an embedded `Keys`."""
         call = atom(serving_name(f"{where}.call"), _TAG, CALL, ir.Const(name), ARGUMENTS)
         for key in reach.keys:
             self.out.rule(atom(serving_name(f"{where}.key"), _TAG, key.value), call, *key.ranging)
-        if where == "claimed" and reach.several and reach.anchor is not None:
-            self.out.rule(atom(serving_name("claimed.anchor"), _TAG, reach.anchor.value), call)
+        if where == "claimed" and reach.has_several_keys and reach.coordinator_key is not None:
+            self.out.rule(
+                atom(serving_name("claimed.anchor"), _TAG, reach.coordinator_key.value), call
+            )
         if where == "route":
             self.out.state("routes", *((name, origin.route) for origin in reach.keys))
 
-    def add_commit_rules(self, name: str, reach: Reach) -> None:
+    def add_commit_rules(self, name: str, reach: CallKeys) -> None:
         """Add the rules that gather the rows of a commit, and those that run it."""
         out = self.out
         service = self.service
         out.state("spread_operation", (name,))
-        anchor = reach.anchor if reach.several else None
+        anchor = reach.coordinator_key if reach.has_several_keys else None
         copies = {}
         for table in dict.fromkeys(rows.table for rows in reach.rows if rows.key != anchor):
             columns = without_keys(service.collections[table].columns)
@@ -236,7 +238,7 @@ class _PartitionCompiler:
         for table, kind in filter(None, map(service.write_of, service.rules_of(name))):
             self.shipped.setdefault(table, set()).add(kind)
 
-    def add_gather_rules(self, name: str, rows: Rows) -> None:
+    def add_gather_rules(self, name: str, rows: RowSelection) -> None:
         """Add the rules that put these rows into a commit's cargo.
 
         Each group contributes only the rows of its own keys.
@@ -276,7 +278,7 @@ class _PartitionCompiler:
         self.out.state("schedule", (due, name))
 
 
-def _origin_binding_literals(column: ir.Var, origin: Origin) -> Iterator[ir.Literal]:
+def _origin_binding_literals(column: ir.Var, origin: CallValue) -> Iterator[ir.Literal]:
     """Yield literals that bind a column to each value of an origin, using fresh variables."""
 
     def renamed(value: ir.Expr) -> ir.Expr | None:

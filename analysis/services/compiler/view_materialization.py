@@ -11,9 +11,9 @@ from copy import copy
 from functools import cached_property
 
 from bloomish import ir
-from bloomish.checks.late import checks_late
-from bloomish.checks.strata import components
-from bloomish.checks.types import RuleChecker
+from bloomish.checks.rule_types import RuleChecker
+from bloomish.checks.runtime_type_errors import may_fail_on_type
+from bloomish.checks.stratification import strongly_connected_components
 from bloomish.ir.binding import is_positive, ranged
 from bloomish.ir.scalars import AMOUNTS, BY_NAME
 from bloomish.ir.service import Written
@@ -80,7 +80,7 @@ class ViewProperties:
                 reads.setdefault(rule.head, []).extend(atom.collection for atom in atoms_of(rule))
         self._cycles = {
             name: part
-            for part in components(reads, reads)
+            for part in strongly_connected_components(reads, reads)
             for name in part
             if len(part) > 1 or name in reads.get(name, ())
         }
@@ -109,7 +109,9 @@ class ViewProperties:
     def can_fail(self, rule: ir.Rule) -> bool:
         """Return whether a rule can fail a tick, apart from the views that it reads."""
         own = {lattice.name for lattice in self._service.program.lattices}
-        return has_fallible_computation(rule) or checks_late(rule, self._service.collections, own)
+        return has_fallible_computation(rule) or may_fail_on_type(
+            rule, self._service.collections, own
+        )
 
     def is_safe(self, name: str) -> bool:
         """Return whether a view depends only on tables, and can never fail a tick."""
@@ -154,7 +156,7 @@ class ViewProperties:
                 or mentions(total, ir.Call)
                 or mentions(rule, ir.Now)
             )
-            and not checks_late(rule, self._service.collections, own)
+            and not may_fail_on_type(rule, self._service.collections, own)
             and self._columns(name)[place].type in _SUMMED
             and self._keeps_its_key(name)
             and all(
@@ -240,7 +242,7 @@ class ViewProperties:
     def type_of(self, rule: ir.Rule, arg: ir.HeadArg) -> ir.Type:
         """Return the type of a value in a rule's head, before its column converts it."""
         assert not isinstance(arg, ir.Aggregate)
-        return self._checker.expr(arg, self._checker.rule(rule))
+        return self._checker.type_of(arg, self._checker.rule(rule))
 
     @cached_property
     def _checker(self) -> RuleChecker:

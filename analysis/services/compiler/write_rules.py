@@ -28,7 +28,7 @@ from bloomish.analysis.services.compiler.builder import (
 from bloomish.analysis.services.compiler.magic_sets import BodyRewriter, per_call_head
 from bloomish.analysis.services.compiler.untyped_sets import with_set_marks
 from bloomish.analysis.services.compiler.view_materialization import aggregates_of
-from bloomish.checks.drops import blind_body
+from bloomish.checks.blind_deletes import blind_delete_body
 from bloomish.ir.binding import is_positive
 from bloomish.ir.service import ID, Written, part
 from bloomish.ir.updates import set_places
@@ -143,7 +143,7 @@ class WriteCompiler:
         return self._row, [rows(CALL, *self._row)]
 
     def _compile_drop(self, rule: ir.Rule) -> None:
-        blind = blind_body(self._service, rule)
+        blind = blind_delete_body(self._service, rule)
         row, body = self._row_and_body(rule if blind is None else replace(rule, body=blind))
         if blind is None and self._stored_row_atom(*row) not in body:
             # A value may have a narrower type than its column, such as an int for a Decimal.

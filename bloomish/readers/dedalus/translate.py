@@ -17,8 +17,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.checks.passes import heads, recursion, safety
-from bloomish.checks.sizes import check_rule_size, check_width
+from bloomish.checks.passes import check_heads, check_recursion, check_safety
+from bloomish.checks.size_limits import check_rule_size, check_width
 from bloomish.checks.type_relations import ADDRESS, ANY, INT
 from bloomish.ir.binding import is_positive, ranged
 from bloomish.ir.schema import Schema
@@ -87,7 +87,7 @@ def translate(name: str, sources: Sources, span: ir.Span) -> tuple[ir.Program, l
                 warnings.append(Warn(collection.span, what))
     schema = Schema(_carried(program))
     # Run all checks except that of types, which are never an error in Dedalus.
-    for check in (heads, safety, recursion):
+    for check in (check_heads, check_safety, check_recursion):
         check(schema, Values())
     return schema.program, warnings
 

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.checks.safety import is_safe
+from bloomish.checks.range_restriction import is_safe
 from bloomish.ir.binding import UnboundVariables, order
 from bloomish.ir.walk import variables_of
 from bloomish.readers.pydatalog.literals import ORIGIN, is_function, is_query, unpacked

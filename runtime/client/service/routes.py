@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from bloomish.checks.origins import values_at
+from bloomish.checks.call_footprints import values_at
 from bloomish.ir.service import SERVING
 from bloomish.programs.serving.partitions.keys import group_of_key
 

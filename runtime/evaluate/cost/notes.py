@@ -10,7 +10,7 @@ from bloomish import ir
 from bloomish.analysis.cost_note import CostNote, likely_first
 from bloomish.analysis.shipped_programs import is_library_file
 from bloomish.analysis.target_loading import LoadedTarget
-from bloomish.checks.ephemeral import SOURCES, ephemeral_collections
+from bloomish.checks.ephemeral_collections import SOURCES, ephemeral_collections
 from bloomish.ir.binding import is_positive
 from bloomish.ir.externals import Externals
 from bloomish.ir.service import (

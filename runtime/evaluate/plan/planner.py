@@ -21,9 +21,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral
-from bloomish.checks.strata import components
-from bloomish.checks.types import RuleChecker
+from bloomish.checks.ephemeral_collections import ephemeral_collections, is_ephemeral
+from bloomish.checks.rule_types import RuleChecker
+from bloomish.checks.stratification import strongly_connected_components
 from bloomish.ir.binding import is_positive
 from bloomish.ir.externals import Externals
 from bloomish.ir.schema import Schema
@@ -509,7 +509,7 @@ class _Planner:
         for number, (keeping, _) in self._totals.items():
             reads[str(self._rules[number].head)].append(str(self._rules[keeping].head))
         nodes = [str(relation) for relation in range(len(self._plan.relations))]
-        return [sorted(map(int, group)) for group in components(nodes, reads)]
+        return [sorted(map(int, group)) for group in strongly_connected_components(nodes, reads)]
 
     def _add_parts(self) -> None:
         """Add views for the partial results of long recursive joins."""

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.result_cache import cached_object
-from bloomish.checks.waking import waking_events
+from bloomish.checks.empty_ticks import events_forcing_tick
 from bloomish.ir.externals import Externals
 from bloomish.ir.once import once_per_key
 from bloomish.runtime.evaluate.plan.callbacks import CallbackTable, Function, Recipes
@@ -89,7 +89,7 @@ class SharedPlans:
 
         def anew() -> tuple[Plan, Recipes, Sequence[str]]:
             made, callbacks = plan(program, externals, self._rosters)
-            return made, callbacks.recipes, waking_events(program)
+            return made, callbacks.recipes, events_forcing_tick(program)
 
         made, recipes, waking = cached_object(question, anew) if question else anew()
         return _Shared(made, ReadPlan(made), recipes, waking)

@@ -21,12 +21,12 @@ from itertools import count, islice
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.endless import endless_rules
-from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral
+from bloomish.checks.empty_ticks import events_forcing_tick
+from bloomish.checks.ephemeral_collections import ephemeral_collections, is_ephemeral
 from bloomish.checks.expression_types import COMPARISONS
-from bloomish.checks.strata import strata
-from bloomish.checks.types import RuleChecker
-from bloomish.checks.waking import waking_events
+from bloomish.checks.infinite_recursion import endless_rules
+from bloomish.checks.rule_types import RuleChecker
+from bloomish.checks.stratification import strata
 from bloomish.ir import limits
 from bloomish.ir.binding import is_positive
 from bloomish.ir.externals import Externals
@@ -160,7 +160,7 @@ class ReferenceEvaluator:
         self._ephemeral = {
             rule.name for rule in program.rules if is_ephemeral(program, rule, ephemeral)
         }
-        self._waking = waking_events(program)
+        self._waking = events_forcing_tick(program)
         self._strata = [self._rules_of(group) for group in strata(program)]
         self._empty = {name: Relation(schema) for name, schema in self._schemas.items()}
         self._last_rules: dict[ir.Operator, list[RuleEvaluator]] = {}

@@ -17,8 +17,8 @@ from hashlib import blake2b
 from typing import Any, assert_never
 
 from bloomish import ir
-from bloomish.checks.expression_types import Clash, ExpressionChecker
-from bloomish.checks.type_relations import ANY, BOOL, plain
+from bloomish.checks.expression_types import ExpressionChecker, TypeMismatch
+from bloomish.checks.type_relations import ANY, BOOL, plain_type
 from bloomish.ir import limits, scalars
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
@@ -183,15 +183,15 @@ class Expressions:
     def type(self, expr: ir.Expr, types: Mapping[str, ir.Type]) -> ir.Type:
         """Return the type of an expression; Any if it has none, which only Dedalus allows."""
         try:
-            return self._typing.expr(expr, types)
-        except Clash:
+            return self._typing.type_of(expr, types)
+        except TypeMismatch:
             return ir.Plain("Any")
 
     def widened(self, expr: ir.When, types: Mapping[str, ir.Type]) -> ir.Type | None:
         """Return the type to which `when` converts its value, as from 0 to 0.0; or None."""
         common = self.type(expr, types)
-        sides = {plain(self.type(side, types)) for side in (expr.then, expr.otherwise)}
-        return None if common == ANY or sides == {plain(common)} else common
+        sides = {plain_type(self.type(side, types)) for side in (expr.then, expr.otherwise)}
+        return None if common == ANY or sides == {plain_type(common)} else common
 
     def _merge(
         self, expr: ir.Expr, left: Compiled, right: Compiled, types: Mapping[str, ir.Type]
@@ -215,7 +215,7 @@ class Expressions:
         name = expr.name
         lattice = self.lattice(expr.receiver, types)
         if lattice is None:
-            found = plain_methods(plain(self.type(expr.receiver, types))).get(name)
+            found = plain_methods(plain_type(self.type(expr.receiver, types))).get(name)
             if found is None:
                 raise BloomishError(
                     f"`{expr_text(expr)}`: a value of type Any has no method `{name}`\n"

@@ -16,7 +16,7 @@ from itertools import repeat
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.ephemeral import ephemeral_collections
+from bloomish.checks.ephemeral_collections import ephemeral_collections
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values

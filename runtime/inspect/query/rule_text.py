@@ -15,11 +15,11 @@ from itertools import chain, repeat
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.expression_types import Clash
+from bloomish.checks.expression_types import TypeMismatch
 from bloomish.checks.passes import check
-from bloomish.checks.safety import order_body
-from bloomish.checks.sizes import check_rule_size
-from bloomish.checks.types import RuleChecker
+from bloomish.checks.range_restriction import order_body
+from bloomish.checks.rule_types import RuleChecker
+from bloomish.checks.size_limits import check_rule_size
 from bloomish.ir.errors import BloomishError, ProgramError, counted
 from bloomish.ir.scalars import BY_NAME, NAMES
 from bloomish.ir.schema import Schema
@@ -168,10 +168,10 @@ def _typed(program: ir.Program, names: list[str], rule: ir.Rule) -> tuple[ir.Col
         try:
             if isinstance(arg, ir.Aggregate):
                 type_ = checker.aggregate(arg, known)
-            elif isinstance(type_ := checker.expr(arg, known), ir.Lattice):
+            elif isinstance(type_ := checker.type_of(arg, known), ir.Lattice):
                 type_ = ir.TupleOf((type_,), ANSWER)
                 arg = ir.TupleExpr((arg,))
-        except Clash as clash:
+        except TypeMismatch as clash:
             raise clash.at(rule.span) from None
         columns.append(ir.Column(unique(name, taken), type_))
         args.append(arg)

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, TypeVar, cast
 
 from bloomish import ir
-from bloomish.checks.ephemeral import SOURCES
+from bloomish.checks.ephemeral_collections import SOURCES
 from bloomish.ir.binding import is_positive
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals

@@ -9,7 +9,7 @@ from itertools import islice
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.ephemeral import SOURCES
+from bloomish.checks.ephemeral_collections import SOURCES
 from bloomish.ir.binding import is_positive
 from bloomish.ir.order import order_key
 from bloomish.runtime.evaluate.evaluator import Row

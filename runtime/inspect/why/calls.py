@@ -9,7 +9,7 @@ from itertools import islice
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.checks.drops import blind_body
+from bloomish.checks.blind_deletes import blind_delete_body
 from bloomish.ir.order import order_key
 from bloomish.ir.service import ANSWER, DUE, HASHED, ID, REFUSE, SECRET, Written, part
 from bloomish.ir.text import row_text
@@ -244,7 +244,7 @@ class After(State):
         service = Written(self.rules.program)
         for matcher in call.own:
             rule = matcher.rule
-            if rule.op == "<-" and (body := blind_body(service, rule)) is not None:
+            if rule.op == "<-" and (body := blind_delete_body(service, rule)) is not None:
                 fetch = {place for place, literal in enumerate(rule.body) if literal not in body}
                 for match in matcher.matches(call, matcher.unbound(), without=fetch):
                     key = matcher.pattern(call, rule.head, rule.args, match)

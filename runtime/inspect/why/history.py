@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import cached_property
 
 from bloomish import ir
-from bloomish.checks.ephemeral import SOURCES
+from bloomish.checks.ephemeral_collections import SOURCES
 from bloomish.ir.binding import is_positive
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.walk import atoms_of

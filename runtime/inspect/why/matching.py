@@ -12,10 +12,10 @@ from functools import cached_property
 from typing import Any, NamedTuple, Protocol
 
 from bloomish import ir
-from bloomish.checks.ephemeral import SOURCES
-from bloomish.checks.strata import strata
+from bloomish.checks.ephemeral_collections import SOURCES
+from bloomish.checks.rule_types import RuleChecker
+from bloomish.checks.stratification import strata
 from bloomish.checks.type_relations import TEXTS
-from bloomish.checks.types import RuleChecker
 from bloomish.ir.binding import assigned, bindings, is_positive, ranged, ranges
 from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from itertools import islice
 
-from bloomish.checks.ephemeral import ephemeral_collections
+from bloomish.checks.ephemeral_collections import ephemeral_collections
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.evaluator import Row

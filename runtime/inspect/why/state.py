@@ -10,7 +10,7 @@ from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.checks.ephemeral import SOURCES
+from bloomish.checks.ephemeral_collections import SOURCES
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.inspect.why.matching import Matcher, Rules
 from bloomish.runtime.inspect.why.patterns import (

@@ -22,7 +22,7 @@ from secrets import token_hex
 from typing import Any, NamedTuple, Protocol
 
 from bloomish import ir
-from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral
+from bloomish.checks.ephemeral_collections import ephemeral_collections, is_ephemeral
 from bloomish.deprecated import VERBS
 from bloomish.ir.errors import with_article
 from bloomish.lattices.values import Values

@@ -1,7 +1,7 @@
 """Tells a client when the answer of a query may have changed, so that a watch need not poll.
 
 A client first sends the request `changed`, and then runs the query.  The node replies after the
-next write to a row that the query may read with these arguments: see `origins.py`.
+next write to a row that the query may read with these arguments: see `call_footprints.py`.
 """
 
 from __future__ import annotations
@@ -12,7 +12,13 @@ from functools import cache
 from typing import Any, NamedTuple
 
 from bloomish import ir
-from bloomish.checks.origins import EXACT, Route, accesses, exact, values_at
+from bloomish.checks.call_footprints import (
+    EXACT,
+    Route,
+    exact_equality_type,
+    table_accesses,
+    values_at,
+)
 from bloomish.ir.service import LAPSED, SERVING, Written
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.programs.serving.records import Pending
@@ -159,14 +165,14 @@ class WatchedQueries:
         if query not in service.operations or _reads_clock(service, query):
             return None
         found: list[tuple[str, int, Route]] = [(LAPSED, 0, ("const", query))]
-        for access in accesses(service, query):
+        for access in table_accesses(service, query):
             columns = service.collections[access.table].columns
             for place, origins in enumerate(access.columns):
-                type_ = exact(columns[place].type, EXACT)
+                type_ = exact_equality_type(columns[place].type, EXACT)
                 if (
                     origins
                     and type_
-                    and all(exact(origin.type, EXACT) == type_ for origin in origins)
+                    and all(exact_equality_type(origin.type, EXACT) == type_ for origin in origins)
                 ):
                     found += [(access.table, place, origin.route) for origin in origins]
                     break

@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.ephemeral import is_ephemeral
+from bloomish.checks.ephemeral_collections import is_ephemeral
 from bloomish.ir.embedding import embedded, free_names, merged
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.pipes import (

@@ -24,8 +24,8 @@ from functools import cached_property, partial, reduce
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.behind_logs import behind_logs
-from bloomish.checks.ephemeral import SOURCES, is_volatile
+from bloomish.checks.ephemeral_collections import SOURCES, is_volatile
+from bloomish.checks.snapshot_coverage import log_dependents
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.programs.log.interface import APPLIED, BUSY, INSTALLED, ROUND, RUNNING, STEP
 from bloomish.runtime.evaluate.evaluator import Evaluator
@@ -146,7 +146,7 @@ class Checksums:
         self.is_outvoted = False
         """Whether a majority agrees on other rows, which this replica may then adopt."""
         self._may_repair = all(
-            behind_log.snapshot_loses_nothing for behind_log in behind_logs(program).values()
+            behind_log.snapshot_loses_nothing for behind_log in log_dependents(program).values()
         )
         self._is_summing = False
         self._is_corrected = False

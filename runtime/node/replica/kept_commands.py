@@ -1,10 +1,10 @@
 """Lets a log keep its commands until every member has applied them.
 
 A replica that catches up by snapshot never applies the commands in between.  Some programs lose
-rows by that: see `checks/behind_logs.py`.  So their logs differ from others in three ways:
+rows by that: see `checks/snapshot_coverage.py`.  So their logs differ from others in three ways:
 
 - The log waits for a member that is down, however long that takes.
-- A replica reports its position only when its disk has it: see `checks/regained.py`.
+- A replica reports its position only when its disk has it: see `checks/recoverable_tables.py`.
 - A member that has a state accepts a snapshot only if no member sends it the commands.  A snapshot
   offer may be outdated, or may come from a new member that never had the commands.
 """
@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.checks.behind_logs import behind_logs, without_own_snapshots
+from bloomish.checks.snapshot_coverage import log_dependents, without_node_local_snapshots
 from bloomish.ir.walk import atoms_of
 from bloomish.programs.log.interface import (
     APPLIED,
@@ -49,8 +49,8 @@ WILD = ir.Wild()
 
 def keeping_commands(program: ir.Program) -> ir.Program:
     """Change a program so that catching up by snapshot loses none of a replica's own rows."""
-    logs = behind_logs(program)
-    program = without_own_snapshots(program)
+    logs = log_dependents(program)
+    program = without_node_local_snapshots(program)
     names = {collection.name for collection in program.collections}
     for path, behind in logs.items():
         if not behind.needs_every_command:
@@ -64,7 +64,7 @@ def keeping_commands(program: ir.Program) -> ir.Program:
 
 def copied_own_tables(program: ir.Program) -> list[str]:
     """Return the per-node tables that a snapshot overwrote in releases up to 0.6.0."""
-    return sorted({table for behind in behind_logs(program).values() for table in behind.copied})
+    return sorted({table for behind in log_dependents(program).values() for table in behind.copied})
 
 
 def lost_rows_warning(tables: Sequence[str]) -> tuple[str, str]:

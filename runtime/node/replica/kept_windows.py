@@ -15,7 +15,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from bloomish.analysis.load import load_with_legacy_windows, without_waiting_lookups
-from bloomish.checks.watermarks import watermarks
+from bloomish.checks.watermarks import declared_watermarks
 from bloomish.ir.waits import inserted_paths
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.versions import Version, version_of
@@ -38,7 +38,7 @@ def with_kept_windows(newest: Version, file: ClusterFile, name: str, data: Path 
     """Return the program with the waits of an earlier release, if only these fit the store."""
     if data is None or not file.spec.coordinate:
         return newest
-    if not (inserted_paths(newest.program) or watermarks(newest.program)):
+    if not (inserted_paths(newest.program) or declared_watermarks(newest.program)):
         return newest
     saved = saved_program(data / f"{name}.sqlite")
     if saved is None or has_same_windows(saved, newest.program):

@@ -13,7 +13,7 @@ from math import inf, isfinite
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.behind_logs import BehindLog, behind_logs
+from bloomish.checks.snapshot_coverage import LogDependents, log_dependents
 from bloomish.programs.log.interface import (
     ABLE,
     BASE,
@@ -135,7 +135,7 @@ class Logs:
     def __init__(self, program: ir.Program, evaluator: Evaluator) -> None:
         self._evaluator = evaluator
         self._names = {collection.name for collection in evaluator.program.collections}
-        self._behind = behind_logs(program)
+        self._behind = log_dependents(program)
         self._inserted = {
             collection.name for collection in program.collections if collection.inserted_by
         }
@@ -208,7 +208,7 @@ class Logs:
             leading = self._rows(log, READY)
             members = set(self._column(log, MEMBERS))
             silent = members.intersection(self._column(log, SUSPECT))
-            behind = self._behind.get(log.removesuffix(".log."), BehindLog())
+            behind = self._behind.get(log.removesuffix(".log."), LogDependents())
             yield LogState(
                 log.rstrip("."),
                 slot,

@@ -23,7 +23,7 @@ from sys import maxsize
 from typing import Any, Protocol
 
 from bloomish import ir
-from bloomish.checks.ephemeral import is_volatile
+from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.programs.log.interface import (
     BLOCK,
     BUSY,

@@ -12,7 +12,8 @@ rows to the core, calls `tick`, and then does what the returned `Ready` says, in
 5. If `Ready.again` holds, call `tick` again without waiting for anything.
 
 So a node never sends a result that a crash could undo.  `frames` asserts that.  Only tables that
-are *recoverable from peers* may lag behind what others have heard: see `checks/regained.py`.
+are *recoverable from peers* may lag behind what others have heard: see
+`checks/recoverable_tables.py`.
 
 A driver need not wait in step 3 if it holds back all frames and answers until the sync is done: see
 `commits.py`.
@@ -30,8 +31,11 @@ from operator import itemgetter
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from bloomish import ir
-from bloomish.checks.ephemeral import command_steps, works_in_steps
-from bloomish.checks.regained import regained_tables
+from bloomish.checks.ephemeral_collections import (
+    has_multi_tick_state,
+    multi_tick_command_collections,
+)
+from bloomish.checks.recoverable_tables import regained_tables
 from bloomish.runtime.evaluate.evaluator import (
     FRAME_LIMIT,
     Evaluator,
@@ -202,7 +206,7 @@ class Core:
         """Whether the node had logs and led none of them, when that was last checked."""
         self.must_sync = False
         """Whether unsynced changes must reach the disk before anything leaves the node."""
-        self.commits_series = self.delivery.sends or (has_disk and works_in_steps(program))
+        self.commits_series = self.delivery.sends or (has_disk and has_multi_tick_state(program))
         """Whether all effects of a row are committed together, although they take several ticks."""
         self._program = program
         self._nodes = nodes
@@ -222,7 +226,7 @@ class Core:
         self._send_early = send_early
         self._timer = timer
         self._limit = 1 if stepwise else SERIES_TICKS
-        self._command_steps = [] if stepwise else command_steps(program)
+        self._command_steps = [] if stepwise else multi_tick_command_collections(program)
         self._skips = skip_inputs(program)
         self._recoverable = regained_tables(program)
         self._votes = self.logs.tables - self._recoverable

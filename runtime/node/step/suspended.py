@@ -34,9 +34,9 @@ from functools import partial, reduce
 from itertools import count
 
 from bloomish import ir
-from bloomish.checks.ephemeral import SOURCES, VIEWS, ephemeral_collections
+from bloomish.checks.ephemeral_collections import SOURCES, VIEWS, ephemeral_collections
 from bloomish.checks.expression_types import COMPARISONS
-from bloomish.checks.late import checks_late
+from bloomish.checks.runtime_type_errors import may_fail_on_type
 from bloomish.ir.binding import is_positive
 from bloomish.ir.pipes import DROPPED
 from bloomish.ir.waits import LATE, NEXT, ORDER, PREFIX, flat, inserted_paths, is_inserted, path_in
@@ -321,7 +321,7 @@ class _Graph:
             return True
         # A log's rules pass commands on as `Any`, but their types are right, so the type check
         # cannot fail.
-        return not rule.head.startswith(self._logs) and checks_late(
+        return not rule.head.startswith(self._logs) and may_fail_on_type(
             rule, self.declared, self._lattices
         )
 

@@ -21,7 +21,7 @@ from operator import itemgetter
 from typing import Any, NamedTuple, cast
 
 from bloomish import ir
-from bloomish.checks.strata import components
+from bloomish.checks.stratification import strongly_connected_components
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.order import order_key
 from bloomish.ir.service import Written
@@ -173,7 +173,11 @@ def _tables_in_order(service: Written) -> list[str]:
         curing = curing_tables(service, invariant)
         for table in service.tables_below(invariant) - curing:
             needs[table] += sorted(curing)
-    return [table for component in components(service.tables, needs) for table in component]
+    return [
+        table
+        for component in strongly_connected_components(service.tables, needs)
+        for table in component
+    ]
 
 
 class Load:

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.checks.watermarks import watermarks
+from bloomish.checks.watermarks import declared_watermarks
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.json import from_json
 from bloomish.ir.pipes import DROP, KEPT
@@ -164,7 +164,7 @@ class _Reader:
         self._time = next(
             (
                 watermark.covered[name]
-                for watermark in watermarks(program)
+                for watermark in declared_watermarks(program)
                 if name in watermark.covered
             ),
             None,

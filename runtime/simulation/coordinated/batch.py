@@ -20,7 +20,7 @@ from functools import cached_property
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.checks.ephemeral import is_ephemeral, is_volatile
+from bloomish.checks.ephemeral_collections import is_ephemeral, is_volatile
 from bloomish.ir.externals import Externals
 from bloomish.ir.waits import ORDER, PREFIX, flat, inserted_paths, reclaimed_tables
 from bloomish.ir.walk import atoms_of

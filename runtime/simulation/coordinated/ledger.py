@@ -17,7 +17,7 @@ from collections.abc import Iterator, Mapping, Set
 from itertools import pairwise
 
 from bloomish import ir
-from bloomish.checks.ephemeral import SOURCES
+from bloomish.checks.ephemeral_collections import SOURCES
 from bloomish.ir.binding import is_positive
 from bloomish.runtime.simulation.coordinated.history import Entry, Message, Objection
 from bloomish.runtime.simulation.coordinated.original import ChangedRole, has_lattice, wire_of

@@ -13,7 +13,12 @@ from functools import cache, cached_property
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.checks.ephemeral import SOURCES, ephemeral_collections, is_ephemeral, is_volatile
+from bloomish.checks.ephemeral_collections import (
+    SOURCES,
+    ephemeral_collections,
+    is_ephemeral,
+    is_volatile,
+)
 from bloomish.ir.externals import Externals
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.notation.cluster import CompiledCluster

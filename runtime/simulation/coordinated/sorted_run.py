@@ -14,7 +14,7 @@ from dataclasses import replace
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral
+from bloomish.checks.ephemeral_collections import ephemeral_collections, is_ephemeral
 from bloomish.ir.order import order_key
 from bloomish.ir.waits import ORDER, path_in
 from bloomish.ir.walk import atoms_of

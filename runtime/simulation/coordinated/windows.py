@@ -17,7 +17,7 @@ from datetime import date, timedelta
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.ephemeral import ephemeral_collections
+from bloomish.checks.ephemeral_collections import ephemeral_collections
 from bloomish.ir.externals import Externals
 from bloomish.ir.waits import LATE, PREFIX, flat, inserted_paths
 from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row

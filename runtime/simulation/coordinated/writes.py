@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.checks.ephemeral import is_ephemeral
+from bloomish.checks.ephemeral_collections import is_ephemeral
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 

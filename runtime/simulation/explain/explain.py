@@ -24,7 +24,7 @@ from bloomish.analysis.services.prover import PairQuestion, Prover
 from bloomish.analysis.services.solver_budget import OutOfSteps, SolverBudget
 from bloomish.analysis.services.stale_reads import revocation_warnings, stale_writes
 from bloomish.analysis.services.task_keys import unstable_key_warnings
-from bloomish.checks.lattice_elements import Elements
+from bloomish.checks.lattice_elements import ElementGenerator
 from bloomish.ir.diagnostics import not_ignored
 from bloomish.ir.service import REFUSE, Written, part
 from bloomish.ir.walk import mentions
@@ -68,7 +68,7 @@ class Explainer:
         self.prover = Prover(Written(service.program), remembers=True)
         self._is_split = self.prover.written.service.partition is not None
         self.machine = Machine(service.program, service.externals)
-        self.elements = Elements(self.machine.values)
+        self.elements = ElementGenerator(self.machine.values)
         self.timed = frozenset(filter(self._reads_the_time, self.prover.calls))
         self._nouns = Nouns([self.machine.program])
         self._tour = Tour(self.machine, self._nouns)
@@ -254,7 +254,7 @@ class Explainer:
         """Yield the examples of the solver and of the tour, the cheaper ones first."""
         if prover.is_hard(question):
             yield from filter(None, [self._on_tour(question)])
-        solved = prover.examples(question, lambda type_: self.elements.small(type_)[-1])
+        solved = prover.examples(question, lambda type_: self.elements.small_elements(type_)[-1])
         yield from repaired(self.machine, islice(solved, 1))
         yield from filter(None, [self._on_tour(question)])
         yield from repaired(self.machine, solved)

@@ -10,8 +10,8 @@ from bloomish import ir
 from bloomish.analysis.checking import Checkable, load_for_analysis
 from bloomish.analysis.result import Report
 from bloomish.analysis.services.explanation import Explained
-from bloomish.checks.impure import impure_warnings
-from bloomish.checks.lattice_laws import broken_laws
+from bloomish.checks.impure_functions import impure_warnings
+from bloomish.checks.lattice_laws import law_violations
 from bloomish.ir.diagnostics import Diagnostic
 from bloomish.ir.externals import Externals
 from bloomish.ir.service import is_source
@@ -45,8 +45,8 @@ class Parts:
         from bloomish.runtime.simulation.explain.explain import Explainer
 
         for service in self.services:
-            for broken in broken_laws(service.program, service.externals):
-                raise broken.error()
+            for broken in law_violations(service.program, service.externals):
+                raise broken.as_program_error()
         for service in self.services:
             diagnostics = self.diagnostics.get(service.program.name, ())
             yield Explainer(service, thorough, (*diagnostics, *_warnings(service)))

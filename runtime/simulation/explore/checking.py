@@ -29,7 +29,7 @@ from bloomish.analysis.result import (
     Word,
 )
 from bloomish.analysis.verdicts.judge import ADVICE
-from bloomish.checks.endless import endless_warnings
+from bloomish.checks.infinite_recursion import endless_warnings
 from bloomish.ir.externals import Externals
 from bloomish.ir.limits import tick_limit
 from bloomish.ir.text import row_text

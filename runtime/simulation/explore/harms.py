@@ -26,7 +26,7 @@ from bloomish.analysis.result import (
     RunDescription,
     Schedule,
 )
-from bloomish.checks.ephemeral import is_ephemeral
+from bloomish.checks.ephemeral_collections import is_ephemeral
 from bloomish.ir.order import order_key
 from bloomish.runtime.simulation.explore import sightings
 from bloomish.runtime.simulation.explore.fewest import fewest

@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import frame_persisted_collections
-from bloomish.checks.ephemeral import (
+from bloomish.checks.ephemeral_collections import (
     ephemeral_collections,
     has_standing_sends,
     is_volatile,

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from bloomish import ir
-from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral
+from bloomish.checks.ephemeral_collections import ephemeral_collections, is_ephemeral
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
 from bloomish.runtime.simulation.world.workload import promised_key
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from bloomish import ir
-from bloomish.checks.strata import strata
+from bloomish.checks.stratification import strata
 from bloomish.readers.dedalus.translate import is_arrival, is_provided
 from bloomish.runtime.simulation.ldfi.joins import CompiledRule, Row, compile_rule
 

@@ -8,7 +8,7 @@ from itertools import count
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.endless import endless_rules
+from bloomish.checks.infinite_recursion import endless_rules
 from bloomish.ir import limits
 from bloomish.runtime.evaluate.reference.evaluator import NAIVE_ROUNDS, computes
 from bloomish.runtime.simulation.ldfi.compiled_program import Stratum

@@ -15,9 +15,9 @@ from itertools import pairwise, product
 from typing import Any, Literal, NamedTuple, cast
 
 from bloomish import ir
-from bloomish.checks.drops import derives_keys
-from bloomish.checks.strata import strata
-from bloomish.checks.types import RuleChecker
+from bloomish.checks.blind_deletes import derives_keys
+from bloomish.checks.rule_types import RuleChecker
+from bloomish.checks.stratification import strata
 from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
 from bloomish.ir.service import HASHED

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from bloomish import ir
-from bloomish.checks.ephemeral import output_views
+from bloomish.checks.ephemeral_collections import output_views
 from bloomish.ir.text import row_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, draw_faults

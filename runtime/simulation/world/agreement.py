@@ -12,7 +12,7 @@ from itertools import pairwise
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.ephemeral import ephemeral_collections
+from bloomish.checks.ephemeral_collections import ephemeral_collections
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text

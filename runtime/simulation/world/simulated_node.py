@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass, field, replace
 
-from bloomish.checks.ephemeral import command_steps, has_standing_sends
+from bloomish.checks.ephemeral_collections import has_standing_sends, multi_tick_command_collections
 from bloomish.ir.service import DRAWN_KEY
 from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row, Tick, TickFailed
 from bloomish.runtime.network.framing import START_OF_DURABLE
@@ -74,7 +74,7 @@ class SimulatedNode:
             collection.name for collection in program.collections if collection.kind == "invariant"
         ]
         self.commits_series = self.core.commits_series
-        self._command_steps = command_steps(program)
+        self._command_steps = multi_tick_command_collections(program)
         self._has_half = False
         """Whether the disk holds only the first ticks of a command that takes several ticks."""
         self.ever_suspended: dict[str, TickFailed] = {}

@@ -20,7 +20,7 @@ from dataclasses import dataclass, replace
 from itertools import count, islice
 
 from bloomish import ir
-from bloomish.checks.watermarks import watermarks
+from bloomish.checks.watermarks import declared_watermarks
 from bloomish.ir.errors import BloomishError
 from bloomish.lattices.values import Misfit, Values
 from bloomish.programs.log.interface import INPUTS
@@ -70,7 +70,8 @@ def random_inserts(cluster: SimulatedCluster, seed: int, rows: int, horizon: int
         key_columns = promised_key(collection)
         keys: set[Row] = set()
         is_stream = any(
-            collection.name in watermark.covered for watermark in watermarks(member.program)
+            collection.name in watermark.covered
+            for watermark in declared_watermarks(member.program)
         )
         for number in range(rows * ROWS if is_stream else rows):
             row = made.row(
@@ -87,7 +88,7 @@ def random_inserts(cluster: SimulatedCluster, seed: int, rows: int, horizon: int
             time = chance.randrange(horizon)
             inserts.append(Insert(time, member.node, collection.name, (row,)))
     marks = []
-    if any(watermarks(member.program) for member in cluster.members):
+    if any(declared_watermarks(member.program) for member in cluster.members):
         times = RisingTimes((member.program for member in cluster.members), chance, horizon)
         inserts = [*_in_streams(cluster, inserts, times)]
         moments = (chance.randrange(horizon) for _ in count())
@@ -131,7 +132,7 @@ def _in_streams(
             for collection in program.collections
             if collection.name == insert.collection
         )
-        for watermark in watermarks(program):
+        for watermark in declared_watermarks(program):
             if insert.collection not in watermark.covered:
                 continue
             number = next(numbers[insert.collection])

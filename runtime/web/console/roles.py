@@ -6,7 +6,7 @@ import json
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.ephemeral import ephemeral_collections
+from bloomish.checks.ephemeral_collections import ephemeral_collections
 from bloomish.ir.text import type_text, value_text
 from bloomish.runtime.inspect.query.source import Source
 from bloomish.runtime.network.node_status import TrafficStatus

@@ -38,7 +38,7 @@ from bloomish.analysis.induction.transitions import (
 from bloomish.analysis.logic.formulas import FALSE, Term
 from bloomish.analysis.logic.induction_solver import refute
 from bloomish.checks.passes import check
-from bloomish.checks.regained import regained_tables
+from bloomish.checks.recoverable_tables import regained_tables
 from bloomish.ir.text import rule_text
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.elaborate import compiled

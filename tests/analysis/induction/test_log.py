@@ -15,7 +15,7 @@ import pytest
 
 from bloomish import ProgramError, coordinate, ir
 from bloomish.analysis.induction.cluster_model import ClusterModel
-from bloomish.checks.regained import regained_tables
+from bloomish.checks.recoverable_tables import regained_tables
 from bloomish.ir.text import rule_text
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.elaborate import compiled

@@ -29,8 +29,8 @@ from bloomish.analysis.logic.solver import solve
 from bloomish.analysis.logic.values import SymbolicValue, UnsupportedRule, is_ordered
 from bloomish.analysis.services import aggregate_axioms, call_encoding, state_encoding
 from bloomish.analysis.services.footprints import Footprints
+from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_relations import BOOL, INT
-from bloomish.checks.types import RuleChecker
 from bloomish.ir import Aggregate, Now, Plain
 from bloomish.ir.service import Written
 from bloomish.ir.walk import mentions

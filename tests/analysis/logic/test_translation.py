@@ -38,7 +38,7 @@ from bloomish.analysis.logic.models import find_model
 from bloomish.analysis.logic.rule_failures import failure_formula
 from bloomish.analysis.logic.solver import solve
 from bloomish.analysis.logic.solver_cache_file import AnswerFile
-from bloomish.checks.types import RuleChecker
+from bloomish.checks.rule_types import RuleChecker
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
 

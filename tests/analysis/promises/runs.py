@@ -4,7 +4,7 @@ import random
 from decimal import Decimal
 
 from bloomish import ir
-from bloomish.checks.ephemeral import ephemeral_collections
+from bloomish.checks.ephemeral_collections import ephemeral_collections
 from bloomish.ir.order import order_key
 from bloomish.runtime.input.end_of_input import EndOfInput
 from bloomish.runtime.simulation.random.fault_rates import FaultRates

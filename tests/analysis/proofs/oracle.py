@@ -10,7 +10,7 @@ from decimal import Decimal
 from unittest.mock import patch
 
 from bloomish import ir
-from bloomish.checks.ephemeral import ephemeral_collections
+from bloomish.checks.ephemeral_collections import ephemeral_collections
 from bloomish.ir import limits
 from bloomish.ir.walk import mentions, walk
 from bloomish.lattices.values import Values

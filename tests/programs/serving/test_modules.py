@@ -10,7 +10,7 @@ import pytest
 
 from bloomish import Program, compile, ir
 from bloomish.analysis.services.compiler.service import compile_service
-from bloomish.checks.regained import regained_tables
+from bloomish.checks.recoverable_tables import regained_tables
 from bloomish.ir.service import FEATURE_TABLES, Written
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.notation.collections import Collection

@@ -22,7 +22,7 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.checks.lattice_elements import Elements
+from bloomish.checks.lattice_elements import ElementGenerator
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
@@ -50,8 +50,11 @@ def test_any_two_values_merge_alike(type_: ir.Lattice) -> None:
             for side in ("left", "right")
         ),
     )
-    chance, elements = random.Random(1), Elements(VALUES)
-    several = [VALUES.operations(type_).bottom, *(elements.draw(type_, chance) for _ in range(12))]
+    chance, elements = random.Random(1), ElementGenerator(VALUES)
+    several = [
+        VALUES.operations(type_).bottom,
+        *(elements.random_element(type_, chance) for _ in range(12)),
+    ]
     pairs = list(itertools.product(several, repeat=2))
     contents = []
     for which in ("engine", "reference"):

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 
 from bloomish import Bool, Lattice, ir, morphism
 from bloomish.checks.passes import check
-from bloomish.checks.strata import edges, strata
+from bloomish.checks.stratification import dependency_edges, strata
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.externals import Externals
 from bloomish.runtime.evaluate.evaluator import Row
@@ -684,7 +684,7 @@ def _loops(program: ir.Program, rule: ir.Rule) -> set[str]:
     if rule.op != "<=":
         return set()
     group = next(set(group) for group in strata(program) if rule.head in group)
-    return {edge.source for edge in edges(program, rule) if edge.source in group}
+    return {edge.source for edge in dependency_edges(program, rule) if edge.source in group}
 
 
 def _no_chance_in_recursion(program: ir.Program) -> bool:

@@ -18,7 +18,7 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.checks.endless import endless_rules
+from bloomish.checks.infinite_recursion import endless_rules
 from bloomish.cli.main import run
 from bloomish.ir import limits
 from bloomish.ir.errors import ProgramError

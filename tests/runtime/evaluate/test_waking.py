@@ -3,7 +3,7 @@
 import pytest
 
 from bloomish import Key, Max, Program, _, count, input, notin, scratch, table, variables
-from bloomish.checks.waking import waiting_rules
+from bloomish.checks.empty_ticks import rules_needing_empty_tick
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 
 k, n = variables("k n")
@@ -57,7 +57,7 @@ def test_a_node_takes_the_empty_tick_that_a_rule_waits_for(program, which):
 
 
 def test_a_rule_that_needs_a_message_costs_no_tick():
-    assert not waiting_rules(Prompted.ir)
+    assert not rules_needing_empty_tick(Prompted.ir)
     node = make_evaluator(Prompted.ir)
     node.insert("other", [(1,)])
     assert not node.tick(0.0).again

@@ -16,7 +16,7 @@ import pytest
 import uvloop
 
 from bloomish import BloomishError, NodeUnavailable, RemoteNode, connect, join
-from bloomish.checks.behind_logs import BehindLog
+from bloomish.checks.snapshot_coverage import LogDependents
 from bloomish.programs.maelstrom import lin_kv
 from bloomish.runtime.network.certificates import add_certificates
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -120,7 +120,7 @@ async def test_a_replica_that_has_lost_its_disk_has_no_vote(
 async def test_a_watch_says_that_a_snapshot_may_have_taken_its_events(
     tmp_path, caplog, monkeypatch
 ) -> None:
-    monkeypatch.setattr(BehindLog, "needs_every_command", ())  # or this log would wait instead
+    monkeypatch.setattr(LogDependents, "needs_every_command", ())  # or this log would wait instead
     # A process remembers the rules of each program, so this test needs a program of its own.
     (own := tmp_path / "gaps.py").write_text(
         Path(lin_kv.__file__).read_text().replace("KeyValue", "Gaps")

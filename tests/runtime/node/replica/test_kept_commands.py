@@ -10,7 +10,7 @@ import pytest
 
 from bloomish import coordinate
 from bloomish.analysis.coordination.log import log_insertion
-from bloomish.checks.behind_logs import behind_logs
+from bloomish.checks.snapshot_coverage import log_dependents
 from bloomish.programs.log.interface import ADD
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.node.replica import kept_commands
@@ -27,8 +27,8 @@ def mixed(as_released=False):
     """Return the software.  Release 0.6.0 put every table behind the log into its snapshots."""
     with pytest.MonkeyPatch.context() as patch:
         if as_released:
-            patch.setattr(log_insertion, "without_own_snapshots", lambda program: program)
-            patch.setattr(log_insertion, "behind_logs", lambda program: {})
+            patch.setattr(log_insertion, "without_node_local_snapshots", lambda program: program)
+            patch.setattr(log_insertion, "log_dependents", lambda program: {})
         deployed = coordinate(f"{HERE}/mixed.py").deployed
     return Software(version_of(deployed.deployment.roles[0].program, deployed.externals["replica"]))
 
@@ -118,7 +118,7 @@ def test_a_member_ignores_the_snapshot_of_a_new_one_that_never_had_its_commands(
 @pytest.mark.slow
 def test_a_member_behind_a_log_that_was_truncated_before_keeps_its_rows(monkeypatch):
     with monkeypatch.context() as patch:
-        patch.setattr(kept_commands, "behind_logs", lambda program: {})
+        patch.setattr(kept_commands, "log_dependents", lambda program: {})
         truncating = Software(mixed(True).version)
     world, machines = started(truncating)
     write(world, machines[0], range(2))
@@ -237,7 +237,7 @@ def test_what_no_snapshot_can_bring(name, tmp_path):
     path = tmp_path / "program.py"
     path.write_text(PROGRAM.format(rules=rules))
     server = coordinate(str(path)).deployed.deployment.roles[0].program
-    (behind,) = behind_logs(server).values()
+    (behind,) = log_dependents(server).values()
     assert behind == replace(type(behind)(), **expected)
     saved = {rule.body[1].collection for rule in server.rules if rule.head == "order.part"}
     assert "store" in saved and saved.isdisjoint(behind.own)

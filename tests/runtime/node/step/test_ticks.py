@@ -354,7 +354,7 @@ class Chain(Program):
 async def test_rows_leave_before_a_commit_that_only_later_ticks_need(
     order: int, commits_before_it_leaves: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(core, "works_in_steps", lambda program: False)
+    monkeypatch.setattr(core, "has_multi_tick_state", lambda program: False)
     node = started(Chain, tmp_path)
     await asyncio.sleep(1)
     before, left = node.counters.commits, []

@@ -15,7 +15,7 @@ from random import Random
 import pytest
 
 from bloomish import coordinate, ir
-from bloomish.checks.ephemeral import ephemeral_collections
+from bloomish.checks.ephemeral_collections import ephemeral_collections
 from bloomish.pipes import Chunk, Source
 from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
 from bloomish.runtime.input.json_values import json_value

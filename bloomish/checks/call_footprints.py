@@ -33,7 +33,7 @@ Route = Sequence[Any]
 
 
 @dataclass(frozen=True, slots=True)
-class Origin:
+class CallValue:
     """A value that can be computed from a call alone.
 
     If it uses elements of a list or set, `ranging` has the `each` literals that bind them.
@@ -46,15 +46,15 @@ class Origin:
     @property
     def route(self) -> Route:
         """The origin as plain data, which `values_at` can follow."""
-        return _route(self.value, self.ranging)
+        return _route_from_call(self.value, self.ranging)
 
 
-Origins = tuple[Origin, ...] | None
+Origins = tuple[CallValue, ...] | None
 """All values that a column or a variable may have; None if they do not follow from the call."""
 
 
 @dataclass(frozen=True, slots=True)
-class Access:
+class RowAccess:
     """A rule's read or write of a table.  `columns` has the values that the rows may have."""
 
     rule: ir.Rule
@@ -63,62 +63,62 @@ class Access:
     writes: bool = False
 
 
-def exact(type_: ir.Type, names: Mapping[str, str] = SPLITTING) -> str:
+def exact_equality_type(type_: ir.Type, names: Mapping[str, str] = SPLITTING) -> str:
     """Return the name of a type in which equal values are identical, or "" for any other type.
 
     For example, `Any` is not such a type, because 1 equals 1.0.
     """
     if isinstance(type_, ir.TupleOf):
-        items = [exact(item, names) for item in type_.items]
+        items = [exact_equality_type(item, names) for item in type_.items]
         return f"({','.join(items)})" if items and all(items) else ""
     if isinstance(type_, ir.Plain) and type_.name == "Optional" and type_.of is not None:
-        return exact(type_.of, names)
+        return exact_equality_type(type_.of, names)
     return names.get(type_.name, "") if isinstance(type_, ir.Plain) else ""
 
 
-def accesses(service: Written, operation: str) -> list[Access]:
+def table_accesses(service: Written, operation: str) -> list[RowAccess]:
     """Return what the rules of an operation read and write, also through views."""
-    return list(dict.fromkeys(_Tracer(service, operation).accesses()))
+    return list(dict.fromkeys(_AccessTracer(service, operation).accesses()))
 
 
-def checked_rows(service: Written, operation: str) -> list[Access]:
+def invariant_check_accesses(service: Written, operation: str) -> list[RowAccess]:
     """Return the further rows that a call reads to check invariants and minted ids."""
-    return list(dict.fromkeys(_Tracer(service, operation).checked_rows()))
+    return list(dict.fromkeys(_AccessTracer(service, operation).checked_rows()))
 
 
-class _Tracer:
+class _AccessTracer:
     def __init__(self, service: Written, name: str) -> None:
         self._service = service
         self._name = name
         self._rules = service.rules_of(name)
         parameters = service.collections[name].columns
         self._given: tuple[Origins, ...] = tuple(
-            (Origin(ir.Field(ARGUMENTS, place, parameter.type), parameter.type),)
+            (CallValue(ir.Field(ARGUMENTS, place, parameter.type), parameter.type),)
             for place, parameter in enumerate(parameters)
         )
         derived = [rule for rule in self._rules if service.write_of(rule) is None]
         self._own: dict[str, tuple[Origins, ...]] = {
             rule.head: ((),) * len(rule.args) for rule in derived
         }
-        self._own |= {name: self._given, part(name, ID): ((Origin(CALL, ir.Plain("str")),),)}
+        self._own |= {name: self._given, part(name, ID): ((CallValue(CALL, ir.Plain("str")),),)}
         self._seen: set[tuple[str, tuple[Origins, ...]]] = set()
         self._followed: set[tuple[str, tuple[Origins, ...], bool]] = set()
-        while any([self._derive(rule) for rule in derived]):  # noqa: C419
+        while any([self._propagate_to_head(rule) for rule in derived]):  # noqa: C419
             pass
 
-    def _derive(self, rule: ir.Rule) -> bool:
+    def _propagate_to_head(self, rule: ir.Rule) -> bool:
         """Add what a rule derives to the origins of its head.
 
         Return whether the origins have grown.
         """
         before = self._own[rule.head]
-        new = self._columns(rule.head, rule.args, self._variables(rule, {}))
+        new = self._column_origins(rule.head, rule.args, self._variable_origins(rule, {}))
         if rule.head == part(self._name, SECRET):  # no expression of the call alone gives it
             new = (None,)
         self._own[rule.head] = tuple(map(_union, before, new))
         return self._own[rule.head] != before
 
-    def _columns(
+    def _column_origins(
         self, name: str, args: Sequence[ir.HeadArg], known: Mapping[str, Origins]
     ) -> tuple[Origins, ...]:
         """Return the origins of each column of a row.
@@ -129,70 +129,72 @@ class _Tracer:
         return tuple(
             None
             if isinstance(arg, ir.TupleExpr) and not isinstance(column.type, ir.TupleOf)
-            else _of(arg, known)
+            else _origins_of(arg, known)
             for arg, column in zip(args, columns, strict=True)
         )
 
-    def _variables(self, rule: ir.Rule, given: Mapping[str, Origins]) -> dict[str, Origins]:
+    def _variable_origins(self, rule: ir.Rule, given: Mapping[str, Origins]) -> dict[str, Origins]:
         known = dict(given)
         body = sorted(
             rule.body, key=lambda literal: getattr(literal, "collection", "") != self._name
         )
         for _ in body:
             for literal in body:
-                for arg, origins in self._bound(literal, known):
+                for arg, origins in self._literal_bindings(literal, known):
                     _bind(arg, origins, known)
         return known
 
-    def _bound(
+    def _literal_bindings(
         self, literal: ir.Literal, known: Mapping[str, Origins]
     ) -> Iterator[tuple[ir.Expr, Origins]]:
         if is_positive(literal):
             yield from zip(literal.args, self._own.get(literal.collection, ()), strict=False)
         elif isinstance(literal, ir.Condition):
             for name, value in assignments(literal.test):
-                yield ir.Var(name), _of(value, known)
+                yield ir.Var(name), _origins_of(value, known)
         elif isinstance(literal, ir.Each):
             match literal:
                 case ir.Each((_, item), ir.Method(name, source)) if name == ENUMERATED:
                     literal = ir.Each((item,), source)
-            yield literal.items[0], _elements(literal, known)
+            yield literal.items[0], _element_origins(literal, known)
 
-    def accesses(self) -> Iterator[Access]:
+    def accesses(self) -> Iterator[RowAccess]:
         service = self._service
         for rule in self._rules:
-            known = self._variables(rule, {})
-            yield from self._reads(rule, known)
+            known = self._variable_origins(rule, {})
+            yield from self._read_accesses(rule, known)
             if (written := service.write_of(rule)) is not None:
                 size = service.key_size(written[0])
-                row = self._columns(rule.head, rule.args, known)
-                yield Access(rule, written[0], (*row[:size], *(None for _ in row[size:])), True)
+                row = self._column_origins(rule.head, rule.args, known)
+                yield RowAccess(rule, written[0], (*row[:size], *(None for _ in row[size:])), True)
         if service.operations[self._name].kind == "timer":
-            yield from self._view(f"{self._name}.due", self._given)
+            yield from self._view_accesses(f"{self._name}.due", self._given)
 
-    def checked_rows(self) -> Iterator[Access]:
+    def checked_rows(self) -> Iterator[RowAccess]:
         service = self._service
         minted = self._service.minted()
         for rule in self._rules:
             if (written := service.write_of(rule)) is None:
                 continue
             table, kind = written
-            row = self._columns(rule.head, rule.args, self._variables(rule, {}))
+            row = self._column_origins(rule.head, rule.args, self._variable_origins(rule, {}))
             size = service.key_size(table)
             unknown = (None,) * len(row)
             of_key = (*row[:size], *unknown[size:])
             if kind != "drop":
                 is_whole = kind == "put" and not service.merges(table)
-                yield from self._changed(table, row if is_whole else of_key, gains=True)
+                yield from self._accesses_on_change(table, row if is_whole else of_key, gains=True)
             if kind != "put" or size < len(row):
-                yield from self._changed(table, of_key, gains=False)
+                yield from self._accesses_on_change(table, of_key, gains=False)
             for place in range(size):
                 prefixes = minted.get((table, place), {})
                 if any(self._name in minting for minting in prefixes.values()):
                     id_ = self._own[part(self._name, ID)] if "" in prefixes else (None,)
-                    yield Access(rule, table, (*unknown[:place], *id_, *unknown[place + 1 :]))
+                    yield RowAccess(rule, table, (*unknown[:place], *id_, *unknown[place + 1 :]))
 
-    def _changed(self, name: str, row: tuple[Origins, ...], gains: bool) -> Iterator[Access]:
+    def _accesses_on_change(
+        self, name: str, row: tuple[Origins, ...], gains: bool
+    ) -> Iterator[RowAccess]:
         """Yield what the invariants read when a collection gains or loses the given row."""
         if (name, row, gains) in self._followed:
             return
@@ -200,11 +202,13 @@ class _Tracer:
         for rule in self._invariant_rules:
             for atom in atoms_of(rule):
                 if atom.collection == name:
-                    yield from self._changed_match(rule, atom, row, gains != atom.negated)
+                    yield from self._accesses_on_match_change(
+                        rule, atom, row, gains != atom.negated
+                    )
 
-    def _changed_match(
+    def _accesses_on_match_change(
         self, rule: ir.Rule, atom: ir.Atom, row: tuple[Origins, ...], gains: bool
-    ) -> Iterator[Access]:
+    ) -> Iterator[RowAccess]:
         """Yield what the invariants read when a rule gains or loses a match with the given row."""
         columns = self._service.collections[rule.head].columns
         combines = any(isinstance(arg, ir.Aggregate) for arg in rule.args) or any(
@@ -220,33 +224,33 @@ class _Tracer:
         given: dict[str, Origins] = {}
         for arg, origins in zip(atom.args, row, strict=True):
             _bind(arg, origins, given)
-        known = self._variables(rule, given)
-        yield from self._reads(rule, known)
+        known = self._variable_origins(rule, given)
+        yield from self._read_accesses(rule, known)
         if combines or is_read:
-            head = self._columns(rule.head, rule.args, known)
+            head = self._column_origins(rule.head, rule.args, known)
             group = tuple(
-                origins if place in _identifying(rule, columns) else None
+                origins if place in _partitioning_columns(rule, columns) else None
                 for place, origins in enumerate(head)
             )
-            yield from self._view(rule.head, group)
+            yield from self._view_accesses(rule.head, group)
             directions = (True, False) if combines else (gains,)
             for direction in directions:
-                yield from self._changed(rule.head, group, direction)
+                yield from self._accesses_on_change(rule.head, group, direction)
 
     @cached_property
     def _invariant_rules(self) -> list[ir.Rule]:
         """The rules of the invariants, and of the views that they read."""
         return list(self._service.rules_below(self._service.invariants))
 
-    def _reads(self, rule: ir.Rule, known: Mapping[str, Origins]) -> Iterator[Access]:
+    def _read_accesses(self, rule: ir.Rule, known: Mapping[str, Origins]) -> Iterator[RowAccess]:
         for atom in atoms_of(rule):
-            columns = self._columns(atom.collection, atom.args, known)
+            columns = self._column_origins(atom.collection, atom.args, known)
             if atom.collection in self._service.tables:
-                yield Access(rule, atom.collection, columns)
+                yield RowAccess(rule, atom.collection, columns)
             elif atom.collection not in self._own:
-                yield from self._view(atom.collection, columns)
+                yield from self._view_accesses(atom.collection, columns)
 
-    def _view(self, name: str, wanted: tuple[Origins, ...]) -> Iterator[Access]:
+    def _view_accesses(self, name: str, wanted: tuple[Origins, ...]) -> Iterator[RowAccess]:
         if (name, wanted) in self._seen:
             return
         self._seen.add((name, wanted))
@@ -256,10 +260,10 @@ class _Tracer:
             for place in group_of(rule.args):
                 if not isinstance(columns[place].type, ir.Lattice):
                     _bind(rule.args[place], wanted[place], given)
-            yield from self._reads(rule, self._variables(rule, given))
+            yield from self._read_accesses(rule, self._variable_origins(rule, given))
 
 
-def _identifying(rule: ir.Rule, columns: Sequence[ir.Column]) -> list[int]:
+def _partitioning_columns(rule: ir.Rule, columns: Sequence[ir.Column]) -> list[int]:
     """Return the head columns that split a rule's rows into independently computable parts."""
     keyed = any(column.key or isinstance(column.type, ir.Lattice) for column in columns)
     return [place for place in group_of(rule.args) if columns[place].key or not keyed]
@@ -274,10 +278,10 @@ def _bind(pattern: ir.HeadArg, origins: Origins, known: dict[str, Origins]) -> N
         known[pattern.name] = origins
     elif isinstance(pattern, ir.TupleExpr):
         for place, item in enumerate(pattern.items):
-            _bind(item, _items(origins, place), known)
+            _bind(item, _item_origins(origins, place), known)
 
 
-def _items(wholes: Origins, place: int) -> Origins:
+def _item_origins(wholes: Origins, place: int) -> Origins:
     found = []
     for origin in wholes or ():
         if not isinstance(origin.type, ir.TupleOf) or place >= len(origin.type.items):
@@ -285,29 +289,29 @@ def _items(wholes: Origins, place: int) -> Origins:
         type_ = origin.type.items[place]
         value = origin.value
         item = value.items[place] if isinstance(value, ir.TupleExpr) else None
-        found.append(Origin(item or ir.Field(value, place, type_), type_, origin.ranging))
+        found.append(CallValue(item or ir.Field(value, place, type_), type_, origin.ranging))
     return None if wholes is None else tuple(found)
 
 
-def _of(value: ir.HeadArg, known: Mapping[str, Origins]) -> Origins:
+def _origins_of(value: ir.HeadArg, known: Mapping[str, Origins]) -> Origins:
     match value:
         case ir.Var(name):
             return known.get(name)
         case ir.Const(tuple() as items):
-            return _of(ir.TupleExpr(tuple(map(ir.Const, items))), known)
+            return _origins_of(ir.TupleExpr(tuple(map(ir.Const, items))), known)
         case ir.Const(constant):
             scalar = scalar_of(constant)
-            return (Origin(value, ir.Plain(scalar.name if scalar else type(constant).__name__)),)
+            return (CallValue(value, ir.Plain(scalar.name if scalar else type(constant).__name__)),)
         case ir.Field(whole, place, _):
-            return _items(_of(whole, known), place)
+            return _item_origins(_origins_of(whole, known), place)
         case ir.When(_, then, otherwise):
-            return _union(_of(then, known), _of(otherwise, known))
+            return _union(_origins_of(then, known), _origins_of(otherwise, known))
         case ir.TupleExpr(items):
-            return _tuples([_of(item, known) for item in items])
+            return _tuple_origins([_origins_of(item, known) for item in items])
     return None
 
 
-def _tuples(items: Sequence[Origins]) -> Origins:
+def _tuple_origins(items: Sequence[Origins]) -> Origins:
     """Return the origins of the tuples of these items, or None if they are unknown.
 
     At most one item may be an element of a collection, because two elements may differ.
@@ -319,7 +323,7 @@ def _tuples(items: Sequence[Origins]) -> Origins:
     ):
         return None
     return tuple(
-        Origin(
+        CallValue(
             ir.TupleExpr(tuple(origin.value for origin in row)),
             ir.TupleOf(tuple(origin.type for origin in row)),
             tuple(range_ for origin in row for range_ in origin.ranging),
@@ -328,13 +332,13 @@ def _tuples(items: Sequence[Origins]) -> Origins:
     )
 
 
-def _elements(literal: ir.Each, known: Mapping[str, Origins]) -> Origins:
+def _element_origins(literal: ir.Each, known: Mapping[str, Origins]) -> Origins:
     """Return the elements of a tuple, a list or a set, or the keys of a map."""
-    sources = _of(literal.source, known)
-    found = list[Origin]()
+    sources = _origins_of(literal.source, known)
+    found = list[CallValue]()
     for source in sources or ():
         if isinstance(source.value, ir.TupleExpr) and isinstance(source.type, ir.TupleOf):
-            found += map(Origin, source.value.items, source.type.items, repeat(source.ranging))
+            found += map(CallValue, source.value.items, source.type.items, repeat(source.ranging))
             continue
         match expand(source.type) if isinstance(source.type, ir.Lattice) else source.type:
             case ir.Lattice("SetUnion" | "MapUnion", (type_, *_)):
@@ -345,22 +349,22 @@ def _elements(literal: ir.Each, known: Mapping[str, Origins]) -> Origins:
                 return None
         element = ir.Var(f"element{len(source.ranging)}")
         each = ir.Each((element, ir.Wild())[: len(literal.items)], source.value)
-        found.append(Origin(element, type_, (*source.ranging, each)))
+        found.append(CallValue(element, type_, (*source.ranging, each)))
     return None if sources is None else tuple(found)
 
 
-def _route(value: ir.Expr, ranging: tuple[ir.Each, ...]) -> Route:
+def _route_from_call(value: ir.Expr, ranging: tuple[ir.Each, ...]) -> Route:
     """Return how to get from a call to the values of an origin."""
     match value:
         case ir.Const(constant):
             return ("const", constant)
         case ir.TupleExpr(items):
-            return ("tuple", *(_route(item, ranging) for item in items))
+            return ("tuple", *(_route_from_call(item, ranging) for item in items))
         case ir.Field(whole, place, _):
-            return ("item", _route(whole, ranging), place)
+            return ("item", _route_from_call(whole, ranging), place)
     for range_ in ranging:
         if range_.items[0] == value:
-            element = ("each", _route(range_.source, ranging))
+            element = ("each", _route_from_call(range_.source, ranging))
             return element if len(range_.items) == 1 else ("item", element, 0)
     return ("id",) if value == CALL else ("arguments",)
 

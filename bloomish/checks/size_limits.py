@@ -15,7 +15,7 @@ def check_rule_size(rule: ir.Rule) -> None:
     """Raise ProgramError if a rule joins too much, or has too deep an expression."""
     if sum(map(is_positive, rule.body)) > limits.JOINED:
         what = f"this rule joins more than the limit of {limits.JOINED} literals"
-        _refuse(rule.span, what, "split it into several rules")
+        _raise_limit_error(rule.span, what, "split it into several rules")
     level: list[ir.HeadArg] = [
         *rule.args,
         *(part for literal in rule.body for part in parts(literal)),
@@ -28,16 +28,18 @@ def check_rule_size(rule: ir.Rule) -> None:
         if not (level := list(inner.values())):
             return
     what = f"an expression is nested deeper than the limit of {limits.EXPRESSION} operators"
-    _refuse(rule.span, what, "put a long list of values into a collection, and join it")
+    _raise_limit_error(rule.span, what, "put a long list of values into a collection, and join it")
 
 
 def check_width(collection: ir.Collection) -> None:
     """Raise ProgramError if a collection has too many columns."""
     if len(collection.columns) > limits.COLUMNS:
         what = f"`{collection.name}` has more than the limit of {limits.COLUMNS:,} columns"
-        _refuse(collection.span, what, "split it into several collections with the same key")
+        _raise_limit_error(
+            collection.span, what, "split it into several collections with the same key"
+        )
 
 
-def _refuse(span: ir.Span, what: str, fix: str) -> NoReturn:
+def _raise_limit_error(span: ir.Span, what: str, fix: str) -> NoReturn:
     text = span.text if len(span.text) <= 200 else span.text[:197] + "..."
     raise ProgramError(ir.Span(span.file, span.line, span.column, text), what, fix, code="RUL16")

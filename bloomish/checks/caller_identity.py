@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.checks.service import callers
+from bloomish.checks.service import operations_by_call_collection
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.service import ANSWER, DUE, ID, REFUSE, part
 from bloomish.ir.walk import atoms_of, walk
@@ -26,7 +26,7 @@ CALLERS = ir.Collection(CALLER.name, "input", (ir.Column("caller", ir.Plain("str
 READS_CALLER = ir.Atom(CALLER.name, (CALLER,))
 
 
-def tied_to_calls(program: ir.Program, service: ir.Service) -> ir.Program:
+def tie_caller_rules_to_calls(program: ir.Program, service: ir.Service) -> ir.Program:
     """Return a program in which each rule that depends on the caller reads an operation.
 
     A scratch that depends on the caller gets a copy of its rules for each operation that reads it.
@@ -44,8 +44,8 @@ def tied_to_calls(program: ir.Program, service: ir.Service) -> ir.Program:
         for name in names
         for collection_name in (name, *(part(name, suffix) for suffix in (ID, REFUSE, ANSWER)))
     }
-    of_calls = callers(program, service)
-    personal = _personal(program, {*direct, *of_calls})
+    of_calls = operations_by_call_collection(program, service)
+    personal = _caller_dependent_collections(program, {*direct, *of_calls})
     readers: dict[str, set[str]] = {name: set(of_calls.get(name, ())) for name in collections}
 
     def operations(rule: ir.Rule) -> set[str]:
@@ -91,7 +91,7 @@ def tied_to_calls(program: ir.Program, service: ir.Service) -> ir.Program:
     return replace(program, collections=tuple(collections.values()), rules=rules)
 
 
-def _personal(program: ir.Program, of_calls: set[str]) -> set[str]:
+def _caller_dependent_collections(program: ir.Program, of_calls: set[str]) -> set[str]:
     """Return the caller's input, and the scratches that depend on it but on no operation."""
     scratches = {
         collection.name for collection in program.collections if collection.kind == "scratch"

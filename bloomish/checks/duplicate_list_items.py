@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from bloomish import ir
-from bloomish.checks.type_relations import plain
-from bloomish.checks.types import RuleChecker
+from bloomish.checks.rule_types import RuleChecker
+from bloomish.checks.type_relations import plain_type
 from bloomish.ir.binding import is_positive
 from bloomish.ir.diagnostics import Diagnostic
 from bloomish.ir.errors import where
@@ -22,13 +22,13 @@ def merged_items(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterable[Diag
     adds = {part(counter.name, ADD) for counter in counters}
     found: dict[tuple[str, int], Diagnostic] = {}
     for rule in rules:
-        if total := "`add`" if rule.head in adds else _total(rule):
-            for range_ in _over_lists(program, rule):
+        if total := "`add`" if rule.head in adds else _counting_aggregate(rule):
+            for range_ in _list_iterations(program, rule):
                 found.setdefault((rule.span.file, rule.span.line), _warning(total, rule, range_))
     return found.values()
 
 
-def _total(rule: ir.Rule) -> str:
+def _counting_aggregate(rule: ir.Rule) -> str:
     """Return the aggregate of a rule to which each match contributes, or ""."""
     for arg in rule.args:
         match arg:
@@ -39,7 +39,7 @@ def _total(rule: ir.Rule) -> str:
     return ""
 
 
-def _over_lists(program: ir.Program, total: ir.Rule) -> Iterator[ir.Each]:
+def _list_iterations(program: ir.Program, total: ir.Rule) -> Iterator[ir.Each]:
     """Yield the `each` literals over lists without positions, in a rule and in its scratches."""
     read = {atom.collection for atom in filter(is_positive, total.body)}
     read &= {collection.name for collection in program.collections if collection.kind == "scratch"}
@@ -54,7 +54,7 @@ def _over_lists(program: ir.Program, total: ir.Rule) -> Iterator[ir.Each]:
                 continue
             if not (isinstance(literal.source, ir.Method) and literal.source.name == ENUMERATED):
                 checker = RuleChecker(program)
-                if item_of(plain(checker.expr(literal.source, checker.rule(rule)))):
+                if item_of(plain_type(checker.type_of(literal.source, checker.rule(rule)))):
                     yield literal
 
 

@@ -33,16 +33,16 @@ def order_body(rule: ir.Rule) -> tuple[ir.Literal, ...]:
     try:
         ordered = tuple(rule.body[place] for place in order(rule.body))
     except UnboundVariables as stuck:
-        raise _unbound(rule, stuck.waiting, stuck.bound) from None
+        raise _unbound_literal_error(rule, stuck.waiting, stuck.bound) from None
     bound = frozenset().union(*map(variables_of, rule.body))
     for arg in rule.args:
         missing = sorted(variables_of(arg) - bound)
         if missing:
-            raise _head_unbound(rule, arg, missing[0], bound)
+            raise _unbound_head_error(rule, arg, missing[0], bound)
     return ordered
 
 
-def _head_unbound(
+def _unbound_head_error(
     rule: ir.Rule, arg: ir.HeadArg, name: str, bound: AbstractSet[str]
 ) -> ProgramError:
     inside = f" (in `{expr_text(arg)}`)" if not isinstance(arg, ir.Var) else ""
@@ -56,7 +56,9 @@ def _head_unbound(
     )
 
 
-def _unbound(rule: ir.Rule, waiting: Sequence[ir.Literal], bound: AbstractSet[str]) -> ProgramError:
+def _unbound_literal_error(
+    rule: ir.Rule, waiting: Sequence[ir.Literal], bound: AbstractSet[str]
+) -> ProgramError:
     """Return the error that says why none of the waiting literals can run."""
     others: set[str] = set()
     for literal in waiting:

@@ -8,18 +8,18 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.checks.narrow import narrow_rule
-from bloomish.checks.safety import is_safe, order_body
-from bloomish.checks.types import RuleChecker
+from bloomish.checks.range_restriction import is_safe, order_body
+from bloomish.checks.rule_types import RuleChecker
+from bloomish.checks.type_narrowing import check_rule_narrowing
 from bloomish.ir.binding import is_positive
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.service import Written
 from bloomish.ir.walk import walk
 
 
-def blind_body(service: Written, rule: ir.Rule) -> tuple[ir.Literal, ...] | None:
+def blind_delete_body(service: Written, rule: ir.Rule) -> tuple[ir.Literal, ...] | None:
     """Return the body of a blind drop without its table; None if the drop is not blind."""
-    keys = _without_fetch(service, rule)
+    keys = _as_rule_over_keys(service, rule)
     if keys is not None and derives_keys(service.program, keys):
         return keys.body
     return None if rule.args[service.key_size(rule.head) :] else rule.body
@@ -27,11 +27,11 @@ def blind_body(service: Written, rule: ir.Rule) -> tuple[ir.Literal, ...] | None
 
 def filters_its_keys(service: Written, rule: ir.Rule) -> bool:
     """Return whether a drop is not blind only because its table filters out invalid keys."""
-    keys = _without_fetch(service, rule)
+    keys = _as_rule_over_keys(service, rule)
     return keys is not None and is_safe(keys) and not derives_keys(service.program, keys)
 
 
-def _without_fetch(service: Written, rule: ir.Rule) -> ir.Rule | None:
+def _as_rule_over_keys(service: Written, rule: ir.Rule) -> ir.Rule | None:
     """Rewrite a drop as a rule over keys, if it reads its table only to fetch other columns."""
     size = service.key_size(rule.head)
     key = rule.args[:size]
@@ -59,7 +59,7 @@ def derives_keys(program: ir.Program, rule: ir.Rule) -> bool:
     try:
         order_body(rule)
         checker.check(rule)
-        narrow_rule(checker, rule)
+        check_rule_narrowing(checker, rule)
     except ProgramError:
         return False
     return True

@@ -16,7 +16,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.checks.drops import blind_body
+from bloomish.checks.blind_deletes import blind_delete_body
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.service import Written
 from bloomish.lattices.structure import is_optional
@@ -41,12 +41,12 @@ def with_cascades(program: ir.Program, cascades: Sequence[Cascade]) -> ir.Progra
         return program
     service = Written(program)
     for cascade in cascades:
-        _check(service, cascade)
+        _check_cascade(service, cascade)
     collections = dict(service.collections)
     rules = [*program.rules]
     operations = []
     for operation in service.service.operations:
-        added = _Drops(service, operation.name, collections).rules_for(cascades)
+        added = _CascadeRuleBuilder(service, operation.name, collections).rules_for(cascades)
         rules += added
         operations.append(
             replace(operation, rules=(*operation.rules, *(rule.name for rule in added)))
@@ -59,7 +59,7 @@ def with_cascades(program: ir.Program, cascades: Sequence[Cascade]) -> ir.Progra
     )
 
 
-def _check(service: Written, cascade: Cascade) -> None:
+def _check_cascade(service: Written, cascade: Cascade) -> None:
     source, _, target, span = cascade
     if source in service.counters and service.counters[source].escrow:
         what = f"a cascade cannot drop rows of `{source}`, because that counter has escrow"
@@ -69,7 +69,7 @@ def _check(service: Written, cascade: Cascade) -> None:
         raise ProgramError(span, what, "refer to a table with a key", code="KEY07")
 
 
-class _Drops:
+class _CascadeRuleBuilder:
     """Writes the rules of one operation, and adds their scratches to `collections`."""
 
     def __init__(
@@ -87,16 +87,16 @@ class _Drops:
     def rules_for(self, cascades: Sequence[Cascade]) -> list[ir.Rule]:
         """Return the rules that follow the cascades from the operation's own drops."""
         targets = dict.fromkeys(cascade.target for cascade in cascades)
-        losing = [table for table in targets if self._writes(table, drops=True)]
+        losing = [table for table in targets if self._write_rules(table, drops=True)]
         for table in losing:
             for cascade in cascades:
                 if cascade.target != table:
                     continue
-                self._follow(cascade, goes_on=cascade.source in targets)
+                self._add_cascade_rules(cascade, goes_on=cascade.source in targets)
                 losing += {cascade.source}.difference(losing)
         return self._rules
 
-    def _follow(self, cascade: Cascade, goes_on: bool) -> None:
+    def _add_cascade_rules(self, cascade: Cascade, goes_on: bool) -> None:
         source, places, target, span = cascade
         columns = self._collections[source].columns
         row = tuple(ir.Var(column.name) for column in columns)
@@ -109,40 +109,42 @@ class _Drops:
                 for place in places
                 if is_optional(columns[place].type)
             ),
-            *self._unless_written(source, key, span),
+            *self._not_rewritten_literals(source, key, span),
         )
-        self._rule(source, row, "<-", body, span)
+        self._add_rule(source, row, "<-", body, span)
         if goes_on:
-            self._rule(self._dropped_keys(source, span), key, "<=", body, span)
+            self._add_rule(self._dropped_keys(source, span), key, "<=", body, span)
 
     def _dropped_keys(self, table: str, span: ir.Span) -> str:
         """Return the scratch with the keys that lose their rows."""
         if table not in self._dropped:
             size = self._service.key_size(table)
-            name = self._dropped[table] = self._scratch("drops", table, size, span)
-            for rule in self._writes(table, drops=True):
-                if (blind := blind_body(self._service, rule)) is not None:
-                    row, body = self._named(replace(rule, args=rule.args[:size], body=blind), table)
+            name = self._dropped[table] = self._declare_scratch("drops", table, size, span)
+            for rule in self._write_rules(table, drops=True):
+                if (blind := blind_delete_body(self._service, rule)) is not None:
+                    row, body = self._copy_into_scratch(
+                        replace(rule, args=rule.args[:size], body=blind), table
+                    )
                 else:
-                    row, body = self._matches(rule, table)
+                    row, body = self._head_and_body(rule, table)
                     body = tuple(dict.fromkeys((*body, ir.Atom(table, row))))
-                stays = self._unless_written(table, row[:size], span)
-                self._rule(name, row[:size], "<=", (*body, *stays), rule.span)
+                stays = self._not_rewritten_literals(table, row[:size], span)
+                self._add_rule(name, row[:size], "<=", (*body, *stays), rule.span)
         return self._dropped[table]
 
-    def _unless_written(
+    def _not_rewritten_literals(
         self, table: str, key: tuple[ir.Expr, ...], span: ir.Span
     ) -> list[ir.Literal]:
         """Return the literals that hold if the call gives this key no new row."""
-        rules = self._writes(table, drops=False)
+        rules = self._write_rules(table, drops=False)
         if rules and table not in self._written:
-            name = self._written[table] = self._scratch("writes", table, len(key), span)
+            name = self._written[table] = self._declare_scratch("writes", table, len(key), span)
             for rule in rules:
-                row, body = self._matches(rule, table)
-                self._rule(name, row[: len(key)], "<=", body, rule.span)
+                row, body = self._head_and_body(rule, table)
+                self._add_rule(name, row[: len(key)], "<=", body, rule.span)
         return [ir.Atom(self._written[table], key, negated=True)] if rules else []
 
-    def _writes(self, table: str, drops: bool) -> list[ir.Rule]:
+    def _write_rules(self, table: str, drops: bool) -> list[ir.Rule]:
         """Return the operation's rules that write a table: either its drops, or all others."""
         return [
             rule
@@ -152,22 +154,26 @@ class _Drops:
             and (write[1] == "drop") == drops
         ]
 
-    def _matches(self, rule: ir.Rule, table: str) -> Matches:
+    def _head_and_body(self, rule: ir.Rule, table: str) -> Matches:
         """Return the head of a rule without aggregates, and a body that derives it."""
         plain = tuple(arg for arg in rule.args if not isinstance(arg, ir.Aggregate))
-        return (plain, rule.body) if len(plain) == len(rule.args) else self._named(rule, table)
+        return (
+            (plain, rule.body)
+            if len(plain) == len(rule.args)
+            else self._copy_into_scratch(rule, table)
+        )
 
-    def _named(self, rule: ir.Rule, table: str) -> Matches:
+    def _copy_into_scratch(self, rule: ir.Rule, table: str) -> Matches:
         """Copy a rule's rows into a new scratch, and return variables and a body that read it.
 
         The scratch converts the values to the column types of `table`.
         """
-        name = self._scratch("names", table, len(rule.args), rule.span)
-        self._rule(name, rule.args, "<=", rule.body, rule.span)
+        name = self._declare_scratch("names", table, len(rule.args), rule.span)
+        self._add_rule(name, rule.args, "<=", rule.body, rule.span)
         row = tuple(ir.Var(column.name) for column in self._collections[name].columns)
         return row, (ir.Atom(name, row),)
 
-    def _scratch(self, verb: str, table: str, size: int, span: ir.Span) -> str:
+    def _declare_scratch(self, verb: str, table: str, size: int, span: ir.Span) -> str:
         """Declare a scratch with the first `size` columns of a table, in which no rows conflict."""
         name = f"{self._operation}_{verb}_{table}".replace(".", "_")
         while name in self._collections:
@@ -180,7 +186,7 @@ class _Drops:
         self._collections[name] = ir.Collection(name, "scratch", own, span=span)
         return name
 
-    def _rule(
+    def _add_rule(
         self,
         head: str,
         args: tuple[ir.HeadArg, ...],

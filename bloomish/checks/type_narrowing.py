@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 
 from bloomish import ir
-from bloomish.checks.expression_types import COMPARISONS, Clash
-from bloomish.checks.type_relations import BOOL, choices_of, items_of, plain
-from bloomish.checks.types import RuleChecker
+from bloomish.checks.expression_types import COMPARISONS, TypeMismatch
+from bloomish.checks.rule_types import RuleChecker
+from bloomish.checks.type_relations import BOOL, choices_of, items_of, plain_type
 from bloomish.ir.binding import assignments, is_positive
 from bloomish.ir.schema import Schema
 from bloomish.ir.text import expr_text, type_text
@@ -19,12 +19,12 @@ from bloomish.ir.walk import conjuncts, parts
 from bloomish.lattices.plain_methods import plain_methods
 from bloomish.lattices.structure import is_optional, item_of, takes_none
 
-Known = frozenset[ir.Expr]
+NonNullExpressions = frozenset[ir.Expr]
 """Expressions that are not None."""
 _NONE = ir.Const(None)
 
 
-def narrow(program: ir.Program, rules: Iterable[ir.Rule]) -> None:
+def check_narrowing(program: ir.Program, rules: Iterable[ir.Rule]) -> None:
     """Raise a ProgramError for the first value that may be None, or any text, where it must not.
 
     The rules must be well typed.
@@ -36,14 +36,14 @@ def narrow(program: ir.Program, rules: Iterable[ir.Rule]) -> None:
     ]
     if any(map(_is_narrowed, types)):
         for rule in rules:
-            narrow_rule(checker, rule)
+            check_rule_narrowing(checker, rule)
 
 
-def narrow_rule(checker: RuleChecker, rule: ir.Rule) -> None:
+def check_rule_narrowing(checker: RuleChecker, rule: ir.Rule) -> None:
     """Raise a ProgramError if a rule puts a possible None, or any text, where it must not go."""
     try:
-        _Rule(checker, rule).check()
-    except Clash as clash:
+        _NarrowingChecker(checker, rule).check()
+    except TypeMismatch as clash:
         raise clash.at(rule.span) from None
 
 
@@ -66,8 +66,8 @@ def _parts_fit(value: ir.Type, column: ir.Type) -> bool:
     An item does not fit if it may be None, or a value outside an Enum, where the column forbids
     that.
     """
-    mine = items_of(plain(value)) or ()
-    wanted = items_of(plain(column)) or ()
+    mine = items_of(plain_type(value)) or ()
+    wanted = items_of(plain_type(column)) or ()
     for type_, other in zip(mine, wanted * len(mine), strict=False):
         own = choices_of(type_)
         choices = set(choices_of(other))
@@ -78,13 +78,16 @@ def _parts_fit(value: ir.Type, column: ir.Type) -> bool:
     return True
 
 
-def _not_none(test: ir.Expr, holds: bool = True) -> Iterator[ir.Expr]:
+def _non_null_expressions(test: ir.Expr, holds: bool = True) -> Iterator[ir.Expr]:
     """Yield the expressions that cannot be None if `test` has the truth value `holds`."""
     match test:
         case ir.Unary("not", inner):
-            yield from _not_none(inner, not holds)
+            yield from _non_null_expressions(inner, not holds)
         case ir.Binary("and" | "or" as op, left, right):
-            first, two = set(_not_none(left, holds)), set(_not_none(right, holds))
+            first, two = (
+                set(_non_null_expressions(left, holds)),
+                set(_non_null_expressions(right, holds)),
+            )
             yield from first | two if holds == (op == "and") else first & two
         case ir.Binary(op, left, right) if op in COMPARISONS:
             for side, second in ((left, right), (right, left)):
@@ -96,7 +99,7 @@ def _not_none(test: ir.Expr, holds: bool = True) -> Iterator[ir.Expr]:
             yield receiver
 
 
-class _Rule:
+class _NarrowingChecker:
     def __init__(self, checker: RuleChecker, rule: ir.Rule) -> None:
         self.checker = checker
         self.rule = rule
@@ -116,7 +119,7 @@ class _Rule:
         for literal in rule.body:
             if not isinstance(literal, ir.Each):
                 continue
-            elements = checker.elements(self.type(literal.source), literal)
+            elements = checker.element_types(self.type_of(literal.source), literal)
             for item, element in zip(literal.items, elements, strict=True):
                 self.columns.setdefault(item, []).append(element)
         self.assigned: dict[ir.Expr, ir.Expr] = {
@@ -127,7 +130,7 @@ class _Rule:
         }
 
     def check(self) -> None:
-        known = {expr for test in self.tests for expr in _not_none(test)}
+        known = {expr for test in self.tests for expr in _non_null_expressions(test)}
         known |= {expr for expr, types in self.columns.items() if not all(map(is_optional, types))}
         for part in (*self.rule.body, *self.rule.args):
             self.calls(part, frozenset(known))
@@ -135,73 +138,77 @@ class _Rule:
         for arg, column in zip(self.rule.args, head.columns, strict=True):
             where = f"the column `{column.name}` of `{head.name}`"
             if not isinstance(arg, ir.Aggregate):
-                self.put(arg, column.type, frozenset(known), where)
+                self.check_assignable(arg, column.type, frozenset(known), where)
             elif arg.value and choices_of(column.type):
-                self.put(arg.value, column.type, frozenset({arg.value}), where)
+                self.check_assignable(arg.value, column.type, frozenset({arg.value}), where)
 
-    def calls(self, node: ir.HeadArg | ir.Literal, known: Known) -> None:
+    def calls(self, node: ir.HeadArg | ir.Literal, known: NonNullExpressions) -> None:
         """Check the arguments of all functions and methods in an expression."""
         match node:
             case ir.When(test, then, otherwise):
                 self.calls(test, known)
-                self.calls(then, known.union(_not_none(test)))
-                self.calls(otherwise, known.union(_not_none(test, False)))
+                self.calls(then, known.union(_non_null_expressions(test)))
+                self.calls(otherwise, known.union(_non_null_expressions(test, False)))
                 return
             case ir.Binary("and" | "or" as op, left, right):
                 self.calls(left, known)
-                self.calls(right, known.union(_not_none(left, op == "and")))
+                self.calls(right, known.union(_non_null_expressions(left, op == "and")))
                 return
             case ir.Call(name, args):
                 params = self.checker.schema.functions[name].params
                 for arg, param in zip(args, params, strict=True):
-                    self.put(arg, param, known, f"a parameter of `{name}`")
+                    self.check_assignable(arg, param, known, f"a parameter of `{name}`")
             case ir.Method(name, receiver, args):
-                if method := plain_methods(plain(self.type(receiver))).get(name):
+                if method := plain_methods(plain_type(self.type_of(receiver))).get(name):
                     for arg, param in zip(args, method.parameters, strict=False):
-                        self.put(arg, param, known, f"a parameter of `{name}`")
+                        self.check_assignable(arg, param, known, f"a parameter of `{name}`")
         for part in parts(node):
             self.calls(part, known)
 
-    def type(self, expr: ir.Expr) -> ir.Type:
-        return self.checker.expr(expr, self.types)
+    def type_of(self, expr: ir.Expr) -> ir.Type:
+        return self.checker.type_of(expr, self.types)
 
-    def put(self, expr: ir.Expr, type_: ir.Type, known: Known, where: str) -> None:
+    def check_assignable(
+        self, expr: ir.Expr, type_: ir.Type, known: NonNullExpressions, where: str
+    ) -> None:
         """Raise Clash unless the value of an expression is certainly one of a type."""
         text = expr_text(expr)
         if not takes_none(type_) and self.may_be_none(expr, known):
-            raise Clash(
+            raise TypeMismatch(
                 "TYP18",
                 f"{where} is {type_text(type_)}, but `{text}` may be None",
                 f"add the condition `({text} != None)`, write `when({text} == None, ..., {text})`, "
                 f"or declare `{type_text(type_)} | None`",
             )
-        inner = plain(type_)
+        inner = plain_type(type_)
         match expr:
             case ir.When(test, then, otherwise):
-                self.put(then, type_, known.union(_not_none(test)), where)
-                self.put(otherwise, type_, known.union(_not_none(test, False)), where)
+                self.check_assignable(then, type_, known.union(_non_null_expressions(test)), where)
+                self.check_assignable(
+                    otherwise, type_, known.union(_non_null_expressions(test, False)), where
+                )
             case ir.TupleExpr(items) if isinstance(inner, ir.TupleOf):
                 for item, part in zip(items, inner.items, strict=False):
-                    self.put(item, part, known, f"an item of {where}")
+                    self.check_assignable(item, part, known, f"an item of {where}")
             case ir.TupleExpr(items) | ir.SetExpr(items):
                 is_set = isinstance(inner, ir.Lattice) and inner.name == "SetUnion"
                 if element := inner.args[0] if is_set else item_of(inner):  # type: ignore[union-attr]
                     for item in items:
-                        self.put(item, element, known, f"an item of {where}")
+                        self.check_assignable(item, element, known, f"an item of {where}")
             case _ if choices_of(type_) and not self.is_among(expr, set(choices_of(type_))):
-                raise Clash(
+                raise TypeMismatch(
                     "TYP18",
                     f"{where} is {type_text(type_)}, but `{text}` may be another value",
                     f"declare the column that it comes from as {type_text(type_)}",
                 )
-            case _ if expr in self.columns and not _parts_fit(self.type(expr), type_):
-                raise Clash(
+            case _ if expr in self.columns and not _parts_fit(self.type_of(expr), type_):
+                raise TypeMismatch(
                     "TYP18",
                     f"{where} is {type_text(type_)}, but `{text}` may have other items",
                     f"declare the column that it comes from as {type_text(type_)}",
                 )
 
-    def may_be_none(self, expr: ir.Expr, known: Known) -> bool:
+    def may_be_none(self, expr: ir.Expr, known: NonNullExpressions) -> bool:
         """Return whether an optional value may make an expression None."""
         if expr in known:
             return False
@@ -209,13 +216,16 @@ class _Rule:
             return self.may_be_none(self.assigned[expr], known | {expr})
         match expr:
             case ir.When(test, then, otherwise):
-                sides = ((then, _not_none(test)), (otherwise, _not_none(test, False)))
+                sides = (
+                    (then, _non_null_expressions(test)),
+                    (otherwise, _non_null_expressions(test, False)),
+                )
                 return any(x == _NONE or self.may_be_none(x, known.union(y)) for x, y in sides)
-            case ir.Binary() | ir.Unary() if self.type(expr) != BOOL:
+            case ir.Binary() | ir.Unary() if self.type_of(expr) != BOOL:
                 return any(self.may_be_none(part, known) for part in parts(expr))
             case ir.Method(_, of) | ir.Field(of) if self.may_be_none(of, known):
-                return isinstance(expr, ir.Field) or self.type(expr) != BOOL
-        return is_optional(self.type(expr))
+                return isinstance(expr, ir.Field) or self.type_of(expr) != BOOL
+        return is_optional(self.type_of(expr))
 
     def is_among(self, expr: ir.Expr, choices: set[object]) -> bool:
         """Return whether an expression is None or one of these values."""
@@ -223,7 +233,7 @@ class _Rule:
             return expr.value is None or expr.value in choices
         if isinstance(expr, ir.When):
             return self.is_among(expr.then, choices) and self.is_among(expr.otherwise, choices)
-        own = (choices_of(type_) for type_ in (*self.columns.get(expr, ()), self.type(expr)))
+        own = (choices_of(type_) for type_ in (*self.columns.get(expr, ()), self.type_of(expr)))
         if any(own_choices and choices.issuperset(own_choices) for own_choices in own):
             return True
         value = self.assigned.get(expr)

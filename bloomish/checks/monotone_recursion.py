@@ -14,9 +14,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 
 from bloomish import ir
-from bloomish.checks.monotonicity import Doubt, Monotonicity, lattice_positions
-from bloomish.checks.strata import strata
-from bloomish.checks.types import RuleChecker
+from bloomish.checks.monotonicity import MonotonicityChecker, Uncertainty, lattice_positions
+from bloomish.checks.rule_types import RuleChecker
+from bloomish.checks.stratification import strata
 from bloomish.ir.binding import is_positive
 from bloomish.ir.diagnostics import Diagnostic, is_ignored
 from bloomish.ir.errors import ProgramError
@@ -25,17 +25,19 @@ from bloomish.ir.text import type_text
 from bloomish.ir.walk import mentions
 
 
-def growth(schema: Schema, typing: RuleChecker, groups: Iterable[Iterable[str]]) -> None:
+def check_monotone_recursion(
+    schema: Schema, typing: RuleChecker, groups: Iterable[Iterable[str]]
+) -> None:
     """Raise ProgramError for a recursive rule that is not monotone in a lattice value.
 
     `groups` are the strata of the program.
     """
-    for rule, wrong, growing in _falling(schema, typing, groups):
-        if _wrong(typing, rule, growing, misreads_min=True):
-            raise _refusal(schema, rule, wrong, growing)
+    for rule, wrong, growing in _non_monotone_rules(schema, typing, groups):
+        if _first_non_monotone_use(typing, rule, growing, misreads_min=True):
+            raise _non_monotone_error(schema, rule, wrong, growing)
 
 
-def tolerated(program: ir.Program) -> dict[str, str]:
+def tolerated_non_monotone_rules(program: ir.Program) -> dict[str, str]:
     """Return the recursive rules that load although they are not monotone, each with its reason."""
     columns = (column for collection in program.collections for column in collection.columns)
     if not any(isinstance(column.type, ir.Lattice) for column in columns):
@@ -45,13 +47,15 @@ def tolerated(program: ir.Program) -> dict[str, str]:
     typing = RuleChecker(program)
     return {
         rule.name: f"{wrong} may change its answer while `{min(growing)}` still grows"
-        for rule, wrong, growing in _falling(typing.schema, typing, strata(typing.schema))
+        for rule, wrong, growing in _non_monotone_rules(
+            typing.schema, typing, strata(typing.schema)
+        )
     }
 
 
-def tolerated_warnings(program: ir.Program) -> Iterator[str]:
+def non_monotone_warnings(program: ir.Program) -> Iterator[str]:
     """Yield a warning for each recursive rule that is not monotone."""
-    found = tolerated(program)
+    found = tolerated_non_monotone_rules(program)
     for rule in program.rules:
         if rule.name not in found:
             continue
@@ -66,7 +70,7 @@ def tolerated_warnings(program: ir.Program) -> Iterator[str]:
             )
 
 
-def _falling(
+def _non_monotone_rules(
     schema: Schema, typing: RuleChecker, groups: Iterable[Iterable[str]]
 ) -> Iterator[tuple[ir.Rule, str, frozenset[str]]]:
     """Yield `(rule, use, collections)` for each recursive rule that is not monotone.
@@ -83,28 +87,29 @@ def _falling(
         return
     component = {name: lattices.intersection(group) for group in groups for name in group}
     for rule in schema.program.rules:
-        if rule.op == "<=" and (growing := component[rule.head] & _read(rule)):
-            if wrong := _wrong(typing, rule, growing):
+        if rule.op == "<=" and (growing := component[rule.head] & _positive_reads(rule)):
+            if wrong := _first_non_monotone_use(typing, rule, growing):
                 yield rule, wrong, growing
 
 
-def _wrong(
+def _first_non_monotone_use(
     typing: RuleChecker, rule: ir.Rule, growing: frozenset[str], misreads_min: bool = False
 ) -> str:
     """Return the first use of a growing value that is not monotone, or ""."""
     positions = lattice_positions(typing.schema, rule, growing)
     head = typing.schema.collections[rule.head].columns
-    found = Monotonicity(typing, rule, positions, head, misreads_min)
+    found = MonotonicityChecker(typing, rule, positions, head, misreads_min)
     return next(
-        (objection.what for objection in found.objections if objection.doubt is Doubt.FALLS), ""
+        (objection.what for objection in found.objections if objection.doubt is Uncertainty.FALLS),
+        "",
     )
 
 
-def _read(rule: ir.Rule) -> frozenset[str]:
+def _positive_reads(rule: ir.Rule) -> frozenset[str]:
     return frozenset(literal.collection for literal in rule.body if is_positive(literal))
 
 
-def _refusal(
+def _non_monotone_error(
     schema: Schema, rule: ir.Rule, wrong: str, growing: Mapping[str, object] | frozenset[str]
 ) -> ProgramError:
     name = min(growing)

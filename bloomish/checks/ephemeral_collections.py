@@ -21,7 +21,7 @@ def is_volatile(rule: ir.Rule) -> bool:
     return mentions(rule, ir.Now, ir.TickNumber, ir.Random)
 
 
-def _reads(rule: ir.Rule, collections: frozenset[str] | set[str]) -> bool:
+def _reads_any(rule: ir.Rule, collections: frozenset[str] | set[str]) -> bool:
     return any(is_positive(literal) and literal.collection in collections for literal in rule.body)
 
 
@@ -30,11 +30,11 @@ def ephemeral_collections(program: ir.Program | Schema) -> frozenset[str]:
 
     These are channels, inputs, periodics, and views that an ephemeral `<=` or `<+` rule feeds.
     """
-    return _ephemeral(program if isinstance(program, ir.Program) else program.program)
+    return _compute_ephemeral(program if isinstance(program, ir.Program) else program.program)
 
 
 @once_per_program
-def _ephemeral(program: ir.Program) -> frozenset[str]:
+def _compute_ephemeral(program: ir.Program) -> frozenset[str]:
     kinds = {collection.name: collection.kind for collection in program.collections}
     ephemeral = {name for name, kind in kinds.items() if kind in SOURCES}
     readers: dict[str, list[ir.Rule]] = {}
@@ -64,7 +64,7 @@ def is_ephemeral(
     A caller with many rules passes `ephemeral_collections(program)` as `ephemeral`.
     """
     known = ephemeral_collections(program) if ephemeral is None else ephemeral
-    return _reads(rule, known) or is_volatile(rule)
+    return _reads_any(rule, known) or is_volatile(rule)
 
 
 def output_views(program: ir.Program | Schema) -> frozenset[str]:
@@ -94,7 +94,7 @@ def has_standing_sends(program: ir.Program) -> bool:
     )
 
 
-def works_in_steps(program: ir.Program) -> bool:
+def has_multi_tick_state(program: ir.Program) -> bool:
     """Return whether a rule leaves a row in memory for the next tick, as in `step(x) <+ order(x)`.
 
     A crash between the two ticks would lose it.  So a node commits such ticks together.  Protocols
@@ -108,7 +108,7 @@ def works_in_steps(program: ir.Program) -> bool:
     )
 
 
-def command_steps(program: ir.Program) -> list[str]:
+def multi_tick_command_collections(program: ir.Program) -> list[str]:
     """Return the collections that have rows while a command of a log takes effect in steps.
 
     A node goes on until they are empty, so that it never commits half of a command.

@@ -20,7 +20,7 @@ _LATER = {"python": "`<+`", "dedalus": "`@next`"}
 
 
 @dataclass(frozen=True, slots=True)
-class Edge:
+class DependencyEdge:
     """A rule's head reads `source`; if negative, `source` must be complete first."""
 
     source: str
@@ -29,29 +29,31 @@ class Edge:
     why: str = ""  # for a negative edge: "negation" or "aggregation"
 
 
-def grows(aggregate: ir.Aggregate, column: ir.Type) -> bool:
+def is_monotone_aggregate(aggregate: ir.Aggregate, column: ir.Type) -> bool:
     """Return whether the aggregate only grows, in the column's lattice, as its group does."""
     if not isinstance(column, ir.Lattice):
         return False
     return (aggregate.name, column.name) in {("count", "Max"), ("max", "Max"), ("min", "Min")}
 
 
-def edges(program: ir.Program | Schema, rule: ir.Rule) -> tuple[Edge, ...]:
+def dependency_edges(program: ir.Program | Schema, rule: ir.Rule) -> tuple[DependencyEdge, ...]:
     """Return what a rule reads, in the order of its body."""
     columns = schema_of(program).collections[rule.head].columns
     aggregated = any(
-        isinstance(arg, ir.Aggregate) and not grows(arg, column.type)
+        isinstance(arg, ir.Aggregate) and not is_monotone_aggregate(arg, column.type)
         for arg, column in zip(rule.args, columns, strict=True)
     )
     reads = []
     for number, literal in enumerate(rule.body):
         if isinstance(literal, ir.Atom):
             why = "negation" if literal.negated else "aggregation" if aggregated else ""
-            reads.append(Edge(literal.collection, bool(why), number, why))
+            reads.append(DependencyEdge(literal.collection, bool(why), number, why))
     return tuple(reads)
 
 
-def components(nodes: Iterable[str], successors: dict[str, list[str]]) -> list[list[str]]:
+def strongly_connected_components(
+    nodes: Iterable[str], successors: dict[str, list[str]]
+) -> list[list[str]]:
     """Return strongly connected components, each after those that it reads (Tarjan, 1972).
 
     `successors` maps a node to what it reads.  networkx could do this, but importing it
@@ -104,24 +106,28 @@ def strata(program: ir.Program | Schema) -> list[list[str]]:
     """
     schema = schema_of(program)
     reads: dict[str, list[str]] = {}
-    negative: list[tuple[ir.Rule, Edge]] = []
+    negative: list[tuple[ir.Rule, DependencyEdge]] = []
     for rule in schema.program.rules:
         if rule.op != "<=":
             continue
-        for edge in edges(schema, rule):
+        for edge in dependency_edges(schema, rule):
             reads.setdefault(rule.head, []).append(edge.source)
             if edge.negative:
                 negative.append((rule, edge))
-    groups = components((collection.name for collection in schema.program.collections), reads)
+    groups = strongly_connected_components(
+        (collection.name for collection in schema.program.collections), reads
+    )
     member = {name: number for number, component in enumerate(groups) for name in component}
     for rule, edge in negative:
         if member[rule.head] == member[edge.source]:
-            raise _unstratifiable(schema, rule, edge, set(groups[member[rule.head]]))
+            raise _unstratifiable_error(schema, rule, edge, set(groups[member[rule.head]]))
     return groups
 
 
-def _unstratifiable(schema: Schema, rule: ir.Rule, edge: Edge, component: set[str]) -> ProgramError:
-    path = _path(schema, edge.source, rule.head, component)
+def _unstratifiable_error(
+    schema: Schema, rule: ir.Rule, edge: DependencyEdge, component: set[str]
+) -> ProgramError:
+    path = _shortest_rule_chain(schema, edge.source, rule.head, component)
     notes = []
     for step, reads, why in [(rule, edge.source, edge.why), *path]:
         how = f" through {why}" if why else ""
@@ -141,17 +147,19 @@ def _unstratifiable(schema: Schema, rule: ir.Rule, edge: Edge, component: set[st
     return ProgramError(rule.span, what, ", or ".join(fixes), tuple(notes), code=code)
 
 
-def _path(
+def _shortest_rule_chain(
     schema: Schema, start: str, goal: str, component: set[str]
 ) -> list[tuple[ir.Rule, str, str]]:
     """Return the shortest chain of `<=` rules through which `start` reads `goal`."""
     if start == goal:
         return []
-    rules: dict[str, list[tuple[ir.Rule, Edge]]] = {}
+    rules: dict[str, list[tuple[ir.Rule, DependencyEdge]]] = {}
     for rule in schema.program.rules:
         if rule.op == "<=" and rule.head in component:
-            rules.setdefault(rule.head, []).extend((rule, edge) for edge in edges(schema, rule))
-    came: dict[str, tuple[str, ir.Rule, Edge]] = {}
+            rules.setdefault(rule.head, []).extend(
+                (rule, edge) for edge in dependency_edges(schema, rule)
+            )
+    came: dict[str, tuple[str, ir.Rule, DependencyEdge]] = {}
     layer = [start]
     while layer and goal not in came:
         following = []

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from bloomish import ir
-from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral
+from bloomish.checks.ephemeral_collections import ephemeral_collections, is_ephemeral
 from bloomish.deprecated import warn
 from bloomish.ir.binding import is_positive
 from bloomish.ir.errors import where
 from bloomish.ir.schema import Schema
 
 
-def one_kind(schema: Schema) -> None:
+def warn_of_mixed_outputs(schema: Schema) -> None:
     """Warn of each output whose rules are not of one kind.
 
     Its readers cannot tell which rows are final, and which ones may be taken back.
@@ -28,16 +28,18 @@ def one_kind(schema: Schema) -> None:
         has_events = is_ephemeral(schema, rule, ephemeral)
         other, same = first.setdefault(rule.head, (rule, has_events))
         if has_events is not same:
-            _warn(rule, other, _event(rule if has_events else other, ephemeral), has_events)
+            _warn_of_mixed_rule(
+                rule, other, _event_source(rule if has_events else other, ephemeral), has_events
+            )
 
 
-def _event(rule: ir.Rule, ephemeral: frozenset[str]) -> str:
+def _event_source(rule: ir.Rule, ephemeral: frozenset[str]) -> str:
     """Return the collection whose events a rule reads, or "" if it uses the clock or chance."""
     read = (literal.collection for literal in rule.body if is_positive(literal))
     return next((name for name in read if name in ephemeral), "")
 
 
-def _warn(rule: ir.Rule, other: ir.Rule, event: str, has_events: bool) -> None:
+def _warn_of_mixed_rule(rule: ir.Rule, other: ir.Rule, event: str, has_events: bool) -> None:
     kinds = (f"reads events of `{event}`" if event else "uses the clock or chance", "reads state")
     this, that = kinds if has_events else reversed(kinds)
     store = f", or store the rows of `{event}` in a table and read that" if event else ""

@@ -11,14 +11,21 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import assert_never
 
 from bloomish import ir
-from bloomish.checks.expression_types import Clash, ExpressionChecker
-from bloomish.checks.type_relations import NUMBERS, choices_of, comparable, fits, meet, plain
+from bloomish.checks.expression_types import ExpressionChecker, TypeMismatch
+from bloomish.checks.type_relations import (
+    NUMBERS,
+    are_comparable,
+    choices_of,
+    is_assignable,
+    meet,
+    plain_type,
+)
 from bloomish.ir.binding import assigned, is_positive, order
 from bloomish.ir.schema import Schema
 from bloomish.ir.text import expr_text, type_text, value_text
 from bloomish.lattices.structure import expand
 
-Give = Callable[[str, ir.Type, str], None]
+AssignType = Callable[[str, ir.Type, str], None]
 """Takes a variable, its type, and the place in the rule that gives it this type."""
 
 
@@ -38,7 +45,7 @@ class RuleChecker(ExpressionChecker):
                 return
             met = meet(known, type_)
             if met is None:
-                raise Clash(
+                raise TypeMismatch(
                     "TYP03",
                     f"`{name}` is {type_text(known)} in {source[name]} and {type_text(type_)} "
                     f"in {where}",
@@ -51,24 +58,26 @@ class RuleChecker(ExpressionChecker):
         try:
             for literal in rule.body:
                 if is_positive(literal):
-                    for name, type_, where in self._columns(literal):
+                    for name, type_, where in self._variable_columns(literal):
                         give(name, type_, where)
-            self._bindings(rule, types, give)
+            self._type_bound_variables(rule, types, give)
             for literal in rule.body:
                 if isinstance(literal, ir.Atom) and literal.negated:
-                    for name, type_, where in self._columns(literal):
+                    for name, type_, where in self._variable_columns(literal):
                         give(name, type_, where)
-        except Clash as clash:
+        except TypeMismatch as clash:
             raise clash.at(rule.span) from None
         return types
 
-    def _columns(self, atom: ir.Atom) -> Iterator[tuple[str, ir.Type, str]]:
+    def _variable_columns(self, atom: ir.Atom) -> Iterator[tuple[str, ir.Type, str]]:
         columns = self.schema.collections[atom.collection].columns
         for column, arg in zip(columns, atom.args, strict=True):
             if isinstance(arg, ir.Var):
                 yield arg.name, column.type, f"the column `{column.name}` of `{atom.collection}`"
 
-    def _bindings(self, rule: ir.Rule, types: dict[str, ir.Type], give: Give) -> None:
+    def _type_bound_variables(
+        self, rule: ir.Rule, types: dict[str, ir.Type], give: AssignType
+    ) -> None:
         """Give types to the variables that `each` and `==` bind."""
         if all(isinstance(literal, ir.Atom) for literal in rule.body):
             return
@@ -77,9 +86,9 @@ class RuleChecker(ExpressionChecker):
             pair = assigned(literal, types.keys())
             if pair is not None:
                 name, value = pair
-                give(name, self.expr(value, types), f"`{name} == {expr_text(value)}`")
+                give(name, self.type_of(value, types), f"`{name} == {expr_text(value)}`")
             elif isinstance(literal, ir.Each):
-                elements = self.elements(self.expr(literal.source, types), literal)
+                elements = self.element_types(self.type_of(literal.source, types), literal)
                 for item, type_ in zip(literal.items, elements, strict=True):
                     if isinstance(item, ir.Var):
                         give(item.name, type_, f"`each` over `{expr_text(literal.source)}`")
@@ -89,41 +98,41 @@ class RuleChecker(ExpressionChecker):
         variables = self.rule(rule)
         try:
             for literal in rule.body:
-                self._literal(literal, variables)
-            self._head(rule, variables)
-        except Clash as clash:
+                self._check_literal(literal, variables)
+            self._check_head(rule, variables)
+        except TypeMismatch as clash:
             raise clash.at(rule.span) from None
         return variables
 
-    def _literal(self, literal: ir.Literal, variables: Mapping[str, ir.Type]) -> None:
+    def _check_literal(self, literal: ir.Literal, variables: Mapping[str, ir.Type]) -> None:
         match literal:
             case ir.Atom(collection, args):
                 columns = self.schema.collections[collection].columns
                 for column, arg in zip(columns, args, strict=True):
                     if isinstance(arg, (ir.Var, ir.Wild)):
                         continue
-                    problem = self.misfit(arg, column.type, variables)
+                    problem = self.mismatched_type_text(arg, column.type, variables)
                     if problem is not None:
-                        type_ = self.expr(arg, variables)
-                        if not isinstance(arg, ir.Const) and comparable(type_, column.type):
+                        type_ = self.type_of(arg, variables)
+                        if not isinstance(arg, ir.Const) and are_comparable(type_, column.type):
                             continue
-                        raise Clash(
+                        raise TypeMismatch(
                             "TYP02",
                             f"the column `{column.name}` of `{collection}` is "
                             f"{type_text(column.type)}, but `{expr_text(arg)}` is {problem}",
-                            _choices(column)
+                            _allowed_values_text(column)
                             or f"compare it with a value of type {type_text(column.type)}",
                         )
             case ir.Condition(test):
-                self.condition(test, variables, "a body")
+                self.check_condition(test, variables, "a body")
             case ir.Each(items, source):
-                elements = self.elements(self.expr(source, variables), literal)
+                elements = self.element_types(self.type_of(source, variables), literal)
                 for item, type_ in zip(items, elements, strict=True):
                     if isinstance(item, (ir.Var, ir.Wild)):
                         continue
-                    mine = self.expr(item, variables)
-                    if not comparable(mine, type_):
-                        raise Clash(
+                    mine = self.type_of(item, variables)
+                    if not are_comparable(mine, type_):
+                        raise TypeMismatch(
                             "TYP09",
                             f"the elements of `{expr_text(source)}` are {type_text(type_)}, "
                             f"but `{expr_text(item)}` is {type_text(mine)}",
@@ -132,14 +141,14 @@ class RuleChecker(ExpressionChecker):
             case _:
                 assert_never(literal)
 
-    def _head(self, rule: ir.Rule, variables: Mapping[str, ir.Type]) -> None:
+    def _check_head(self, rule: ir.Rule, variables: Mapping[str, ir.Type]) -> None:
         for column, arg in zip(self.schema.collections[rule.head].columns, rule.args, strict=True):
             problem: str | None
             if isinstance(arg, ir.Aggregate):
                 type_ = self.aggregate(arg, variables)
-                problem = None if fits(type_, column.type) else type_text(type_)
+                problem = None if is_assignable(type_, column.type) else type_text(type_)
                 if problem is not None and arg.name == "collect":
-                    raise Clash(
+                    raise TypeMismatch(
                         "AGG08",
                         f"`{expr_text(arg)}` makes a tuple of any length, but the column "
                         f"`{column.name}` of `{rule.head}` is {type_text(column.type)}",
@@ -147,9 +156,9 @@ class RuleChecker(ExpressionChecker):
                         "`SetUnion(...)`, and write `{x}` in the head",
                     )
             else:
-                problem = self.misfit(arg, column.type, variables)
+                problem = self.mismatched_type_text(arg, column.type, variables)
             if problem is not None:
-                raise Clash(
+                raise TypeMismatch(
                     "TYP01",
                     f"the column `{column.name}` of `{rule.head}` is {type_text(column.type)}, "
                     f"but `{expr_text(arg)}` is {problem}",
@@ -157,7 +166,7 @@ class RuleChecker(ExpressionChecker):
                 )
 
 
-def _choices(column: ir.Column) -> str:
+def _allowed_values_text(column: ir.Column) -> str:
     choices = ", ".join(map(value_text, choices_of(column.type)))
     return choices and f"its values are {choices}"
 
@@ -166,7 +175,7 @@ def _head_fix(arg: ir.HeadArg, column: ir.Column, problem: str) -> str:
     text = expr_text(arg)
     if problem == "no value":
         return f"declare `{type_text(column.type)} | None`, or leave the row out"
-    if choices := _choices(column):
+    if choices := _allowed_values_text(column):
         return choices
     if problem == "Any":
         return (
@@ -185,7 +194,7 @@ def _head_fix(arg: ir.HeadArg, column: ir.Column, problem: str) -> str:
 
 
 def _clash_fix(name: str, type_: ir.Type, two: ir.Type) -> str:
-    if plain(type_) in NUMBERS and plain(two) in NUMBERS:
+    if plain_type(type_) in NUMBERS and plain_type(two) in NUMBERS:
         return f"use two variables and compare them: `({name} == other)`"
     return "use two variables, or give both columns the same type"
 

@@ -28,7 +28,7 @@ def merged_rows(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterable[Diagn
         values: list[ir.HeadArg] = [value for value in sums if value is not None]
         values += rule.args[-1:] if rule.head in adds and not sums else ()
         for arg in values:
-            for merge in _merges(program, rule, arg, set()):
+            for merge in _deduplicating_rules(program, rule, arg, set()):
                 merging, dropped = merge
                 warning = Diagnostic(
                     "merged-rows",
@@ -43,7 +43,7 @@ def merged_rows(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterable[Diagn
     return found.values()
 
 
-def _merges(
+def _deduplicating_rules(
     program: ir.Program, rule: ir.Rule, value: ir.HeadArg, seen: set[tuple[str, int]]
 ) -> Iterator[tuple[ir.Rule, str]]:
     """Yield the rules of scratches that merge rows on the way to a value, and what each drops."""
@@ -62,19 +62,20 @@ def _merges(
                     continue
                 if not any(isinstance(arg, ir.Aggregate) for arg in maker.args):
                     yield from (
-                        (maker, name) for name in _dropped(program, maker, maker.args[column])
+                        (maker, name)
+                        for name in _dropped_columns(program, maker, maker.args[column])
                     )
-                    yield from _merges(program, maker, maker.args[column], seen)
+                    yield from _deduplicating_rules(program, maker, maker.args[column], seen)
 
 
-def _dropped(program: ir.Program, rule: ir.Rule, value: ir.HeadArg) -> Iterator[str]:
+def _dropped_columns(program: ir.Program, rule: ir.Rule, value: ir.HeadArg) -> Iterator[str]:
     """Yield the columns that tell the sources of a value apart, but that the head does not have.
 
     Other atoms may only test that some row exists, so their columns do not count.
     """
     declared = {collection.name: collection for collection in program.collections}
     atoms = [
-        (atom, _identity(program, declared[atom.collection]))
+        (atom, _identifying_columns(program, declared[atom.collection]))
         for atom in filter(is_positive, rule.body)
     ]
     kept = (arg.items if isinstance(arg, ir.TupleExpr) else (arg,) for arg in rule.args)
@@ -107,7 +108,7 @@ def _dropped(program: ir.Program, rule: ir.Rule, value: ir.HeadArg) -> Iterator[
                     yield f"`{name}` of `{atom.collection}`"
 
 
-def _identity(program: ir.Program, collection: ir.Collection) -> list[int]:
+def _identifying_columns(program: ir.Program, collection: ir.Collection) -> list[int]:
     """Return the columns in which two rows of a collection differ."""
     columns = [*enumerate(collection.columns)][collection.kind == "channel" :]
     if program.service and collection.kind == "input":  # a call is one row

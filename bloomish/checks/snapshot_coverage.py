@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from bloomish import ir
-from bloomish.checks.ephemeral import SOURCES, ephemeral_collections, is_volatile
+from bloomish.checks.ephemeral_collections import SOURCES, ephemeral_collections, is_volatile
 from bloomish.ir.once import once_per_program
 from bloomish.ir.walk import atoms_of, chooses, walk
 
@@ -34,7 +34,7 @@ CALLS = ".calls."
 
 
 @dataclass(frozen=True)
-class BehindLog:
+class LogDependents:
     """The collections behind one inserted log for which a replica must apply every command."""
 
     own: tuple[str, ...] = ()
@@ -64,8 +64,8 @@ class BehindLog:
 
 
 @once_per_program
-def behind_logs(program: ir.Program) -> Mapping[str, BehindLog]:
-    """Map the path of each inserted log that has snapshots to its `BehindLog`."""
+def log_dependents(program: ir.Program) -> Mapping[str, LogDependents]:
+    """Map the path of each inserted log that has snapshots to its `LogDependents`."""
     names = {collection.name for collection in program.collections}
     modules = {guard.scope for guard in program.guards if f"{guard.scope}.installed" in names}
     views = tuple(path + ORDERED for path in modules)
@@ -74,15 +74,15 @@ def behind_logs(program: ir.Program) -> Mapping[str, BehindLog]:
     paths = sorted(path for path in modules if f"{path}.deliver" in read)
     if not paths:
         return {}
-    flow = _Flow(program, paths)
-    return {path: flow.behind(path) for path in paths}
+    flow = _LogDataflow(program, paths)
+    return {path: flow.dependents_of(path) for path in paths}
 
 
-def without_own_snapshots(program: ir.Program) -> ir.Program:
+def without_node_local_snapshots(program: ir.Program) -> ir.Program:
     """Return a program whose snapshots leave out the tables that depend on their node."""
     copied = {
         (path, copied_name)
-        for path, log in behind_logs(program).items()
+        for path, log in log_dependents(program).items()
         for copied_name in log.copied
     }
 
@@ -99,7 +99,7 @@ def without_own_snapshots(program: ir.Program) -> ir.Program:
     return replace(program, rules=tuple(rule for rule in program.rules if not copies(rule)))
 
 
-class _Flow:
+class _LogDataflow:
     """How rows get from the logs at `paths` to the other collections of a program."""
 
     def __init__(self, program: ir.Program, paths: Iterable[str]) -> None:
@@ -116,17 +116,17 @@ class _Flow:
         for rule in self._rules:
             for atom in atoms_of(rule):
                 self._readers[atom.collection].append(rule)
-        self._causes = self._why_own()
+        self._causes = self._node_dependence_causes()
 
-    def behind(self, path: str) -> BehindLog:
-        """Return the collections that depend on the log at `path`, as a `BehindLog`."""
+    def dependents_of(self, path: str) -> LogDependents:
+        """Return the collections that depend on the log at `path`, as a `LogDependents`."""
         program = self._program
         declared = self._declared
-        fed = self._reached([f"{path}.deliver"])
+        fed = self._reachable_from([f"{path}.deliver"])
         views = [rule for rule in self._readers[f"{path}.deliver"] if ORDERED in rule.head]
         # The shared state is built to tolerate snapshots.  Its clients are told that an answer may
         # be lost.  Its in-memory tables only hold what waits for an answer or for a time.
-        expects_gaps = any(CALLS in text for rule in views for text in _texts(rule))
+        expects_gaps = any(CALLS in text for rule in views for text in _string_constants(rule))
         tables = [
             name
             for name in sorted(fed)
@@ -147,15 +147,15 @@ class _Flow:
             for row in facts.rows
         )
         unproved = {*forwarded, *(name for (name,) in listed)}
-        return BehindLog(
+        return LogDependents(
             tuple(own),
             tuple(name for name in tables if name in unproved and name not in own),
             tuple(sorted({*self._durable_sends(fed)})),
-            () if expects_gaps else tuple(sorted({*self._answers(path, views)})),
+            () if expects_gaps else tuple(sorted({*self._reply_events(path, views)})),
             tuple(name for name in own if name in restored),
         )
 
-    def _reached(self, starts: Iterable[str]) -> set[str]:
+    def _reachable_from(self, starts: Iterable[str]) -> set[str]:
         """Return the given collections, and all collections that they feed at the same node."""
         found = [*dict.fromkeys(starts)]
         seen = set(found)
@@ -165,7 +165,7 @@ class _Flow:
             found += heads
         return seen
 
-    def _reading(self, names: set[str], wanted: Callable[[ir.Rule], bool]) -> Iterator[str]:
+    def _heads_reading(self, names: set[str], wanted: Callable[[ir.Rule], bool]) -> Iterator[str]:
         """Yield the head of each rule that `wanted` accepts and that reads one of `names`."""
         for rule in filter(wanted, self._program.rules):
             if any(atom.collection in names for atom in atoms_of(rule)):
@@ -186,28 +186,31 @@ class _Flow:
                 return True
             return rule.op == "<~" and self._declared[rule.head].durable
 
-        handed = {*self._reading(fed, lambda rule: rule.head.startswith(self._logs))}
-        return self._reading(fed | {name for name in handed if ".sent_" in name}, is_durable)
+        handed = {*self._heads_reading(fed, lambda rule: rule.head.startswith(self._logs))}
+        return self._heads_reading(fed | {name for name in handed if ".sent_" in name}, is_durable)
 
-    def _answers(self, path: str, views: Iterable[ir.Rule]) -> Iterator[str]:
+    def _reply_events(self, path: str, views: Iterable[ir.Rule]) -> Iterator[str]:
         """Yield the events that follow from a replica's own commands.  `views` read the log."""
         boxes = [f"{path}.{name}" for name in BOXES]
         submitted = {
-            text for rule in self._program.rules if rule.head in boxes for text in _texts(rule)
+            text
+            for rule in self._program.rules
+            if rule.head in boxes
+            for text in _string_constants(rule)
         }
         own = (
             rule.head
             for rule in views
-            if self._causes[rule.head] or submitted.intersection(_texts(rule))
+            if self._causes[rule.head] or submitted.intersection(_string_constants(rule))
         )
-        events = self._reached(own) & ephemeral_collections(self._program)
+        events = self._reachable_from(own) & ephemeral_collections(self._program)
         yield from (name for name in events if self._declared[name].kind == "output")
-        sends = self._reading(events, lambda rule: rule.op == "<~")
+        sends = self._heads_reading(events, lambda rule: rule.op == "<~")
         yield from (name for name in sends if not name.startswith(self._protocols))
 
     # -- what depends on its node
 
-    def _why_own(self) -> defaultdict[str, set[str]]:
+    def _node_dependence_causes(self) -> defaultdict[str, set[str]]:
         """Return, for each collection, the collections that make it depend on its node."""
         addresses = self._address_columns()
         starts = {
@@ -219,11 +222,11 @@ class _Flow:
         starts.update(
             rule.head
             for rule in self._rules
-            if rule.op != "<~" and (is_volatile(rule) or _asks_the_address(rule, addresses))
+            if rule.op != "<~" and (is_volatile(rule) or _depends_on_node_address(rule, addresses))
         )
         causes = defaultdict[str, set[str]](set)
         for start in starts:
-            for name in self._reached([start]):
+            for name in self._reachable_from([start]):
                 causes[name].add(start)
         return causes
 
@@ -256,7 +259,7 @@ class _Flow:
         return bool(paired) and paired == self._causes[table]
 
 
-def _texts(rule: ir.Rule) -> set[str]:
+def _string_constants(rule: ir.Rule) -> set[str]:
     """Return the string constants of a rule.  One of them is the label of the rule's command."""
     return {
         expr.value
@@ -271,7 +274,7 @@ def _read_addresses(rule: ir.Rule, addresses: Mapping[str, set[int]]) -> list[ir
     return [arg for arg in read if not isinstance(arg, ir.Wild)]
 
 
-def _asks_the_address(rule: ir.Rule, addresses: Mapping[str, set[int]]) -> bool:
+def _depends_on_node_address(rule: ir.Rule, addresses: Mapping[str, set[int]]) -> bool:
     """Return whether a rule uses the address of its node for more than copying."""
     read = _read_addresses(rule, addresses)
     parts = [*walk(rule)]

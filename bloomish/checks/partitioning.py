@@ -10,8 +10,15 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from bloomish import ir
-from bloomish.checks.drops import blind_body
-from bloomish.checks.origins import Access, Origin, Origins, Route, accesses, exact
+from bloomish.checks.blind_deletes import blind_delete_body
+from bloomish.checks.call_footprints import (
+    CallValue,
+    Origins,
+    Route,
+    RowAccess,
+    exact_equality_type,
+    table_accesses,
+)
 from bloomish.ir.binding import assignments
 from bloomish.ir.errors import Message, ProgramError
 from bloomish.ir.meaning import former_names
@@ -20,7 +27,7 @@ from bloomish.ir.signatures import Parameters
 from bloomish.ir.text import type_text
 from bloomish.ir.walk import atoms_of, group_of
 
-UNSPLIT = Origin(ir.Const(()), ir.TupleOf(()))
+UNSPLIT = CallValue(ir.Const(()), ir.TupleOf(()))
 """The key of all tables that are not split."""
 Path = tuple[int, ...]
 """Where a row has its partition key: a column, then a position in each nested tuple.  `()` means
@@ -28,32 +35,32 @@ Path = tuple[int, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Rows:
+class RowSelection:
     """The rows of `table` under the partition key `key` whose columns have the given origins.
 
     `bounded` says that there is at most one row for each value.
     """
 
     table: str
-    key: Origin
+    key: CallValue
     columns: tuple[Origins, ...]
     bounded: bool
 
 
 @dataclass(frozen=True, slots=True)
-class Reach:
+class CallKeys:
     """The keys of a call, and the rows that it needs to run."""
 
-    keys: tuple[Origin, ...]
-    rows: tuple[Rows, ...]
+    keys: tuple[CallValue, ...]
+    rows: tuple[RowSelection, ...]
 
     @property
-    def several(self) -> bool:
+    def has_several_keys(self) -> bool:
         """Whether a call may have several keys."""
         return len(self.keys) > 1 or any(origin.ranging for origin in self.keys)
 
     @property
-    def anchor(self) -> Origin | None:
+    def coordinator_key(self) -> CallValue | None:
         """The key whose group must run the commit, or None.
 
         The call may need any number of rows under this key, which may be too many to send to
@@ -82,8 +89,8 @@ class Partitioning:
         for name, operation in service.operations.items():
             if is_scheduled(operation):
                 self._check_view(part(name, DUE), f"`{name}.due`", set())
-                self.due[name] = self._path(part(name, DUE)) or ()
-        self.reach = {name: self._reach(name) for name in service.operations}
+                self.due[name] = self._partition_key_path(part(name, DUE)) or ()
+        self.reach = {name: self._keys_of_call(name) for name in service.operations}
 
     def _check_type(self, span: ir.Span) -> None:
         tables = [self._service.collections[name] for name in self.split]
@@ -94,7 +101,9 @@ class Partitioning:
         for table in tables:
             type_ = table.columns[0].type
             first = tables[0].columns[0].type
-            if not exact(type_) or exact(type_) != exact(first):
+            if not exact_equality_type(type_) or exact_equality_type(type_) != exact_equality_type(
+                first
+            ):
                 raise ProgramError(
                     table.span,
                     f"`{table.name}` cannot be split by `{self.by}` of the type {type_text(type_)}",
@@ -105,35 +114,41 @@ class Partitioning:
 
     # --- the keys of a call
 
-    def _reach(self, name: str) -> Reach:
-        keys: list[Origin] = []
-        rows: list[Rows] = []
-        touched = accesses(self._service, name)
+    def _keys_of_call(self, name: str) -> CallKeys:
+        keys: list[CallValue] = []
+        rows: list[RowSelection] = []
+        touched = table_accesses(self._service, name)
         for access in touched:
-            for key in self._keys(name, access):
+            for key in self._keys_of_access(name, access):
                 keys.append(key)
                 if not access.writes or self._reads_to_write(access):
-                    rows.append(self._rows(access.table, key, access.columns))
+                    rows.append(self._row_selection(access.table, key, access.columns))
                 if access.writes:
-                    checked = self._checked({access.table})
+                    checked = self._invariant_rules_over({access.table})
                     rows += (
-                        self._rows(table, key, ()) for _, faults in checked for table in faults
+                        self._row_selection(table, key, ())
+                        for _, faults in checked
+                        for table in faults
                     )
-        rows += self._excusing(rows, {access.table for access in touched if access.writes})
-        return Reach(tuple(dict.fromkeys(keys)), tuple(dict.fromkeys(rows)))
+        rows += self._rows_for_old_violations(
+            rows, {access.table for access in touched if access.writes}
+        )
+        return CallKeys(tuple(dict.fromkeys(keys)), tuple(dict.fromkeys(rows)))
 
-    def _keys(self, name: str, access: Access) -> tuple[Origin, ...]:
+    def _keys_of_access(self, name: str, access: RowAccess) -> tuple[CallValue, ...]:
         if access.table not in self.split:
             return (UNSPLIT,)
         keys = access.columns[0]
         type_ = self._service.collections[access.table].columns[0].type
-        if keys is not None and all(exact(origin.type) == exact(type_) for origin in keys):
+        if keys is not None and all(
+            exact_equality_type(origin.type) == exact_equality_type(type_) for origin in keys
+        ):
             return keys
         verb = "writes" if access.writes else "reads"
         why = f"that does not follow from the arguments of `{name}`"
         if keys is not None:
             why = f"that comes from a value of `{name}` whose type is not {type_text(type_)}"
-        raise self._prevents(
+        raise self._partitioning_error(
             access.rule,
             f"it {verb} `{access.table}` under a key {why}",
             f"pass the `{self.by}` as a parameter of `{name}`, or several as a set; "
@@ -141,14 +156,14 @@ class Partitioning:
             "SRV20",
         )
 
-    def _reads_to_write(self, access: Access) -> bool:
+    def _reads_to_write(self, access: RowAccess) -> bool:
         """Return whether the outcome of a write depends on the row that is there."""
         service = self._service
         rule = access.rule
         table = access.table
         _, kind = service.write_of(rule) or ("", "put")
         if kind == "drop":
-            return blind_body(service, rule) is None
+            return blind_delete_body(service, rule) is None
         conflicts = kind == "put" and rule.op == "<+" and service.key_size(table) < len(rule.args)
         return (
             kind == "add"
@@ -156,7 +171,7 @@ class Partitioning:
             or any(table == minted_table for minted_table, _ in service.minted())
         )
 
-    def _checked(self, written: set[str]) -> Iterator[tuple[ir.Rule, list[str]]]:
+    def _invariant_rules_over(self, written: set[str]) -> Iterator[tuple[ir.Rule, list[str]]]:
         """Yield the rules of invariants over these tables, each with all tables that it reads."""
         service = self._service
         for name in service.invariants:
@@ -169,37 +184,42 @@ class Partitioning:
                 if below & written:
                     yield rule, sorted(below)
 
-    def _excusing(self, rows: list[Rows], written: set[str]) -> list[Rows]:
+    def _rows_for_old_violations(
+        self, rows: list[RowSelection], written: set[str]
+    ) -> list[RowSelection]:
         """Return the other rows that a call needs in order to tell an old violation from a new one.
 
         If a violation does not name its key, an incomplete set of another key's rows could look
         like the same violation.
         """
         return [
-            self._rows(table, reached_rows.key, ())
-            for rule, tables in self._checked(written)
-            if next(self._exposed(rule, self._sources(rule)[0][1]), None) is None
+            self._row_selection(table, reached_rows.key, ())
+            for rule, tables in self._invariant_rules_over(written)
+            if next(self._key_paths_in_head(rule, self._keyed_atoms(rule)[0][1]), None) is None
             for reached_rows in rows
             if reached_rows.table in tables
             for table in tables
         ]
 
-    def _rows(self, table: str, key: Origin, known: tuple[Origins, ...]) -> Rows:
+    def _row_selection(
+        self, table: str, key: CallValue, known: tuple[Origins, ...]
+    ) -> RowSelection:
         declared = self._service.collections[table].columns
         columns: list[Origins] = [None] * len(declared)
         for place, (column, origins) in enumerate(zip(declared, known, strict=False)):
-            if exact(column.type) and all(
-                exact(origin.type) == exact(column.type) for origin in origins or ()
+            if exact_equality_type(column.type) and all(
+                exact_equality_type(origin.type) == exact_equality_type(column.type)
+                for origin in origins or ()
             ):
                 columns[place] = origins
         if key != UNSPLIT:
             columns[0] = (key,)
         bounded = None not in columns[: self._service.key_size(table)]
-        return Rows(table, key, tuple(columns), bounded)
+        return RowSelection(table, key, tuple(columns), bounded)
 
     # --- invariants and `due` rules
 
-    def _path(self, name: str) -> Path | None:
+    def _partition_key_path(self, name: str) -> Path | None:
         """Return where a collection's rows have their partition key; None if it reads no table."""
         if name in self._service.tables:
             return (0,) if name in self.split else ()
@@ -207,17 +227,17 @@ class Partitioning:
             # A recursive rule must agree with the collection's other rules.
             self._paths[name] = None
             for rule in self._service.views.get(name, ()):
-                for _, key in self._sources(rule)[:1]:
+                for _, key in self._keyed_atoms(rule)[:1]:
                     if self._paths[name] is None:
-                        self._paths[name] = next(self._exposed(rule, key), None)
+                        self._paths[name] = next(self._key_paths_in_head(rule, key), None)
         return self._paths[name]
 
-    def _sources(self, rule: ir.Rule) -> list[tuple[ir.Atom, ir.Expr | None]]:
+    def _keyed_atoms(self, rule: ir.Rule) -> list[tuple[ir.Atom, ir.Expr | None]]:
         """Return the atoms that depend on tables, each with its key; None if that is unknown."""
-        paths = ((atom, self._path(atom.collection)) for atom in atoms_of(rule))
+        paths = ((atom, self._partition_key_path(atom.collection)) for atom in atoms_of(rule))
         return [(atom, _key_at(rule, atom.args, path)) for atom, path in paths if path is not None]
 
-    def _exposed(self, rule: ir.Rule, key: ir.Expr | None) -> Iterator[Path]:
+    def _key_paths_in_head(self, rule: ir.Rule, key: ir.Expr | None) -> Iterator[Path]:
         """Yield the paths at which the head of a rule has this partition key."""
         if key == UNSPLIT.value:
             yield ()
@@ -233,9 +253,9 @@ class Partitioning:
         seen.add(name)
         for rule in self._service.views.get(name, ()):
             self._check_local(rule, whose, seen)
-            for _, key in self._sources(rule)[:1]:
-                if self._path(name) not in [*self._exposed(rule, key)]:
-                    raise self._spans(
+            for _, key in self._keyed_atoms(rule)[:1]:
+                if self._partition_key_path(name) not in [*self._key_paths_in_head(rule, key)]:
+                    raise self._cross_partition_error(
                         rule,
                         whose,
                         f"the rows of `{name}` do not keep their `{self.by}` in a column",
@@ -244,22 +264,30 @@ class Partitioning:
     def _check_local(self, rule: ir.Rule, whose: str, seen: set[str]) -> None:
         for atom in atoms_of(rule):
             self._check_view(atom.collection, whose, seen)
-        sources = self._sources(rule)
+        sources = self._keyed_atoms(rule)
         for atom, key in sources[1:]:
             first, other = sources[0]
             names = f"`{first.collection}` and `{atom.collection}`"
             if (key == UNSPLIT.value) != (other == UNSPLIT.value):
-                raise self._spans(rule, whose, f"it joins {names}, of which only one is split")
+                raise self._cross_partition_error(
+                    rule, whose, f"it joins {names}, of which only one is split"
+                )
             if key is None or key != other:
-                raise self._spans(rule, whose, f"it joins {names} under any two values of it")
-        if sources and next(self._exposed(rule, sources[0][1]), None) is None:
+                raise self._cross_partition_error(
+                    rule, whose, f"it joins {names} under any two values of it"
+                )
+        if sources and next(self._key_paths_in_head(rule, sources[0][1]), None) is None:
             if any(isinstance(arg, ir.Aggregate) for arg in rule.args):
-                raise self._spans(rule, whose, "it aggregates over all values of it")
+                raise self._cross_partition_error(
+                    rule, whose, "it aggregates over all values of it"
+                )
             if all(atom.negated for atom, _ in sources):
-                raise self._spans(rule, whose, "it asks for the absence of rows in all groups")
+                raise self._cross_partition_error(
+                    rule, whose, "it asks for the absence of rows in all groups"
+                )
             if self._groups > 1 and self._holds_without_rows(rule, ()):
                 why = f"its violations lack a column for the `{self.by}` whose rows are absent"
-                raise self._spans(rule, whose, why)
+                raise self._cross_partition_error(rule, whose, why)
 
     def _holds_without_rows(self, rule: ir.Rule, above: tuple[str, ...]) -> bool:
         """Return whether a rule can derive a row for a key of which this group has no rows."""
@@ -269,11 +297,11 @@ class Partitioning:
                 self._holds_without_rows(view_rule, (*above, rule.head))
                 for view_rule in self._service.views.get(atom.collection, ())
             )
-            for atom, _ in self._sources(rule)
+            for atom, _ in self._keyed_atoms(rule)
         )
 
-    def _spans(self, rule: ir.Rule, whose: str, why: str) -> ProgramError:
-        return self._prevents(
+    def _cross_partition_error(self, rule: ir.Rule, whose: str, why: str) -> ProgramError:
+        return self._partitioning_error(
             rule,
             f"{whose} must keep to one `{self.by}`, but {why}",
             f"begin each of its tables with `{self.by}`, and use one variable for that column; "
@@ -281,12 +309,12 @@ class Partitioning:
             "SRV21",
         )
 
-    def _prevents(self, rule: ir.Rule, why: str, fix: str, code: str) -> ProgramError:
+    def _partitioning_error(self, rule: ir.Rule, why: str, fix: str, code: str) -> ProgramError:
         what = f"the rule `{rule.name}` prevents partitioning by `{self.by}`: {why}"
         return ProgramError(rule.span, what, fix, code=code)
 
 
-def moved_answers(old: ir.Program, new: ir.Program) -> Iterator[str]:
+def rerouted_retries(old: ir.Program, new: ir.Program) -> Iterator[str]:
     """Yield the operations whose repeated calls would go to a group that does not know them.
 
     Only the lowest group of a call's keys remembers its answer.
@@ -314,7 +342,7 @@ def moved_answers(old: ir.Program, new: ir.Program) -> Iterator[str]:
             )
 
 
-def _deciding_keys(reach: Reach, names: Sequence[str]) -> set[object]:
+def _deciding_keys(reach: CallKeys, names: Sequence[str]) -> set[object]:
     """Return the keys that decide the lowest-numbered group of a call.
 
     The result is empty if that group is always group 0.
@@ -349,16 +377,16 @@ def _key_at(rule: ir.Rule, row: tuple[ir.HeadArg, ...], path: Path) -> ir.Expr |
         return None
     for place in path[1:]:
         value = ir.Field(value, place, UNSPLIT.type)
-    key = _normal(value, rule, frozenset())
+    key = _canonical_expression(value, rule, frozenset())
     return None if isinstance(key, ir.Wild) else key
 
 
-def _normal(value: ir.Expr, rule: ir.Rule, within: frozenset[str]) -> ir.Expr:
+def _canonical_expression(value: ir.Expr, rule: ir.Rule, within: frozenset[str]) -> ir.Expr:
     """Return an expression in which a variable is replaced by what the body says that it equals."""
     if isinstance(value, ir.Field):
-        whole = _normal(value.of, rule, within)
+        whole = _canonical_expression(value.of, rule, within)
         if isinstance(whole, ir.TupleExpr) and value.place < len(whole.items):
-            return _normal(whole.items[value.place], rule, within)
+            return _canonical_expression(whole.items[value.place], rule, within)
         return replace(value, of=whole, type=UNSPLIT.type)
     if isinstance(value, ir.Var) and value.name not in within:
         tests = (literal.test for literal in rule.body if isinstance(literal, ir.Condition))
@@ -366,5 +394,5 @@ def _normal(value: ir.Expr, rule: ir.Rule, within: frozenset[str]) -> ir.Expr:
             for pair in assignments(test):
                 name, other = pair
                 if name == value.name and (not isinstance(other, ir.Var) or other.name < name):
-                    return _normal(other, rule, within | {name})
+                    return _canonical_expression(other, rule, within | {name})
     return value

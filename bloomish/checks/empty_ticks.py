@@ -11,11 +11,11 @@ has left for the next tick.  A node sleeps only if an empty tick would do nothin
 from __future__ import annotations
 
 from bloomish import ir
-from bloomish.checks.ephemeral import SOURCES, ephemeral_collections
+from bloomish.checks.ephemeral_collections import SOURCES, ephemeral_collections
 from bloomish.ir.binding import is_positive
 
 
-def waiting_rules(program: ir.Program) -> dict[str, frozenset[str] | None]:
+def rules_needing_empty_tick(program: ir.Program) -> dict[str, frozenset[str] | None]:
     """Return the rules that may derive more in an empty tick, each with a set of events.
 
     These are the events whose absence the rule can notice, such as those that it negates.
@@ -39,7 +39,7 @@ def waiting_rules(program: ir.Program) -> dict[str, frozenset[str] | None]:
         while found := {
             name
             for name in unsure - names
-            if all(rule.op in ops and _needs(rule, names) for rule in makers[name])
+            if all(rule.op in ops and _reads_any_positively(rule, names) for rule in makers[name])
         }:
             names |= found
         return names
@@ -71,23 +71,25 @@ def waiting_rules(program: ir.Program) -> dict[str, frozenset[str] | None]:
             atom.collection
             for atom in rule.body
             if isinstance(atom, ir.Atom) and atom.collection in ephemeral
-            if atom.negated or totals or _has_cells(collections[atom.collection])
+            if atom.negated or totals or _has_lattice_column(collections[atom.collection])
         ]
-        if missed and not _needs(rule, sudden):
+        if missed and not _reads_any_positively(rule, sudden):
             waiting[rule.name] = None if rule.head.startswith(scopes) else behind(missed)
     return waiting
 
 
-def waking_events(program: ir.Program) -> tuple[str, ...]:
+def events_forcing_tick(program: ir.Program) -> tuple[str, ...]:
     """Return the collections whose rows make a node take another tick."""
     return tuple(
-        sorted({name for names in waiting_rules(program).values() for name in names or ()})
+        sorted(
+            {name for names in rules_needing_empty_tick(program).values() for name in names or ()}
+        )
     )
 
 
-def _needs(rule: ir.Rule, names: set[str]) -> bool:
+def _reads_any_positively(rule: ir.Rule, names: set[str]) -> bool:
     return any(is_positive(atom) and atom.collection in names for atom in rule.body)
 
 
-def _has_cells(collection: ir.Collection) -> bool:
+def _has_lattice_column(collection: ir.Collection) -> bool:
     return any(isinstance(column.type, ir.Lattice) for column in collection.columns)

@@ -23,15 +23,15 @@ _BELOW = {">": 1, ">=": 1, "<": -1, "<=": -1}
 """For `x op constant`: the direction in which x can move while the condition stays true."""
 
 
-class _Moved(NamedTuple):
+class _ShiftedColumn(NamedTuple):
     """The value of a column of the previous round, plus a constant."""
 
     column: int
     by: float
 
 
-_Row = Sequence[_Moved | None]
-"""A row, with None for each value that is not a `_Moved`."""
+_Row = Sequence[_ShiftedColumn | None]
+"""A row, with None for each value that is not a `_ShiftedColumn`."""
 
 
 def endless_rules(program: ir.Program) -> tuple[ir.Rule, ...]:
@@ -53,7 +53,8 @@ def endless_rules(program: ir.Program) -> tuple[ir.Rule, ...]:
     return tuple(
         rule
         for rule in rules
-        if mentions(rule, ir.Binary) and (_repeats(rule) or _goes_round(rule, copies))
+        if mentions(rule, ir.Binary)
+        and (_matches_own_output(rule) or _is_on_shifting_cycle(rule, copies))
     )
 
 
@@ -78,7 +79,7 @@ def only_atom(rule: ir.Rule) -> ir.Atom | None:
     return None
 
 
-def _goes_round(first: ir.Rule, copies: Mapping[str, Sequence[ir.Rule]]) -> bool:
+def _is_on_shifting_cycle(first: ir.Rule, copies: Mapping[str, Sequence[ir.Rule]]) -> bool:
     """Return whether `first` is on a cycle of unconditional rules that shifts a column.
 
     To shift a column is to add a constant to it in each round.
@@ -88,22 +89,22 @@ def _goes_round(first: ir.Rule, copies: Mapping[str, Sequence[ir.Rule]]) -> bool
         return False
 
     def paths() -> Iterator[bool]:
-        columns: _Row = [_Moved(place, 0) for place in range(len(start.args))]
+        columns: _Row = [_ShiftedColumn(place, 0) for place in range(len(start.args))]
         pending = [(first, columns, frozenset([start.collection]))]
         while pending:
             rule, row, seen = pending.pop()
             atom = only_atom(rule)
             assert atom is not None
-            values = _bound(atom, row)
-            row = [_value(arg, values) for arg in rule.args]
-            yield rule.head == start.collection and any(_steps(row))
+            values = _variable_bindings(atom, row)
+            row = [_shifted_value(arg, values) for arg in rule.args]
+            yield rule.head == start.collection and any(_column_increments(row))
             if rule.head not in seen:
                 pending += [(copy, row, seen | {rule.head}) for copy in copies.get(rule.head, ())]
 
     return any(islice(paths(), _PATHS))
 
 
-def _repeats(rule: ir.Rule) -> bool:
+def _matches_own_output(rule: ir.Rule) -> bool:
     """Return whether each row that a rule derives matches its body again, giving a new row."""
     atoms = [
         literal for literal in rule.body if is_positive(literal) and literal.collection == rule.head
@@ -111,15 +112,15 @@ def _repeats(rule: ir.Rule) -> bool:
     if len(atoms) != 1 or atoms[0].at is not None:
         return False
     (atom,) = atoms
-    values = _bound(atom, [_Moved(place, 0) for place in range(len(atom.args))])
+    values = _variable_bindings(atom, [_ShiftedColumn(place, 0) for place in range(len(atom.args))])
     others = [literal for literal in rule.body if literal is not atom]
     for literal in list(others):
         pair = assigned(literal, values.keys())
-        if pair is not None and (value := _value(pair[1], values)) is not None:
+        if pair is not None and (value := _shifted_value(pair[1], values)) is not None:
             values[pair[0]] = value
             others.remove(literal)
-    row = [_value(arg, values) for arg in rule.args]
-    steps = _steps(row)
+    row = [_shifted_value(arg, values) for arg in rule.args]
+    steps = _column_increments(row)
     tested: set[str] = set()
     for literal in others:
         tests = conjuncts(literal.test) if isinstance(literal, ir.Condition) else [literal]
@@ -137,27 +138,31 @@ def _repeats(rule: ir.Rule) -> bool:
 
 
 def _stays_true(
-    test: ir.Expr | ir.Literal, values: Mapping[str, _Moved | None], steps: Sequence[float | None]
+    test: ir.Expr | ir.Literal,
+    values: Mapping[str, _ShiftedColumn | None],
+    steps: Sequence[float | None],
 ) -> bool:
     """Return whether a test is a bound that stays true, because its variable moves away from it."""
     match test:
         case ir.Binary(op, left, ir.Const(int() | float())) if op in _BELOW:
-            value = _value(left, values)
+            value = _shifted_value(left, values)
             return value is not None and (steps[value.column] or 0) * _BELOW[op] > 0
     return False
 
 
-def _steps(row: _Row) -> list[float | None]:
+def _column_increments(row: _Row) -> list[float | None]:
     """Return the constant that each round adds to each column; None if the column is replaced."""
     return [value.by if value and value.column == at else None for at, value in enumerate(row)]
 
 
-def _bound(atom: ir.Atom, row: _Row) -> dict[str, _Moved | None]:
+def _variable_bindings(atom: ir.Atom, row: _Row) -> dict[str, _ShiftedColumn | None]:
     pairs = zip(atom.args, row, strict=True)
     return {arg.name: value for arg, value in pairs if isinstance(arg, ir.Var)}
 
 
-def _value(expr: ir.HeadArg, values: Mapping[str, _Moved | None]) -> _Moved | None:
+def _shifted_value(
+    expr: ir.HeadArg, values: Mapping[str, _ShiftedColumn | None]
+) -> _ShiftedColumn | None:
     match expr:
         case ir.Var(name):
             return values.get(name)
@@ -167,8 +172,8 @@ def _value(expr: ir.HeadArg, values: Mapping[str, _Moved | None]) -> _Moved | No
             sign = -1
         case _:
             return None
-    value = _value(other, values)
+    value = _shifted_value(other, values)
     by = len(step) if isinstance(step, (str, bytes, tuple)) else step
     if value is None or not isinstance(by, (int, float)):
         return None
-    return _Moved(value.column, value.by + sign * by)
+    return _ShiftedColumn(value.column, value.by + sign * by)

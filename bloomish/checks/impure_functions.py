@@ -88,7 +88,9 @@ def impure_reads(function: Any, seen: set[object]) -> Iterator[tuple[Source, ir.
         elif package_of(called := inspect.unwrap(names.value(call.func))) == package_of(function):
             yield from impure_reads(called, seen)
     if not any(_last_name(call.func) in ("sorted", "sort") for call in calls):
-        yield from ((ORDER, place(node)) for node in _Sets(tree).in_order(tree))
+        yield from (
+            (ORDER, place(node)) for node in _SetExpressionFinder(tree).order_dependent_nodes(tree)
+        )
 
 
 def source_of_call(call: ast.Call, name: str, is_seeded: bool) -> Source | None:
@@ -166,7 +168,7 @@ class Names:
         return f"{getattr(named_by, '__module__', '')}.{getattr(value, '__name__', '')}"
 
 
-class _Sets:
+class _SetExpressionFinder:
     """Finds the expressions in a function that are obviously sets."""
 
     def __init__(self, tree: ast.AST) -> None:
@@ -193,7 +195,7 @@ class _Sets:
                 return name in ("set", "frozenset")
         return isinstance(node, (ast.Set, ast.SetComp))
 
-    def in_order(self, node: ast.AST) -> Iterator[ast.expr | ast.stmt]:
+    def order_dependent_nodes(self, node: ast.AST) -> Iterator[ast.expr | ast.stmt]:
         """Yield the places whose value depends on the order of a set."""
         match node:
             case ast.Call(function) if _last_name(function) in _IN_ANY_ORDER:
@@ -206,14 +208,16 @@ class _Sets:
                 yield from (loop.iter for loop in loops if self._is_set(loop.iter))
             case ast.For(ast.Name(item), items, body) if self._is_set(items):
                 if any(
-                    _keeps_order(descendant, item) for part in body for descendant in ast.walk(part)
+                    _exposes_iteration_order(descendant, item)
+                    for part in body
+                    for descendant in ast.walk(part)
                 ):
                     yield node
         for child in ast.iter_child_nodes(node):
-            yield from self.in_order(child)
+            yield from self.order_dependent_nodes(child)
 
 
-def _keeps_order(node: ast.AST, item: str) -> bool:
+def _exposes_iteration_order(node: ast.AST, item: str) -> bool:
     """Return whether a part of a loop appends to a list, or returns the item."""
     if isinstance(node, ast.Return):
         return any(isinstance(inner, ast.Name) and inner.id == item for inner in ast.walk(node))

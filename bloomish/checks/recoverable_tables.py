@@ -7,8 +7,8 @@ the command and its effects to its own disk.  After a crash, it applies the comm
 from __future__ import annotations
 
 from bloomish import ir
-from bloomish.checks.behind_logs import behind_logs
-from bloomish.checks.ephemeral import SOURCES, is_volatile
+from bloomish.checks.ephemeral_collections import SOURCES, is_volatile
+from bloomish.checks.snapshot_coverage import log_dependents
 from bloomish.ir.once import once_per_program
 
 
@@ -37,7 +37,7 @@ def regained_tables(program: ir.Program) -> frozenset[str]:
     # The other replicas delete a command once this one reports it as applied.  If a crash then
     # took that position back, only a snapshot could help.  So where a snapshot would lose rows,
     # the position must be on disk before the report leaves.
-    logs = behind_logs(program)
+    logs = log_dependents(program)
     regained -= {f"{path}.log.current" for path in logs if not logs[path].snapshot_loses_nothing}
     return frozenset(
         collection.name

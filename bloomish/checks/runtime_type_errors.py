@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Container, Iterator, Mapping
 
 from bloomish import ir
-from bloomish.checks.type_relations import ANY, BOOL, plain
+from bloomish.checks.type_relations import ANY, BOOL, plain_type
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import Node, parts, variables_of, walk
 from bloomish.lattices.structure import is_optional, item_of
@@ -19,7 +19,9 @@ _Sources = Mapping[ir.HeadArg, set[ir.Type]]
 _PICKING = ("min", "max", "choose", "argmin", "argmax")
 
 
-def checks_late(rule: ir.Rule, declared: Mapping[str, ir.Collection], own: Container[str]) -> bool:
+def may_fail_on_type(
+    rule: ir.Rule, declared: Mapping[str, ir.Collection], own: Container[str]
+) -> bool:
     """Return whether a rule may fail at run time on a value of the wrong type or form.
 
     That can happen even if the rule computes nothing.
@@ -43,18 +45,18 @@ def checks_late(rule: ir.Rule, declared: Mapping[str, ir.Collection], own: Conta
         if not any(isinstance(type_, ir.Lattice) for type_ in sources.get(source, ())):
             return True
     for arg, column in zip(rule.args, declared[rule.head].columns, strict=True):
-        inside = [*_within(column.type)]
+        inside = [*_component_types(column.type)]
         if any(isinstance(type_, ir.Lattice) and type_.name in own for type_ in inside):
             return True
-        if not _fits_as_it_is(arg, column.type, sources):
+        if not _fits_without_conversion(arg, column.type, sources):
             if any(map(item_of, inside)):
                 return True
             if any(isinstance(type_, ir.Lattice) for type_ in _types_in(arg, sources)):
                 return True  # an empty `Max` is None, which a plain column or a tuple may refuse
             used.append(arg)
     read = (sources.get(ir.Var(name), ()) for node in used for name in variables_of(node))
-    return any(ANY in _within(type_) for types in read for type_ in types) or any(
-        not _is_bool(test, sources) for test in _tests_of(rule)
+    return any(ANY in _component_types(type_) for types in read for type_ in types) or any(
+        not _is_bool(test, sources) for test in _boolean_expressions(rule)
     )
 
 
@@ -64,32 +66,32 @@ def _types_in(arg: ir.HeadArg, sources: _Sources) -> Iterator[ir.Type]:
         yield from sources.get(ir.Var(name), ())
 
 
-def _within(type_: ir.Type) -> Iterator[ir.Type]:
+def _component_types(type_: ir.Type) -> Iterator[ir.Type]:
     """Yield a type, and all types that it is made of."""
     yield type_
     if isinstance(type_, ir.Plain):
-        yield from _within(type_.of) if type_.of else ()
+        yield from _component_types(type_.of) if type_.of else ()
     else:
         part_types = type_.items if isinstance(type_, ir.TupleOf) else type_.args
         for part in part_types:
-            yield from _within(part)
+            yield from _component_types(part)
 
 
-def _fits_as_it_is(arg: ir.HeadArg | None, column: ir.Type, sources: _Sources) -> bool:
+def _fits_without_conversion(arg: ir.HeadArg | None, column: ir.Type, sources: _Sources) -> bool:
     match arg:
         case ir.Const() | ir.Aggregate("count" | "index", ir.Var() | None):
             return True
         case ir.Aggregate("collect", ir.Var() as value):
             item = item_of(column)
-            return item in sources.get(value, ()) and ANY not in _within(column)
+            return item in sources.get(value, ()) and ANY not in _component_types(column)
         case ir.Aggregate(name, value) if name in _PICKING:
-            return _fits_as_it_is(value, column, sources)
+            return _fits_without_conversion(value, column, sources)
         case ir.Var():
             return arg in sources and (column == ANY or column in sources[arg])
     return False
 
 
-def _tests_of(rule: ir.Rule) -> Iterator[ir.Expr]:
+def _boolean_expressions(rule: ir.Rule) -> Iterator[ir.Expr]:
     """Yield the expressions that must be bools."""
     yield from (literal.test for literal in rule.body if isinstance(literal, ir.Condition))
     for node in walk(rule):
@@ -105,5 +107,5 @@ def _is_bool(test: ir.Expr, sources: _Sources) -> bool:
         return _is_bool(test.then, sources) and _is_bool(test.otherwise, sources)
     types = sources.get(test, ())
     return not isinstance(test, ir.Var) or any(
-        plain(type_) == BOOL and not is_optional(type_) for type_ in types
+        plain_type(type_) == BOOL and not is_optional(type_) for type_ in types
     )
