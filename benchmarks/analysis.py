@@ -83,14 +83,14 @@ def modules(rules: int, seed: int = 0) -> ir.Program:
 
 def seconds(program: ir.Program) -> list[float]:
     """Return how long a check takes with an empty cache, and then again."""
-    from bloomish.cli.asked import Asked
-    from bloomish.cli.check import report_on
+    from bloomish.cli.check import report_and_status
+    from bloomish.cli.check_options import CheckOptions
 
     times = []
     with TemporaryDirectory() as cache, patch.dict(os.environ, XDG_CACHE_HOME=cache):
         for _ in range(2):
             start = perf_counter()
-            _, status = report_on(program, Asked())
+            _, status = report_and_status(program, CheckOptions())
             times.append(perf_counter() - start)
             assert not status, "the program needs no coordination"
     return times

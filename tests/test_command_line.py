@@ -11,7 +11,7 @@ import click
 import pytest
 
 from bloomish.cli.main import COMMANDS, INPUT_OUTPUT_ERROR, INTERNAL_ERROR, TRACEBACK, bloomish, run
-from bloomish.cli.options import replay
+from bloomish.cli.options import replay_command_line
 
 QUORUM = "bloomish.programs.quorum"
 
@@ -85,6 +85,6 @@ def test_a_command_is_printed_as_it_was_given(words: list[str]) -> None:
     command = bloomish.get_command(parent, words[0])
     assert command is not None
     with command.make_context(words[0], words[1:], parent).scope():
-        printed = shlex.split(replay())
+        printed = shlex.split(replay_command_line())
     assert printed[:2] == ["bloomish", words[0]]
     assert sorted(printed[1:]) == sorted(words)

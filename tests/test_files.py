@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from bloomish.cli.main import run
-from bloomish.cli.terminal import filter_streams, unfiltered
+from bloomish.cli.terminal_escaping import filter_streams, unfiltered_stream
 from bloomish.runtime.operate import feeds
 from bloomish.targets.load import load
 from bloomish.targets.roles import roles
@@ -178,7 +178,7 @@ def test_control_characters_are_shown_and_json_stays_valid(monkeypatch):
     filter_streams()
     print("é\x1b[31m\r\t")
     print(json.dumps("\x9b\u202e", ensure_ascii=False))
-    unfiltered(sys.stdout).write("\x1b[K")
+    unfiltered_stream(sys.stdout).write("\x1b[K")
     text, data, own = written.getvalue().decode().split("\n")
     assert (text, json.loads(data), own) == ("é\\u001b[31m\\u000d\t", "\x9b\u202e", "\x1b[K")
     assert data.isascii()

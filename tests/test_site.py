@@ -21,7 +21,7 @@ from urllib.request import urlopen
 import psutil
 import pytest
 
-from bloomish.cli.book.systems import systems
+from bloomish.cli.book.systems import list_systems
 from tests.pages import ROOT
 
 # Any test may be the one that builds the site.
@@ -108,7 +108,7 @@ def test_the_navigation_has_every_system_and_every_page(browser: Any, site: str)
     script = "return [...document.querySelectorAll('.md-nav--primary a')].map(one => one.href)"
     links = browser.execute_script(script)
     listed = [link.split("/")[-2] for link in links if "/book/chapter" in link]
-    assert listed == [system.name for system in systems()]
+    assert listed == [system.name for system in list_systems()]
     for page in (ROOT / "docs").glob("*/*.md"):
         assert f"{site}/{page.relative_to(ROOT).with_suffix('.html')}" in links
 

@@ -18,7 +18,7 @@ from mkdocs.structure.files import File, Files
 from mkdocs.structure.pages import Page
 from mkdocs.utils import get_relative_url
 
-from bloomish.cli.book.systems import CHAPTERS, systems
+from bloomish.cli.book.systems import CHAPTERS, list_systems
 from bloomish.cli.new import SUMMARY
 from website import playground, scenes
 from website.titles import title
@@ -50,14 +50,14 @@ def on_config(config: MkDocsConfig) -> None:
 
 
 def _chapters() -> Iterator[dict[str, Any]]:
-    for chapter, inside in groupby(systems(), key=lambda system: system.chapter):
+    for chapter, inside in groupby(list_systems(), key=lambda system: system.chapter):
         pages = [{title(system): _path(system.page)} for system in inside]
         yield {f"{chapter}. {CHAPTERS[chapter]}": pages}
 
 
 def _contents() -> Iterator[str]:
     """Yield the contents of the book, as `bloomish book` prints them, with links."""
-    for chapter, inside in groupby(systems(), key=lambda system: system.chapter):
+    for chapter, inside in groupby(list_systems(), key=lambda system: system.chapter):
         yield f"\n## {chapter}. {CHAPTERS[chapter]}\n"
         for system in inside:
             page = system.page.resolve().relative_to(BOOK)
@@ -162,7 +162,7 @@ def _beside(markdown: str, page: Page, paths: Sequence[Path]) -> str:
     title, _, text = markdown.partition("\n")
     tabs = [f'=== "{path.name}"\n\n{_code(path, "    ")}' for path in paths]
     name = paths[0].parent.name
-    if any(system.name == name and scenes.is_playable(system) for system in systems()):
+    if any(system.name == name and scenes.is_playable(system) for system in list_systems()):
         address = get_relative_url("playground.html", page.url)
         text = f'\n<a class="md-button" href="{address}#{name}">Play with it</a>\n{text}'
     text = f'<div class="told" markdown>\n{text}\n</div>'

@@ -19,7 +19,7 @@ from unittest.mock import patch
 from mkdocs.exceptions import PluginError
 
 from bloomish.analysis.checking import analyse
-from bloomish.cli.book.systems import systems
+from bloomish.cli.book.systems import list_systems
 from website.scenes import SERVICE
 
 PYODIDE = "314.0.8"
@@ -72,9 +72,9 @@ def install(folder: Path, cache: Path) -> None:
 def _answers(cache: Path) -> str:
     """Return the solver's answers about the systems of the book.  The browser has no solver."""
     with patch.dict(os.environ, XDG_CACHE_HOME=str(cache / "answers")):
-        for system in systems():
+        for system in list_systems():
             # Searches that fail take longest, and their answers make no verdict green.
-            if system.has("system") and GREEN.search(system.page.read_text(encoding="utf-8")):
+            if system.has_file("system") and GREEN.search(system.page.read_text(encoding="utf-8")):
                 analyse(system.target())
     # A process of its own asks the solver again: this one remembers the plan of the service.
     command = [sys.executable, "-m", "bloomish", "check", str(SERVICE / "cinema.py")]

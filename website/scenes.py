@@ -19,7 +19,7 @@ from mkdocs.exceptions import PluginError
 
 import bloomish
 from bloomish import BloomishError
-from bloomish.cli.book.systems import CHAPTERS, System, cluster_of, find_system, systems
+from bloomish.cli.book.systems import CHAPTERS, BookSystem, cluster_of, find_system, list_systems
 from bloomish.programs.book.lib.changed import changed_text
 from website.playing.calls import played_service
 from website.playing.scene import Scene, picture, play_text, scene
@@ -86,25 +86,25 @@ def contents() -> list[dict[str, str]]:
             "chapter": f"{system.chapter}. {CHAPTERS[system.chapter]}",
             "title": f"{title(system)}: {system.claim.removeprefix('Exercise: ')}",
         }
-        for system in filter(is_playable, systems())
+        for system in filter(is_playable, list_systems())
     ]
 
 
-def is_playable(system: System) -> bool:
+def is_playable(system: BookSystem) -> bool:
     """Return whether a system has a program that a visitor can change."""
-    return system.has("system") or system.has("exercise")
+    return system.has_file("system") or system.has_file("exercise")
 
 
 def write_systems(folder: Path) -> None:
     """Write a file for each system, which the page loads when the visitor chooses it."""
-    for system in filter(is_playable, systems()):
+    for system in filter(is_playable, list_systems()):
         text = json.dumps(_data(system), ensure_ascii=False)
         (folder / f"{system.name}.json").write_text(text, encoding="utf-8")
 
 
-def _data(system: System) -> dict[str, object]:
+def _data(system: BookSystem) -> dict[str, object]:
     """Return everything that the page shows of a system before a visitor changes something."""
-    part = "exercise" if system.has("exercise") else "system"
+    part = "exercise" if system.has_file("exercise") else "system"
     target = system.target(part)
     files = dict(_programs(target))
     data: dict[str, object] = {
@@ -122,7 +122,7 @@ def _data(system: System) -> dict[str, object]:
         if _is_large(first) and system.name != HELLO:
             data["picture"] = picture(played)
     for change in ("broken", "solution"):
-        if system.has(change):
+        if system.has_file(change):
             changed = _change(system.module(change), files)
             data["change"] = {**changed, "story": _telling(system, change, stories)}
             data["changed"] = system.target(change)
@@ -134,7 +134,7 @@ def _is_large(run: Scene) -> bool:
     return len(run["nodes"]) >= MANY_NODES or messages >= MANY_MESSAGES
 
 
-def _telling(system: System, change: str, stories: Mapping[str, str]) -> str:
+def _telling(system: BookSystem, change: str, stories: Mapping[str, str]) -> str:
     """Return the name of the first story that shows what a change does."""
     if change == "broken" and len(stories) > 1:
         cluster = cluster_of(system.target(change))
@@ -144,7 +144,7 @@ def _telling(system: System, change: str, stories: Mapping[str, str]) -> str:
     return next(iter(stories))
 
 
-def _introduction(system: System) -> str:
+def _introduction(system: BookSystem) -> str:
     """Return the page up to its first section, without the title."""
     return system.page.read_text(encoding="utf-8").partition("\n")[2].partition("\n## ")[0]
 

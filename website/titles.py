@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from bloomish.cli.book.systems import System
+from bloomish.cli.book.systems import BookSystem
 
 ABBREVIATIONS = {"calm", "cap", "fifo", "flp", "lww", "or", "pn", "zab"}
 
 
-def title(system: System) -> str:
+def title(system: BookSystem) -> str:
     """Return the name of a system as people write it."""
     words = [word.upper() if word in ABBREVIATIONS else word for word in system.name.split("_")]
     text = " ".join(words).replace("exercise ", "exercise: ").replace(" phase", "-phase")

@@ -1,1 +1,37 @@
-"""The command line: one file per command, which holds its options and its body."""
+"""The command line: one file per command, which holds its options and its body.
+
+`main.py` finds a command, runs it and returns its exit status.  The commands:
+
+- `new/`, `demo/`, `book/`: a project to start from, a demonstration, and the book's systems.
+- `check.py`, `coordinate.py`, `prove.py`, `ask.py`, `show.py`: analyse or print a program.
+- `sim.py`, `explore.py`, `ldfi.py`, `torture.py`, `maelstrom.py`: test a program under faults.
+- `history.py`, `trace.py`: judge or draw a recorded run.
+- `run.py`, `node.py`, `serve.py`, `repl.py`: run a cluster, a node, the HTTP API, or single ticks.
+- `call.py`, `query.py`, `why.py`, `why_not.py`, `client.py`: use a running cluster.
+- `load.py`, `exec.py`: change the rows of a running service.
+- `source.py`, `sink.py`, `idle.py`, `rejected.py`: connect files and topics to a cluster.
+- `certificates.py`, `export.py`, `found.py`, `members.py`, `status.py`: deploy and watch a cluster.
+- `backup.py`, `restore.py`, `data.py`: copy its data.
+- `repair.py`, `give_up.py`, `reset_time.py`: repair a cluster.
+- `lost_calls.py`: list the free calls that were answered, and never reached the log.
+- `accept_version.py`, `drop_hidden.py`: finish an upgrade or a rollback.
+
+Parts of single commands:
+
+- `check_options.py`, `check_reports.py`: the options and the report of `check`.
+- `upgrade_check.py`, `counterexample_output.py`: `check --against` and `check --witness`.
+- `service_plans.py`: what `coordinate` prints for services.
+- `run_output.py`, `dashboard.py`: what `run` prints.
+- `interactive_input.py`, `hot_reload.py`: rows that a user types during `run`, and `run --reload`.
+- `attached_repl.py`: `repl` at a running node or a stopped store.
+
+Shared by several commands:
+
+- `options.py`, `time_options.py`, `web_options.py`: common options.
+- `read_target.py`: the options that name a node or a store to read.
+- `printing.py`, `result_formatting.py`: common output, and rows as a table, CSV or JSON.
+- `progress.py`, `terminal_escaping.py`: the line of progress, and escapes for control characters.
+- `diagrams.py`, `notebook.py`: pictures of programs, and results in a notebook.
+- `operator_timeout.py`, `edit_errors.py`: report a change that has timed out, or an edit that has
+  failed.
+"""

@@ -7,8 +7,8 @@ from typing import Any
 
 import click
 
+from bloomish.cli.operator_timeout import run_change_with_timeout
 from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
-from bloomish.cli.patience import run_change
 from bloomish.ir.service import SERVING
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
@@ -37,18 +37,18 @@ def accept_version(cluster_file: str, patience: float) -> int:
 
     Exit status: 0 if nothing is left to accept, 1 if --patience ran out first.
     """
-    change = asyncio.wait_for(_run(ClusterFile.read(cluster_file)), patience)
-    return run_change(change, patience)
+    change = asyncio.wait_for(_accept_at_all_replicas(ClusterFile.read(cluster_file)), patience)
+    return run_change_with_timeout(change, patience)
 
 
-async def _run(file: ClusterFile) -> None:
+async def _accept_at_all_replicas(file: ClusterFile) -> None:
     for name in await ready_replicas(file):
-        accepted = ", ".join(f"`{line}`" for line in await _accept(file, name))
+        accepted = ", ".join(f"`{line}`" for line in await _accept_at_replica(file, name))
         outcome = f"this version may lack {accepted}" if accepted else "there is nothing to accept"
         click.echo(f"{role_name(name)}: {outcome}")
 
 
-async def _accept(file: ClusterFile, name: str) -> list[str]:
+async def _accept_at_replica(file: ClusterFile, name: str) -> list[str]:
     """Make a replica's log accept its version.  Return the migrations that the version lacks."""
     async with as_operator(name, cluster=file.path) as node:
         if REQUEST not in node.collections:  # the rules of an older release do not warn

@@ -12,7 +12,7 @@ from bloomish.analysis.questions.ask import Answers
 from bloomish.analysis.questions.ask import ask as answers_to
 from bloomish.analysis.questions.catalog import RELATIONS, Catalog
 from bloomish.analysis.report.service_report import with_verdicts
-from bloomish.cli.options import TARGET, Seconds
+from bloomish.cli.options import TARGET, SecondsType
 from bloomish.cli.printing import print_lines
 from bloomish.ir.text import aligned
 from bloomish.runtime.simulation.explain.targets import parts_of
@@ -24,7 +24,7 @@ from bloomish.targets.load import load
 @click.argument("query", required=False)
 @click.option(
     "--seconds",
-    type=Seconds(),
+    type=SecondsType(),
     default=10.0,
     show_default=True,
     help="Give up after this many seconds.",
@@ -44,17 +44,17 @@ def ask(target: str, query: str | None, seconds: float) -> int:
     """
     if query is None:
         load(target)  # a wrong TARGET is an error even without a question
-        print_lines(_relations())
+        print_lines(_relation_help_lines())
         return 0
-    answers = answers_to(_catalog(target), query, seconds)
+    answers = answers_to(_load_catalog(target), query, seconds)
     if not answers.rows:
         click.echo("no")
         return 1
-    print_lines(_table(answers))
+    print_lines(_answer_table_lines(answers))
     return 0
 
 
-def _catalog(target: str) -> Catalog:
+def _load_catalog(target: str) -> Catalog:
     """Return the relations that a question can use.  A service has classes instead of verdicts."""
     loaded = load(target)
     if (parts := parts_of(loaded)) is None:
@@ -64,14 +64,14 @@ def _catalog(target: str) -> Catalog:
     return Catalog(inference, with_verdicts(report, parts.explained()))
 
 
-def _table(answers: Answers) -> list[str]:
+def _answer_table_lines(answers: Answers) -> list[str]:
     """Return the answers as columns under the names of the variables; `yes` without variables."""
     if not answers.variables:
         return ["yes"]
     return aligned([answers.variables, *([*map(str, row)] for row in answers.rows)])
 
 
-def _relations() -> list[str]:
+def _relation_help_lines() -> list[str]:
     return aligned(
         [
             (f"{relation.name}({', '.join(relation.columns)})", relation.meaning)

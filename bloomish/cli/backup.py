@@ -130,7 +130,7 @@ def backup(
             raise click.UsageError("--follow cannot be combined with --all-nodes.")
         if target is not None or chosen:
             raise click.UsageError("--follow cannot be combined with BACKUP or --node.")
-        return asyncio.run(_follow(cluster_file, folder, every, keep))
+        return asyncio.run(_run_continuous_backup(cluster_file, folder, every, keep))
     if target is None:
         raise click.UsageError("Name a file BACKUP, or a folder with --follow.")
     given = click.get_current_context().get_parameter_source
@@ -145,10 +145,10 @@ def backup(
     file = ClusterFile.read(cluster_file)
     declared = roles(load_target(file.spec), tuple(file.nodes))
     if all_nodes or not has_one_log(declared):
-        return _of_all_nodes(file, declared, target, chosen)
+        return _back_up_all_nodes(file, declared, target, chosen)
     replicas = Replicas.of(file)
     doubts: list[str] = []
-    _write(target, partial(take_backup, file, replicas, target, doubts.append, chosen))
+    _write_backup(target, partial(take_backup, file, replicas, target, doubts.append, chosen))
     if replicas.left_out:
         click.echo(f"not included: the own tables of {', '.join(replicas.left_out)}", err=True)
         if any(needs_its_disk(declared.of(name).program) for name in replicas.left_out):
@@ -158,7 +158,9 @@ def backup(
     return 1 if doubts else 0
 
 
-def _of_all_nodes(file: ClusterFile, declared: Roles, target: Path, chosen: Sequence[str]) -> int:
+def _back_up_all_nodes(
+    file: ClusterFile, declared: Roles, target: Path, chosen: Sequence[str]
+) -> int:
     if chosen:
         raise BloomishError("this backup copies all nodes", cure="leave out `--node`")
     if any(role.program.service for role in declared.roles):
@@ -167,13 +169,13 @@ def _of_all_nodes(file: ClusterFile, declared: Roles, target: Path, chosen: Sequ
             "group",
             cure="leave out `--all-nodes`, and run each service in a cluster of its own",
         )
-    taken = _write(target, partial(take_whole_backup, file, declared, target))
+    taken = _write_backup(target, partial(take_whole_backup, file, declared, target))
     if taken.absent:
         click.echo(f"not included: the replicas {', '.join(taken.absent)}", err=True)
     return 0
 
 
-def _write(target: Path, take: Callable[[Say], Coroutine[Any, Any, Written]]) -> Written:
+def _write_backup(target: Path, take: Callable[[Say], Coroutine[Any, Any, Written]]) -> Written:
     """Take a backup with a line of progress, and say what its file holds."""
     try:
         with ProgressLine() as line:
@@ -190,7 +192,7 @@ def _write(target: Path, take: Callable[[Say], Coroutine[Any, Any, Written]]) ->
     return taken
 
 
-async def _follow(cluster_file: str, folder: Path, every: float, keep: float) -> int:
+async def _run_continuous_backup(cluster_file: str, folder: Path, every: float, keep: float) -> int:
     stop = asyncio.Event()
     for number in (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)

@@ -11,9 +11,9 @@ from typing import Any
 import click
 
 from bloomish import ir
-from bloomish.cli.answers import FORMS, json_text, show
-from bloomish.cli.options import Seconds
-from bloomish.cli.sources import CLUSTER, NODE, Place
+from bloomish.cli.options import SecondsType
+from bloomish.cli.read_target import CLUSTER, NODE, ReadTarget
+from bloomish.cli.result_formatting import FORMS, json_text, print_answer
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import REPLY
 from bloomish.ir.text import row_text, type_text, value_text
@@ -54,7 +54,7 @@ TIMEOUT = 10.0
 @click.option("--latest", is_flag=True, help="Let a query see all calls that were answered before.")
 @click.option(
     "--timeout",
-    type=Seconds(0.001),
+    type=SecondsType(0.001),
     default=TIMEOUT,
     show_default=True,
     help="Give up after this many seconds.",
@@ -93,25 +93,26 @@ def call(
     given = {key: value for key, value in options.items() if value not in (None, False)}
 
     async def run() -> int:
-        async with Place(cluster_file, node).connect() as remote:
+        async with ReadTarget(cluster_file, node).connect() as remote:
             if name is None:
                 names = callable_inputs(remote.collections)
                 rows = [
-                    (operation, _signature(parameters(remote, operation))) for operation in names
+                    (operation, _signature_text(call_parameters(remote, operation)))
+                    for operation in names
                 ]
-                show(QueryResult(("name", "parameters"), rows), form)
+                print_answer(QueryResult(("name", "parameters"), rows), form)
                 return 0
-            positional, named = _split(arguments, parameters(remote, name))
+            positional, named = _split_arguments(arguments, call_parameters(remote, name))
             values = {
-                column.name: _value(name, column, text)
-                for column, text in matched(remote, name, positional, named)
+                column.name: _parse_argument(name, column, text)
+                for column, text in match_arguments(remote, name, positional, named)
             }
-            return await called(remote, name, values, form, timeout, given)
+            return await call_and_print(remote, name, values, form, timeout, given)
 
     return asyncio.run(run())
 
 
-def parameters(node: RemoteNode, name: str) -> tuple[ir.Column, ...]:
+def call_parameters(node: RemoteNode, name: str) -> tuple[ir.Column, ...]:
     """Return the columns that a caller fills, or raise BloomishError."""
     known = callable_inputs(node.collections)
     if name not in known:
@@ -124,11 +125,11 @@ def parameters(node: RemoteNode, name: str) -> tuple[ir.Column, ...]:
     return columns[OWN_COLUMNS if REPLY in node.collections else columns[0].name == REQUEST :]
 
 
-def _signature(columns: Sequence[ir.Column]) -> str:
+def _signature_text(columns: Sequence[ir.Column]) -> str:
     return ", ".join(f"{column.name}: {type_text(column.type)}" for column in columns)
 
 
-def _split(
+def _split_arguments(
     words: Sequence[str], columns: Sequence[ir.Column]
 ) -> tuple[list[str], list[tuple[str, str]]]:
     """Split the words of a command into positional values and (name, value) pairs.
@@ -144,7 +145,7 @@ def _split(
             named.append((name, value))
         elif sign and name.isidentifier():
             raise BloomishError(
-                f"{word}: there is no parameter {name!r}; there are: {_signature(columns)}",
+                f"{word}: there is no parameter {name!r}; there are: {_signature_text(columns)}",
                 cure=f"if all of this is the value, write PARAMETER={word}",
             )
         else:
@@ -152,11 +153,11 @@ def _split(
     return positional, named
 
 
-def matched(
+def match_arguments(
     node: RemoteNode, name: str, positional: Sequence[Any], named: Sequence[tuple[str, Any]]
 ) -> list[tuple[ir.Column, Any]]:
     """Return each parameter with its argument.  An optional one may be left out."""
-    columns = parameters(node, name)
+    columns = call_parameters(node, name)
     renamed = {column.was: column.name for column in columns} | {
         column.name: column.name for column in columns
     }
@@ -167,11 +168,11 @@ def matched(
     if len(given) < len(named) + len(positional) or {*given, *optional} != {
         column.name for column in columns
     }:
-        raise BloomishError(f"{name} takes {_signature(columns) or 'no arguments'}")
+        raise BloomishError(f"{name} takes {_signature_text(columns) or 'no arguments'}")
     return [(column, given.get(column.name)) for column in columns]
 
 
-def _value(name: str, column: ir.Column, text: str | None) -> object:
+def _parse_argument(name: str, column: ir.Column, text: str | None) -> object:
     try:
         if text is None and column.default:
             return column.default[0]
@@ -181,7 +182,7 @@ def _value(name: str, column: ir.Column, text: str | None) -> object:
         raise BloomishError(f"{name}: the argument `{column.name}`: {fault}") from None
 
 
-async def called(
+async def call_and_print(
     node: RemoteNode,
     name: str,
     values: Mapping[str, object],
@@ -226,16 +227,18 @@ async def called(
         rows = [json_value(result_row) for result_row in refused.rows]
         shown = ", ".join(map(value_text, refused.rows[:10])) + ", ..." * (len(rows) > 10)
         text = f"{refused.reason}: {shown}" if rows else refused.reason
-        _not_ok(form, "refused", text, reason=refused.reason, rows=rows, token=refused.token)
+        _report_failure(
+            form, "refused", text, reason=refused.reason, rows=rows, token=refused.token
+        )
         question = shlex.quote(row_text(name, row))
         click.echo(f"  help: `bloomish why {question}` shows the derivation", err=True)
         return REFUSED
     except (Failed, RowsRejected) as failed:
-        return _not_ok(form, "failed", str(failed), reason=str(failed))
+        return _report_failure(form, "failed", str(failed), reason=str(failed))
     except (OutcomeUnknown, TimeoutError) as fault:
         why = str(fault) or f"{name}: no answer within {timeout:g} s"
         again = "\n  help: a call with an `--idempotency-key` can be repeated safely" * is_service
-        _not_ok(form, "unknown", why + again, reason=why)
+        _report_failure(form, "unknown", why + again, reason=why)
         return UNKNOWN
     if form == "json":
         rows = (
@@ -245,13 +248,13 @@ async def called(
         )
         print(json_text({"outcome": "ok", "rows": rows, **more}))
     elif answer is not None:
-        show(answer, form)
+        print_answer(answer, form)
     elif form != "csv":
         print("ok")
     return 0
 
 
-def _not_ok(form: str, outcome: str, text: str, **data: Any) -> int:
+def _report_failure(form: str, outcome: str, text: str, **data: Any) -> int:
     if form == "json":
         print(json_text({"outcome": outcome, **data}))
     else:

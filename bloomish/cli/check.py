@@ -13,8 +13,8 @@ from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.result_cache import cached_json
 from bloomish.analysis.services.lock_file import lock_file
 from bloomish.analysis.target_loading import Checkable, load_for_analysis
-from bloomish.cli.asked import Asked
-from bloomish.cli.options import TARGET, Number, coordinated
+from bloomish.cli.check_options import CheckOptions
+from bloomish.cli.options import TARGET, IntegerType, coordination_options
 from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import showing_progress
 from bloomish.ir.diagnostics import ProgramWarning, ignore_comments
@@ -37,7 +37,7 @@ others."""
 @click.argument("more", nargs=-1, metavar="[MORE.sql]...")
 @click.option(
     "--replicas",
-    type=Number(1),
+    type=IntegerType(1),
     default=1,
     help="Assume that N nodes run every role, and say how far they may disagree.",
 )
@@ -80,7 +80,7 @@ others."""
 )
 @click.option(
     "--states",
-    type=Number(1),
+    type=IntegerType(1),
     default=20_000,
     show_default=True,
     help="Maximum number of states that --witness explores for each verdict.",
@@ -101,7 +101,7 @@ others."""
     metavar="FINDING",
     help="With --against, let one finding pass, such as clients:pay.",
 )
-@coordinated
+@coordination_options
 def check(
     target: TargetSpec,
     more: tuple[str, ...],
@@ -165,7 +165,7 @@ def check(
             raise click.UsageError("--against cannot be combined with --witness, --page or SQL.")
         if strict:
             raise click.UsageError("--against judges an upgrade; run `check --strict` separately.")
-        from bloomish.cli.against import check_against
+        from bloomish.cli.upgrade_check import check_against
 
         return check_against(target, against, form, accept)
     if accept:
@@ -174,9 +174,11 @@ def check(
         raise click.UsageError(
             "--coordinate cannot be combined with --witness, --page or --dialect."
         )
-    asked = Asked(target.text, form, replicas, explain, explore, thorough, why or "", (), strict)
+    asked = CheckOptions(
+        target.text, form, replicas, explain, explore, thorough, why or "", (), strict
+    )
     if (witness or page is not None) and not _has_a_service(program := _load(target.text)):
-        from bloomish.cli.witness import check_with_page, check_with_witness
+        from bloomish.cli.counterexample_output import check_with_page, check_with_witness
 
         if page is not None and not witness and form == "text":
             return check_with_page(program, asked, page)
@@ -207,10 +209,10 @@ def check(
     if is_coordinated or form not in FORMATS or why not in (None, "all"):
         _print_warnings(program)
     if is_coordinated:
-        checked = _coordinated(program, target, replicas)
+        checked = _coordinate_and_report(program, target, replicas)
         asked = asked._replace(replicas=1, coordination=tuple(target.options))
     with showing_progress():
-        printed, status = report_on(checked, asked)
+        printed, status = report_and_status(checked, asked)
     click.echo(printed, nl=False)
     return 1 if strict and any(program.diagnostics.values()) else status
 
@@ -232,16 +234,18 @@ def _has_a_service(target: Target) -> bool:
     return any(is_source(compiled.program) for compiled in target.programs)
 
 
-def report_on(program: Checkable, asked: Asked) -> tuple[str, int]:
+def report_and_status(program: Checkable, asked: CheckOptions) -> tuple[str, int]:
     """Return what `check` prints, and its exit status.
 
     Both are cached, unless the program is small, or calls Python that is not self-contained.
     """
 
     def find_out() -> tuple[str, int]:
-        from bloomish.cli.reports import printed_report  # late: a cached report needs no analysis
+        from bloomish.cli.check_reports import (
+            render_check_report,  # late: a cached report needs no analysis
+        )
 
-        return printed_report(program, asked)
+        return render_check_report(program, asked)
 
     source = load_for_analysis(program)
     programs = [compiled_program for compiled_program, _ in source.programs]
@@ -260,7 +264,7 @@ def report_on(program: Checkable, asked: Asked) -> tuple[str, int]:
     return printed, status
 
 
-def _coordinated(program: Checkable, target: TargetSpec, replicas: int) -> Checkable:
+def _coordinate_and_report(program: Checkable, target: TargetSpec, replicas: int) -> Checkable:
     """Insert coordination, and print why it could not be inserted for some rules."""
     from bloomish.analysis.coordinate import coordinate
 

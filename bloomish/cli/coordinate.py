@@ -14,10 +14,10 @@ from bloomish.analysis.compiled_services import target_for_cluster, with_compile
 from bloomish.analysis.coordinate import coordinate as insert
 from bloomish.analysis.load import missing_coordination_warning
 from bloomish.analysis.report.plan_report import as_data, render
-from bloomish.cli.options import FORMAT, MECHANISM, SHARDS, TARGET, Number
+from bloomish.cli.options import FORMAT, MECHANISM, SHARDS, TARGET, IntegerType
 from bloomish.cli.printing import print_json, write_file
 from bloomish.cli.progress import showing_progress
-from bloomish.cli.show import printed
+from bloomish.cli.show import as_source_text
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.ir.json import to_json
 from bloomish.runtime.simulation.explain.targets import Parts, parts_of
@@ -40,7 +40,7 @@ ALONE = "nothing is inserted into a cluster that has a service; give it a cluste
 @SHARDS
 @click.option(
     "--replicas",
-    type=Number(1),
+    type=IntegerType(1),
     default=1,
     help="Number of nodes that run a program without a cluster.",
 )
@@ -84,7 +84,7 @@ def coordinate(
                 "--with and --shards are for a Program; a service always has one log",
                 cure="to order one operation, declare it with `ordered=True`",
             )
-        return _services(parts, loaded, plan, save_plan, output, form)
+        return _coordinate_services(parts, loaded, plan, save_plan, output, form)
     if save_plan:
         raise BloomishError(
             f"{target} has no service, and only a service has a plan to save",
@@ -108,9 +108,9 @@ def coordinate(
             click.echo(f"bloomish: {output} is not written: rules are still flagged", err=True)
         return 1
     if output is not None:
-        _write(output, coordinated.deployed.deployment)
+        _write_output(output, coordinated.deployed.deployment)
     elif not only_plan:
-        click.echo(printed(coordinated.deployed.deployment), nl=False)
+        click.echo(as_source_text(coordinated.deployed.deployment), nl=False)
         for insertion in coordinated.plan.insertions:
             if insertion.whole:
                 click.echo(
@@ -119,11 +119,11 @@ def coordinate(
     return coordinated.status
 
 
-def _services(
+def _coordinate_services(
     parts: Parts, target: Target, plan: bool, save_plan: bool, output: Path | None, form: str
 ) -> int:
     """Save or print the plan of a target with services, or print the program that it becomes."""
-    from bloomish.cli.services import print_plan, save_plans
+    from bloomish.cli.service_plans import print_plan, save_plans
 
     if save_plan:
         save_plans(parts, to_errors=form == "json")
@@ -134,17 +134,17 @@ def _services(
         compiled = with_compiled_services(target)
         data = compiled.cluster.deployment if compiled.cluster else compiled.programs[0].program
         if output is None:
-            click.echo(printed(data), nl=False)
+            click.echo(as_source_text(data), nl=False)
         else:
-            _write(output, data)
+            _write_output(output, data)
     if parts.others is not None and (missing := missing_coordination_warning(parts.others)):
         click.echo(Message(Message.of(missing).headline, ALONE), err=True)
         return 1
     return 0
 
 
-def _write(output: Path, data: ir.Program | ir.Deployment) -> None:
-    text = to_json(data, indent=2) + "\n" if output.suffix == ".json" else printed(data)
+def _write_output(output: Path, data: ir.Program | ir.Deployment) -> None:
+    text = to_json(data, indent=2) + "\n" if output.suffix == ".json" else as_source_text(data)
     loaded = (getattr(module, "__file__", None) for module in [*sys.modules.values()])
     if output.resolve() in (Path(file).resolve() for file in loaded if file):
         raise BloomishError(

@@ -10,8 +10,8 @@ from rich.console import Console
 from rich.live import Live
 from rich.table import Table
 
-from bloomish.cli.output import Output
-from bloomish.cli.terminal import unfiltered
+from bloomish.cli.run_output import RunPrinter
+from bloomish.cli.terminal_escaping import unfiltered_stream
 from bloomish.ir.visible import visible
 from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
@@ -23,33 +23,37 @@ OWN_ROWS = ("rows fed", "rows shown")
 PROBLEMS = ("queued", "refused", "rejected", "lost")
 
 
-async def show_once(cluster: RunningCluster, output: Output) -> None:
+async def print_counters(cluster: RunningCluster, output: RunPrinter) -> None:
     """Print the counters."""
-    _console().print(_table(cluster, output, await cluster.status()))
+    _stderr_console().print(_counter_table(cluster, output, await cluster.status()))
 
 
-async def show(cluster: RunningCluster, output: Output, is_over: Callable[[], bool]) -> None:
+async def show_live_counters(
+    cluster: RunningCluster, output: RunPrinter, is_over: Callable[[], bool]
+) -> None:
     """Show the counters until `is_over`, or until cancelled."""
     # Watched rows that go to the same terminal appear above the table.  Rows that go into a pipe
     # are unchanged.
     with Live(
-        _table(cluster, output, {}),
-        console=_console(),
+        _counter_table(cluster, output, {}),
+        console=_stderr_console(),
         auto_refresh=False,
         transient=True,
         redirect_stdout=sys.stdout.isatty(),
         redirect_stderr=True,
     ) as live:
         while not is_over():
-            live.update(_table(cluster, output, await cluster.status()), refresh=True)
+            live.update(_counter_table(cluster, output, await cluster.status()), refresh=True)
             await asyncio.sleep(INTERVAL)
 
 
-def _console() -> Console:
-    return Console(file=unfiltered(sys.stderr), markup=False, emoji=False)
+def _stderr_console() -> Console:
+    return Console(file=unfiltered_stream(sys.stderr), markup=False, emoji=False)
 
 
-def _table(cluster: RunningCluster, output: Output, statuses: Mapping[str, Status]) -> Table:
+def _counter_table(
+    cluster: RunningCluster, output: RunPrinter, statuses: Mapping[str, Status]
+) -> Table:
     table = Table(box=None, padding=(0, 2, 0, 0))
     for column in ("node", "state", *(OWN_ROWS if output.has_protocol else TRAFFIC), *PROBLEMS):
         table.add_column(column, justify="left" if column in ("node", "state") else "right")

@@ -12,7 +12,7 @@ import click
 
 from bloomish.analysis.load import CannotBeCoordinated
 from bloomish.cli.printing import print_warning
-from bloomish.cli.terminal import write_data
+from bloomish.cli.terminal_escaping import write_data
 from bloomish.files import destination
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.visible import visible

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 
 import click
 
+from bloomish.cli.operator_timeout import run_change_with_timeout
 from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
-from bloomish.cli.patience import run_change
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.service import SERVING
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -44,11 +44,11 @@ def drop_hidden(
     """
     if bool(tables) == drops_all:
         raise click.UsageError("Name some tables, or write --all.")
-    change = asyncio.wait_for(_run(ClusterFile.read(cluster_file), tables), patience)
-    return run_change(change, patience, "run this command again")
+    change = asyncio.wait_for(_drop_hidden_tables(ClusterFile.read(cluster_file), tables), patience)
+    return run_change_with_timeout(change, patience, "run this command again")
 
 
-async def _run(file: ClusterFile, wanted: Sequence[str]) -> None:
+async def _drop_hidden_tables(file: ClusterFile, wanted: Sequence[str]) -> None:
     ready = await ready_replicas(file)
     hidden = {name: service_of(status).get("hidden", []) for name, status in ready.items()}
     known = sorted({hidden_part["table"] for parts in hidden.values() for hidden_part in parts})
@@ -63,14 +63,14 @@ async def _run(file: ClusterFile, wanted: Sequence[str]) -> None:
         for hidden_part in parts:
             if hidden_part["table"] not in (wanted or known):
                 continue
-            await _drop(file, name, hidden_part["table"])
+            await _drop_hidden_rows(file, name, hidden_part["table"])
             click.echo(
                 f"{role_name(name)}: dropped {hidden_part['what']}, with "
                 f"{counted(hidden_part['rows'], 'row')}"
             )
 
 
-async def _drop(file: ClusterFile, name: str, table: str) -> None:
+async def _drop_hidden_rows(file: ClusterFile, name: str, table: str) -> None:
     """Ask a replica's log to drop the hidden rows of `table`, block by block, until done."""
     async with as_operator(name, cluster=file.path) as node:
         while any(

@@ -9,10 +9,10 @@ from collections.abc import Sequence
 
 import click
 
-from bloomish.cli.answers import Table
-from bloomish.cli.editing import PATIENCE, why_not_done
+from bloomish.cli.edit_errors import PATIENCE, edit_failure_text
 from bloomish.cli.printing import print_warning
-from bloomish.cli.sources import CLUSTER, NODE, PROGRAM, Place
+from bloomish.cli.read_target import CLUSTER, NODE, PROGRAM, ReadTarget
+from bloomish.cli.result_formatting import AlignedTable
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.errors import OutcomeUnknown, RequestFailed
 from bloomish.runtime.client.service.answers import Refused
@@ -57,35 +57,35 @@ def exec(
 
     Exit status: 0 if the change is made or would be, 1 if it is refused or the log was not reached.
     """
-    place = Place(cluster_file, node, None, program)
+    place = ReadTarget(cluster_file, node, None, program)
 
     async def run() -> int:
         async with place.open() as source:
             editor = await Editor.of(source, patience)
             try:
-                return await _run(editor, texts, yes, expect)
+                return await _preview_and_apply(editor, texts, yes, expect)
             except Refused as refusal:
                 problem = f"nothing is changed: {editor.explained(refusal)}"
             except OutcomeUnknown as fault:
-                problem = why_not_done(fault)
+                problem = edit_failure_text(fault)
             except RequestFailed as fault:
-                problem = f"nothing is changed: {why_not_done(fault)}"
+                problem = f"nothing is changed: {edit_failure_text(fault)}"
         click.echo(f"bloomish: {problem}", err=True)
         return 1
 
     return asyncio.run(run())
 
 
-async def _run(editor: Editor, texts: Sequence[str], yes: bool, expect: str) -> int:
+async def _preview_and_apply(editor: Editor, texts: Sequence[str], yes: bool, expect: str) -> int:
     await editor.catch_up()
-    draft = await _drafted(editor, texts)
+    draft = await _draft_edit(editor, texts)
     for warning in dict.fromkeys(draft.warnings):
         print_warning(warning)
     pairs = draft.pairs()
     fingerprint = draft.fingerprint()
     for table, changes in pairs.items():
         click.echo(f"{table}:")
-        _show(editor, table, changes)
+        _print_row_diff(editor, table, changes)
     if expect and expect != fingerprint:
         raise Refused(
             f"these are other rows than those with the fingerprint {expect}. Check that this "
@@ -104,7 +104,7 @@ async def _run(editor: Editor, texts: Sequence[str], yes: bool, expect: str) -> 
     return 0
 
 
-async def _drafted(editor: Editor, texts: Sequence[str]) -> Draft:
+async def _draft_edit(editor: Editor, texts: Sequence[str]) -> Draft:
     draft = Draft(editor, SECONDS)
     in_sql = [bool(SQL.match(text) or re.match(r"(?i)\s*replace\s+into", text)) for text in texts]
     if all(in_sql):
@@ -123,11 +123,11 @@ async def _drafted(editor: Editor, texts: Sequence[str]) -> Draft:
     return draft
 
 
-def _show(editor: Editor, table: str, pairs: Sequence[Pair]) -> None:
+def _print_row_diff(editor: Editor, table: str, pairs: Sequence[Pair]) -> None:
     """Print each old row with a `-`, and then the new row of its key with a `+`."""
     signed = [(sign, row) for pair in pairs for sign, row in zip("-+", pair, strict=True) if row]
     answer = QueryResult.of(editor.service.collections[table].columns, [row for _, row in signed])
-    lines = Table(answer).lines(answer.rows, heading=True)
+    lines = AlignedTable(answer).lines(answer.rows, heading=True)
     for sign, line in zip((" ", " ", *(sign for sign, _ in signed)), lines, strict=True):
         print(sign, line)
     sys.stdout.flush()

@@ -16,9 +16,9 @@ from bloomish.cli.options import (
     FORMAT,
     NODES,
     TARGET,
-    Number,
-    coordinated,
-    rows,
+    IntegerType,
+    coordination_options,
+    rows_option,
 )
 from bloomish.cli.printing import print_json, print_lines, worst_status
 from bloomish.cli.progress import showing_progress
@@ -46,7 +46,7 @@ from bloomish.targets.spec import TargetSpec
 
 @click.command()
 @TARGET
-@rows(1)
+@rows_option(1)
 @click.option(
     "--seed",
     type=int,
@@ -57,35 +57,35 @@ from bloomish.targets.spec import TargetSpec
 @CONVERGED
 @click.option(
     "--states",
-    type=Number(1),
+    type=IntegerType(1),
     default=200_000,
     show_default=True,
     help="Maximum number of states to explore.",
 )
 @click.option(
     "--duplicates",
-    type=Number(0),
+    type=IntegerType(0),
     default=1,
     show_default=True,
     help="Maximum number of duplicated messages per schedule.",
 )
 @click.option(
     "--crashes",
-    type=Number(0),
+    type=IntegerType(0),
     default=0,
     show_default=True,
     help="Maximum number of crashes per schedule.",
 )
 @click.option(
     "--losses",
-    type=Number(0),
+    type=IntegerType(0),
     default=0,
     show_default=True,
     help="Maximum number of messages per schedule that are lost, as when their sender dies.",
 )
 @click.option(
     "--idle",
-    type=Number(0),
+    type=IntegerType(0),
     default=2,
     show_default=True,
     help="Number of extra ticks without input, for programs that read the clock or the tick "
@@ -118,7 +118,7 @@ from bloomish.targets.spec import TargetSpec
 )
 @EVALUATOR
 @FORMAT
-@coordinated
+@coordination_options
 def explore(
     target: TargetSpec,
     rows: int,
@@ -173,8 +173,8 @@ def explore(
         return _explore_services(loaded, rows, seed or 0, states, form)
     cluster = with_converged(cluster_of_target(loaded, nodes, several=2), converged)
     cluster = with_claims(cluster, evaluator)
-    inserts = _inserts(cluster, rows, seed, feeds)
-    trusted = _trusted(loaded, cluster) if trust_verdicts else frozenset()
+    inserts = _workload_inserts(cluster, rows, seed, feeds)
+    trusted = _trusted_by_analysis(loaded, cluster) if trust_verdicts else frozenset()
     limits = ExplorationLimits(
         states, duplicates, crashes, losses, idle, not unreduced, step, trusted=trusted
     )
@@ -186,11 +186,11 @@ def explore(
     if form == "json":
         print_json(report)
     else:
-        _print(report, tried)
+        _print_report(report, tried)
     return int(report["status"])
 
 
-def _trusted(target: Target, cluster: SimulatedCluster) -> frozenset[tuple[str, str]]:
+def _trusted_by_analysis(target: Target, cluster: SimulatedCluster) -> frozenset[tuple[str, str]]:
     from bloomish.analysis.checking import analyse
     from bloomish.runtime.simulation.explore.trust import trusted_collections
 
@@ -198,7 +198,7 @@ def _trusted(target: Target, cluster: SimulatedCluster) -> frozenset[tuple[str, 
     return trusted_collections(cluster, report.modes, len(report.roles) == 1)
 
 
-def _inserts(
+def _workload_inserts(
     cluster: SimulatedCluster, rows: int, seed: int | None, feeds: Sequence[str]
 ) -> Sequence[Insert]:
     if feeds:
@@ -208,7 +208,7 @@ def _inserts(
     return random_inserts(cluster, seed, rows, 1_000)
 
 
-def _print(report: dict[str, Any], tried: Coverage) -> None:
+def _print_report(report: dict[str, Any], tried: Coverage) -> None:
     rate = report["states"] / report["seconds"] if report["seconds"] else 0.0
     ends = counted(report["outcomes"], "outcome")
     click.echo(
@@ -270,11 +270,11 @@ def _explore_services(target: Target, rows: int, seed: int, states: int, form: s
         print_json(data)
     else:
         for report, tried in found:
-            _print_service(report, tried)
+            _print_service_report(report, tried)
     return status
 
 
-def _print_service(report: dict[str, Any], tried: Coverage) -> None:
+def _print_service_report(report: dict[str, Any], tried: Coverage) -> None:
     click.echo(
         f"{report['service']}: {counted(len(report['calls']), 'call')} in every order, "
         f"{report['states']:,} states, {report['pairs']:,} pairs of calls"

@@ -13,7 +13,7 @@ import click
 
 from bloomish.analysis.load import load_target
 from bloomish.cli.printing import print_warning
-from bloomish.cli.web import API_AUTHORIZE, API_CALLER, API_ORIGIN
+from bloomish.cli.web_options import API_AUTHORIZE, API_CALLER, API_ORIGIN
 from bloomish.files import NewFile, is_stream, make_folder, replace_file, replace_files
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.text import read_text
@@ -115,7 +115,7 @@ def export(
         )
     before = _exported_nodes(folder) if engine == "kubernetes" else set()
     written = (
-        _units(cluster, file, machines)
+        _systemd_unit_files(cluster, file, machines)
         if engine == "systemd"
         else kubernetes_files(file, image, folder, api, memory)
     )
@@ -128,7 +128,7 @@ def export(
         name: content.encode() if isinstance(content, str) else content
         for name, content in written.items()
     }
-    _require_exported(folder, contents)
+    _check_overwrites_only_exports(folder, contents)
     _write(folder, contents)
     if engine == "systemd":
         return
@@ -168,7 +168,7 @@ def _links_to(path: Path, content: bytes) -> bool:
     return path.is_symlink() and path.is_file() and path.read_bytes() == content
 
 
-def _require_exported(folder: Path, contents: Mapping[str, bytes]) -> None:
+def _check_overwrites_only_exports(folder: Path, contents: Mapping[str, bytes]) -> None:
     """Raise BloomishError if the export would change a file that no earlier export has written."""
     has_head = begins_with(b"# Made by `bloomish export ")
     listing = folder / "kustomization.yaml"
@@ -195,7 +195,7 @@ def _exported_nodes(folder: Path) -> set[str]:
         return set()
 
 
-def _units(cluster: Path, file: ClusterFile, machines: str | None) -> dict[str, str]:
+def _systemd_unit_files(cluster: Path, file: ClusterFile, machines: str | None) -> dict[str, str]:
     """Return the units for systemd.  With `machines`, first write the nodes into the file."""
     if machines is None and not file.nodes:
         raise BloomishError(

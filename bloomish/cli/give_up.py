@@ -7,8 +7,8 @@ from contextlib import suppress
 
 import click
 
+from bloomish.cli.operator_timeout import run_change_with_timeout
 from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
-from bloomish.cli.patience import run_change
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import GIVE_UP
 from bloomish.runtime.client.client import RequestFailed
@@ -37,10 +37,12 @@ def give_up(position: int, cluster_file: str, patience: float) -> int:
 
     Exit status: 0 if the log has gone on, 1 if --patience ran out first.
     """
-    return run_change(_run(ClusterFile.read(cluster_file), position, patience), patience)
+    return run_change_with_timeout(
+        _give_up_stalled_command(ClusterFile.read(cluster_file), position, patience), patience
+    )
 
 
-async def _run(file: ClusterFile, position: int, patience: float) -> None:
+async def _give_up_stalled_command(file: ClusterFile, position: int, patience: float) -> None:
     asked: set[str] = set()
     async with asyncio.timeout(patience):
         while True:

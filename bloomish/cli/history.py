@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from bloomish.cli.options import FORMAT, Number, Seconds
+from bloomish.cli.options import FORMAT, IntegerType, SecondsType
 from bloomish.cli.printing import print_lines
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.simulation.linearizability.history import read_history
@@ -48,14 +48,14 @@ STATUS = {"yes": 0, "no": 1, "unknown": 3}
 )
 @click.option(
     "--states",
-    type=Number(1),
+    type=IntegerType(1),
     default=STATES,
     show_default=True,
     help="Give up after this many states.",
 )
 @click.option(
     "--seconds",
-    type=Seconds(),
+    type=SecondsType(),
     default=SECONDS,
     show_default=True,
     help="Give up after this many seconds.",
@@ -87,7 +87,7 @@ def history(
     kind = model or recorded.header.model or fitting_model(recorded.operations)
     if kind not in MODELS:
         raise BloomishError(f"{recorded.name}:1: no model {kind!r}; there are {', '.join(MODELS)}")
-    first = recorded.header.initial if initial is None else _parsed(initial)
+    first = recorded.header.initial if initial is None else _parse_initial_value(initial)
     judge = linearizable if consistency == "linearizable" else sequentially_consistent
     try:
         judgement = judge(recorded, find_model(kind), first, states=states, seconds=seconds)
@@ -113,7 +113,7 @@ def history(
     return STATUS[judgement.verdict]
 
 
-def _parsed(initial: str) -> Any:
+def _parse_initial_value(initial: str) -> Any:
     try:
         return json.loads(initial)
     except (ValueError, RecursionError) as fault:

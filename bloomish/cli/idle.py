@@ -26,11 +26,11 @@ def idle(partition: str, cluster_file: str) -> int:
     `bloomish status` names each partition, file or input that holds a watermark back. The partition
     is idle until its next record. Its rows are late if the watermark has passed them by then.
     """
-    asyncio.run(_declare(ClusterFile.read(cluster_file), partition))
+    asyncio.run(_declare_partition_idle(ClusterFile.read(cluster_file), partition))
     return 0
 
 
-async def _declare(file: ClusterFile, partition: str) -> None:
+async def _declare_partition_idle(file: ClusterFile, partition: str) -> None:
     statuses = await answering(file)
     known = [
         (node, source["name"])

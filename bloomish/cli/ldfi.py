@@ -12,7 +12,16 @@ from pathlib import Path
 import click
 
 from bloomish import ir
-from bloomish.cli.options import FEEDS, FORMAT, NODES, TARGET, Number, coordinated, replay, rows
+from bloomish.cli.options import (
+    FEEDS,
+    FORMAT,
+    NODES,
+    TARGET,
+    IntegerType,
+    coordination_options,
+    replay_command_line,
+    rows_option,
+)
 from bloomish.cli.printing import print_json, print_lines, print_warning, write_file, write_trace
 from bloomish.cli.progress import ProgressLine
 from bloomish.ir.errors import BloomishError
@@ -54,19 +63,19 @@ SEQUENCER = "a log of several nodes is kept by one of them here, which numbers a
 @TARGET
 @click.argument("more", metavar="[FILE.ded]...", nargs=-1)
 @NODES
-@rows(1)
+@rows_option(1)
 @FEEDS
-@click.option("--eot", type=Number(1), required=True, help="Number of the last tick of a run.")
+@click.option("--eot", type=IntegerType(1), required=True, help="Number of the last tick of a run.")
 @click.option(
     "--eff",
-    type=Number(0),
+    type=IntegerType(0),
     default=0,
     show_default=True,
     help="Messages can get lost only in ticks before this one.",
 )
 @click.option(
     "--crashes",
-    type=Number(0),
+    type=IntegerType(0),
     default=0,
     show_default=True,
     help="Maximum number of nodes that crash.",
@@ -84,7 +93,7 @@ SEQUENCER = "a log of several nodes is kept by one of them here, which numbers a
 )
 @click.option(
     "--limit",
-    type=Number(1),
+    type=IntegerType(1),
     help="Give up after this many states, or steps of the solver, with exit status 3.",
 )
 @click.option(
@@ -96,7 +105,7 @@ SEQUENCER = "a log of several nodes is kept by one of them here, which numbers a
     help="Write the lineage of `post` to this file (.dot).",
 )
 @FORMAT
-@coordinated
+@coordination_options
 def ldfi(
     target: TargetSpec,
     more: tuple[str, ...],
@@ -151,7 +160,7 @@ def ldfi(
         nodes = cluster.nodes
         if target.coordinate and _has_sequencer(cluster):
             notes = [SEQUENCER]
-        program = cluster.database or _followed(cluster, inserts, eot)
+        program = cluster.database or _lineage_program(cluster, inserts, eot)
     bounds = FaultBounds(nodes, eot, eff, crashes, mode)
     if program is None:
         if exhaustive or lineage is not None or trace is not None:
@@ -159,23 +168,23 @@ def ldfi(
                 "--exhaustive, --trace and --lineage need a program with lineage; the faults of "
                 "this one are tried tick by tick"
             )
-        return _sweep(cluster, inserts, bounds, limit, notes, form)
+        return _try_all_faults(cluster, inserts, bounds, limit, notes, form)
     with ProgressLine() as progress:
         attack = Attack(program, bounds, limit, progress)
         verdict = exhaust(attack) if exhaustive else attack.search()
-    warnings = [*notes, *_misfits(program, bounds)]
+    warnings = [*notes, *_bound_mismatch_warnings(program, bounds)]
     if form == "json":
         print_json(as_json(verdict, warnings))
     else:
         for warning in (*warnings, *verdict.warnings):
             print_warning(warning)
-        print_lines(as_text(verdict, _replay()))
-    _write(verdict, trace, lineage, " ".join((str(target), *more)))
+        print_lines(as_text(verdict, _replay_command()))
+    _write_requested_files(verdict, trace, lineage, " ".join((str(target), *more)))
     return STATUS.get(word(verdict), STOPPED)
 
 
-def _replay() -> str:
-    return replay(limit=None, trace=None, lineage=None, form=None)
+def _replay_command() -> str:
+    return replay_command_line(limit=None, trace=None, lineage=None, form=None)
 
 
 def _has_sequencer(cluster: SimulatedCluster) -> bool:
@@ -189,7 +198,9 @@ def _has_sequencer(cluster: SimulatedCluster) -> bool:
     return any(count > 1 for count in keepers.values())
 
 
-def _followed(cluster: SimulatedCluster, inserts: Sequence[Insert], eot: int) -> ir.Program | None:
+def _lineage_program(
+    cluster: SimulatedCluster, inserts: Sequence[Insert], eot: int
+) -> ir.Program | None:
     """Return all nodes as one program, whose lineage tells which faults to try.
 
     Return None if lineage cannot be followed.  That is so for programs with lattices or functions,
@@ -208,7 +219,7 @@ def _followed(cluster: SimulatedCluster, inserts: Sequence[Insert], eot: int) ->
         return None
 
 
-def _sweep(
+def _try_all_faults(
     cluster: SimulatedCluster,
     inserts: Sequence[Insert],
     bounds: FaultBounds,
@@ -224,11 +235,11 @@ def _sweep(
     else:
         for note in notes:
             click.echo(f"note: {note}", err=True)
-        print_lines(sweep_report.as_text(swept, _replay()))
+        print_lines(sweep_report.as_text(swept, _replay_command()))
     return STATUS.get(sweep_report.word(swept), STOPPED)
 
 
-def _misfits(program: ir.Program, bounds: FaultBounds) -> list[str]:
+def _bound_mismatch_warnings(program: ir.Program, bounds: FaultBounds) -> list[str]:
     """Return warnings about bounds that do not fit the facts of the program."""
     late = sorted({facts.at for facts in program.facts if facts.at and facts.at > bounds.eot})
     if not late:
@@ -236,7 +247,9 @@ def _misfits(program: ir.Program, bounds: FaultBounds) -> list[str]:
     return [f"facts at {', '.join(map(str, late))} come after the end, {bounds.eot}"]
 
 
-def _write(verdict: AttackResult, trace: Path | None, lineage: Path | None, title: str) -> None:
+def _write_requested_files(
+    verdict: AttackResult, trace: Path | None, lineage: Path | None, title: str
+) -> None:
     """Write the files that were asked for, about the failed run or the run without faults."""
     found = verdict.counterexample
     run, missed = (found.run, found.missed) if found else (verdict.good, ())

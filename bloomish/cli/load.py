@@ -12,10 +12,10 @@ from typing import Any
 
 import click
 
-from bloomish.cli.editing import PATIENCE, why_not_done
+from bloomish.cli.edit_errors import PATIENCE, edit_failure_text
 from bloomish.cli.progress import ProgressLine
-from bloomish.cli.sources import CLUSTER, NODE, PROGRAM, Place
-from bloomish.cli.times import TIME_UNIT, TIME_ZONE
+from bloomish.cli.read_target import CLUSTER, NODE, PROGRAM, ReadTarget
+from bloomish.cli.time_options import TIME_UNIT, TIME_ZONE
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.service import GROUPS
 from bloomish.runtime.client.errors import RequestFailed
@@ -90,24 +90,30 @@ def load(
         raise click.UsageError("--header and --no-header need --postgresql.")
     reading = Reading(Times(time_zone, time_unit), postgresql, header)
     paths = [*zip(pairs[::2], pairs[1::2], strict=True)]
-    return _run(Place(cluster_file, node, None, program), paths, skip_existing, reading, patience)
+    return _run_load(
+        ReadTarget(cluster_file, node, None, program), paths, skip_existing, reading, patience
+    )
 
 
-def _run(
-    place: Place, paths: Sequence[tuple[str, str]], skips: bool, reading: Reading, patience: float
+def _run_load(
+    place: ReadTarget,
+    paths: Sequence[tuple[str, str]],
+    skips: bool,
+    reading: Reading,
+    patience: float,
 ) -> int:
     work = None
     problem = ""
     status = 1
     try:
         with ProgressLine() as line:
-            progress = line if sys.stderr.isatty() else _now_and_then()
-            editor, groups = asyncio.run(_service_at(place, patience))
+            progress = line if sys.stderr.isatty() else _throttled_reporter()
+            editor, groups = asyncio.run(_open_service_editor(place, patience))
             # An event loop would put off Ctrl-C until all files are read.
             with collector_paused():
                 files = read_files(editor, paths, progress, reading, len(groups))
             work = Load(files, skips, progress)
-            problem = asyncio.run(_send(work, place, editor, groups))
+            problem = asyncio.run(_send_rows(work, place, editor, groups))
     except KeyboardInterrupt:
         if work is None:
             click.echo("bloomish: interrupted before any row was loaded", err=True)
@@ -125,7 +131,7 @@ def _run(
     return 0
 
 
-async def _service_at(place: Place, patience: float) -> tuple[Editor, list[Any]]:
+async def _open_service_editor(place: ReadTarget, patience: float) -> tuple[Editor, list[Any]]:
     """Return an editor that knows the service's tables, and the number and role of each group."""
     async with place.open(any_group=True) as source:
         editor = await Editor.of(source, patience)
@@ -133,7 +139,7 @@ async def _service_at(place: Place, patience: float) -> tuple[Editor, list[Any]]
         return editor, await node.contents(GROUPS) if GROUPS in node.collections else []
 
 
-async def _send(work: Load, place: Place, editor: Editor, groups: Sequence[Any]) -> str:
+async def _send_rows(work: Load, place: ReadTarget, editor: Editor, groups: Sequence[Any]) -> str:
     """Load the rows into each group that gets some.  Return why that has failed, or ""."""
     needed = work.groups
     targets = [(number, role) for number, role in groups if number in needed]
@@ -146,11 +152,11 @@ async def _send(work: Load, place: Place, editor: Editor, groups: Sequence[Any])
     except LoadRefused as fault:
         return str(fault)
     except RequestFailed as fault:
-        return why_not_done(fault)
+        return edit_failure_text(fault)
     return ""
 
 
-def _now_and_then() -> Callable[[str], None]:
+def _throttled_reporter() -> Callable[[str], None]:
     last = time.monotonic()
 
     def report(text: str) -> None:

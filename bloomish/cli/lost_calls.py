@@ -12,7 +12,7 @@ from pathlib import Path
 import click
 
 from bloomish.cli.options import FORMAT
-from bloomish.cli.sources import CLUSTER
+from bloomish.cli.read_target import CLUSTER
 from bloomish.ir.errors import counted
 from bloomish.ir.service import LOST_CALLS, LOST_STAMPS, OVERTAKEN_CALLS, PENDING_CALLS
 from bloomish.ir.text import value_text

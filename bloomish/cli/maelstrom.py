@@ -9,7 +9,15 @@ from typing import Any
 
 import click
 
-from bloomish.cli.options import EVALUATOR, FORMAT, SEED, TARGET, Number, Seconds, coordinated
+from bloomish.cli.options import (
+    EVALUATOR,
+    FORMAT,
+    SEED,
+    TARGET,
+    IntegerType,
+    SecondsType,
+    coordination_options,
+)
 from bloomish.cli.printing import print_json, print_lines
 from bloomish.runtime.simulation.maelstrom.process import serve
 from bloomish.runtime.simulation.maelstrom.program import program_of
@@ -18,7 +26,7 @@ from bloomish.targets.spec import TargetSpec
 
 @click.command()
 @TARGET
-@coordinated
+@coordination_options
 @click.option(
     "--workload",
     metavar="NAME",
@@ -26,17 +34,17 @@ from bloomish.targets.spec import TargetSpec
     "unique-ids, broadcast, g-set, g-counter, pn-counter, kafka, lin-kv, txn-list-append or "
     "txn-rw-register. The options below belong to this test.",
 )
-@click.option("--nodes", type=Number(1), default=5, show_default=True, help="Number of nodes.")
+@click.option("--nodes", type=IntegerType(1), default=5, show_default=True, help="Number of nodes.")
 @click.option(
     "--latency",
-    type=Seconds(),
+    type=SecondsType(),
     default=0.005,
     show_default=True,
     help="Seconds that a message between nodes takes.",
 )
 @click.option(
     "--rate",
-    type=Number(1),
+    type=IntegerType(1),
     default=50,
     show_default=True,
     help="Requests per second, of all clients together.",
@@ -44,7 +52,7 @@ from bloomish.targets.spec import TargetSpec
 @click.option(
     "--for",
     "seconds",
-    type=Seconds(1),
+    type=SecondsType(1),
     default=3,
     show_default=True,
     help="Simulated seconds of each phase: the network is whole, cut, and healed.",
@@ -102,7 +110,7 @@ def maelstrom(
     if form == "json":
         print_json(report)
     else:
-        _print(workload, nodes, report)
+        _print_report(workload, nodes, report)
     return 1 if report["problems"] else 0
 
 
@@ -110,7 +118,7 @@ SHOWN = 12
 """Lines about problems that are printed."""
 
 
-def _print(workload: str, nodes: int, report: dict[str, Any]) -> None:
+def _print_report(workload: str, nodes: int, report: dict[str, Any]) -> None:
     problems = report["problems"]
     click.echo(f"{workload}: {'WRONG' if problems else 'right'}")
     print_lines(problems[:SHOWN], "  ")

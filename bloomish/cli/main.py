@@ -100,7 +100,7 @@ class PipeClosed(Exception):
     """The reader of standard output is gone, as in `bloomish show ... | head`."""
 
 
-class Commands(click.Group):
+class LazyCommandGroup(click.Group):
     """Imports a command only when it is called, so that `bloomish --help` is quick."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
@@ -135,7 +135,7 @@ class Commands(click.Group):
                 formatter.write_dl([(name.ljust(width), text) for name, text in commands.items()])
 
 
-def _version(context: click.Context, parameter: click.Parameter, wanted: bool) -> None:
+def _print_version(context: click.Context, parameter: click.Parameter, wanted: bool) -> None:
     if not wanted or context.resilient_parsing:
         return
     from bloomish.runtime.evaluate.evaluators import engine_built
@@ -151,13 +151,13 @@ def _version(context: click.Context, parameter: click.Parameter, wanted: bool) -
     context.exit()
 
 
-@click.group(cls=Commands, context_settings={"help_option_names": ["-h", "--help"]})
+@click.group(cls=LazyCommandGroup, context_settings={"help_option_names": ["-h", "--help"]})
 @click.option(
     "--version",
     is_flag=True,
     is_eager=True,
     expose_value=False,
-    callback=_version,
+    callback=_print_version,
     help="Print the version and the evaluator that runs programs, and exit.",
 )
 def bloomish() -> None:
@@ -189,7 +189,7 @@ def bloomish() -> None:
 
 def main(arguments: Sequence[str] | None = None) -> NoReturn:
     """Run the command line and exit."""
-    from bloomish.cli.terminal import filter_streams
+    from bloomish.cli.terminal_escaping import filter_streams
 
     filter_streams()
     sys.setrecursionlimit(3_000)  # walking an expression takes several frames per level
@@ -232,10 +232,10 @@ def run(arguments: Sequence[str] | None = None) -> int:
         return INPUT_OUTPUT_ERROR
     except OSError as error:  # such as a full disk behind standard output
         cure = MAKE_ROOM if error.errno in FULL_DISK else ""
-        _report(error, "reading or writing failed", cure)
+        _report_unexpected_error(error, "reading or writing failed", cure)
         return INPUT_OUTPUT_ERROR
     except Exception as error:
-        _report(error, "this is a bug in bloomish")
+        _report_unexpected_error(error, "this is a bug in bloomish")
         return INTERNAL_ERROR
     return status if isinstance(status, int) else 0
 
@@ -244,7 +244,7 @@ def _discard_output() -> None:
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
-def _report(error: Exception, what: str, cure: str = "") -> None:
+def _report_unexpected_error(error: Exception, what: str, cure: str = "") -> None:
     """Report an unexpected exception, with its cure or else the way to see its traceback."""
     if os.environ.get(TRACEBACK):
         traceback.print_exception(error)

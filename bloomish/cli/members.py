@@ -77,7 +77,7 @@ def members(
         )
     if empty:
         return asyncio.run(_accept_loss(file, name, patience))
-    return asyncio.run(_run(file, action, name, patience, force))
+    return asyncio.run(_run_membership_action(file, action, name, patience, force))
 
 
 async def _accept_loss(file: ClusterFile, name: str, patience: float) -> int:
@@ -85,7 +85,7 @@ async def _accept_loss(file: ClusterFile, name: str, patience: float) -> int:
         async with asyncio.timeout(patience):
             was_lost = await accept_loss(file, name, partial(click.echo, err=True))
     except TimeoutError:
-        return _not_done(patience)
+        return _report_timeout(patience)
     if was_lost:
         click.echo(f"{name} goes on without the rows of its earlier disk")
     else:
@@ -93,12 +93,14 @@ async def _accept_loss(file: ClusterFile, name: str, patience: float) -> int:
     return 0
 
 
-def _not_done(patience: float) -> int:
+def _report_timeout(patience: float) -> int:
     click.echo(f"not done within {patience:g} s; see `bloomish status`", err=True)
     return 1
 
 
-async def _run(file: ClusterFile, action: str, name: str, patience: float, force: bool) -> int:
+async def _run_membership_action(
+    file: ClusterFile, action: str, name: str, patience: float, force: bool
+) -> int:
     def renew(limit: asyncio.Timeout) -> None:
         if not limit.expired():
             limit.reschedule(asyncio.get_running_loop().time() + patience)
@@ -127,7 +129,7 @@ async def _run(file: ClusterFile, action: str, name: str, patience: float, force
                     advances()
                     names = await log.members()
             except TimeoutError:
-                return _not_done(patience)
+                return _report_timeout(patience)
             title = log.group or (log.path if len(logs) > 1 else "") or "members"
             click.echo(f"{title}: {', '.join(names)}")
     return 0

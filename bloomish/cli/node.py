@@ -150,8 +150,8 @@ def node(
     Exit status: 0 if the node was told to stop (SIGTERM, Ctrl-C), 1 if it has failed.
     """
     if end_with_stdin:
-        threading.Thread(target=_end_with_stdin, daemon=True).start()
-    _log_as(name, log_format, log_level)
+        threading.Thread(target=_exit_when_stdin_closes, daemon=True).start()
+    _configure_logging(name, log_format, log_level)
     file = ClusterFile.read(cluster_file)
     if tls is not None:
         file = replace(file, tls=str(tls))
@@ -177,14 +177,14 @@ def node(
         raise
 
 
-def _end_with_stdin() -> None:
+def _exit_when_stdin_closes() -> None:
     """End the process when standard input is closed, whatever it is doing."""
     while os.read(0, 1 << 16):
         continue
     os._exit(1)
 
 
-class _JsonLines(logging.Formatter):
+class _JsonLogFormatter(logging.Formatter):
     """Writes each record as a line of JSON."""
 
     def __init__(self, node: str) -> None:
@@ -202,11 +202,11 @@ class _JsonLines(logging.Formatter):
         return json.dumps(line, ensure_ascii=False)
 
 
-def _log_as(node: str, form: str, level: str) -> None:
+def _configure_logging(node: str, form: str, level: str) -> None:
     """Log to standard error, with time, level and node in each line."""
     handler = logging.StreamHandler(sys.stderr)
     text = logging.Formatter(f"%(asctime)s %(levelname)s {node}: %(message)s")
-    handler.setFormatter(_JsonLines(node) if form == "json" else text)
+    handler.setFormatter(_JsonLogFormatter(node) if form == "json" else text)
     logger = logging.getLogger("bloomish")
     logger.addHandler(handler)
     logger.setLevel(level.upper())

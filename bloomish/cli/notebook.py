@@ -13,7 +13,7 @@ from bloomish.analysis.report import plan_report, service_report
 from bloomish.analysis.report.dataflow_diagram import Picture, build_picture
 from bloomish.analysis.report.text import render, render_verdict, render_why
 from bloomish.analysis.result import Report, Verdict
-from bloomish.cli.picture import picture
+from bloomish.cli.diagrams import render_diagram
 from bloomish.notation.cluster import Cluster
 
 HEIGHT = 480
@@ -38,17 +38,17 @@ def html(result: Report | Verdict | Coordinated | Cluster) -> str:
     """Return the text and the picture of a result.  The picture cannot reach the notebook."""
     drawn = ""
     if isinstance(result, Cluster):
-        drawn = picture(result, "html")[0]
+        drawn = render_diagram(result, "html")[0]
     elif isinstance(result, Coordinated):
-        drawn = _page(result.after, result.deployed.deployment)
+        drawn = _report_diagram(result.after, result.deployed.deployment)
     elif isinstance(result, Report):
-        drawn = _page(result, result.source)
+        drawn = _report_diagram(result, result.source)
     style = f"width:100%;height:{HEIGHT}px;border:1px solid #ccc"
     frame = f'<iframe sandbox="allow-scripts" style="{style}" srcdoc="{escape(drawn)}"></iframe>'
     return f"<pre>{escape(repr(result))}</pre>{frame if drawn else ''}"
 
 
-def _page(report: Report, source: ir.Program | ir.Deployment | None) -> str:
+def _report_diagram(report: Report, source: ir.Program | ir.Deployment | None) -> str:
     """Return the picture of a report.  `source` has its roles that are no services."""
     others = service_report.without_services(report)
     drawn = Picture(report.name, (), (), (), others)

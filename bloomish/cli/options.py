@@ -13,7 +13,7 @@ import click
 from bloomish.targets.spec import TargetSpec
 
 
-class Number(click.ParamType[int]):
+class IntegerType(click.ParamType[int]):
     """An option that takes a whole number with a given minimum."""
 
     name = "n"
@@ -29,7 +29,7 @@ class Number(click.ParamType[int]):
         return number
 
 
-class Seconds(click.ParamType[float]):
+class SecondsType(click.ParamType[float]):
     """An option that takes a duration in seconds, with a lower limit."""
 
     name = "seconds"
@@ -49,7 +49,7 @@ class Seconds(click.ParamType[float]):
         return seconds
 
 
-class Names(click.ParamType[tuple[str, ...]]):
+class NameListType(click.ParamType[tuple[str, ...]]):
     """Names separated by commas, as a tuple without repetitions."""
 
     name = "names"
@@ -103,7 +103,7 @@ FEEDS = click.option(
 )
 NODES = click.option(
     "--nodes",
-    type=Names(),
+    type=NameListType(),
     default="",
     metavar="N|A,B,C",
     help="Number or names of the nodes, for a program without a cluster. A program with a roster "
@@ -111,7 +111,7 @@ NODES = click.option(
 )
 CONVERGED = click.option(
     "--converged",
-    type=Names(),
+    type=NameListType(),
     default="",
     metavar="TABLE,...",
     help="Test that all nodes of a role hold the same rows of these collections at rest.",
@@ -132,32 +132,32 @@ MECHANISM = click.option(
 )
 PATIENCE_FOR_A_CHANGE = click.option(
     "--patience",
-    type=Seconds(0),
+    type=SecondsType(0),
     default=60,
     show_default=True,
     help="Give up after this many seconds. The change may still happen later.",
 )
 SHARDS = click.option(
     "--shards",
-    type=Number(1),
+    type=IntegerType(1),
     default=1,
     show_default=True,
     help="Split the inserted log into N logs by key, if every rule stays within one key.",
 )
 
 
-def rows(default: int) -> Decorator:
+def rows_option(default: int) -> Decorator:
     """Return the option `--rows`: how many rows to generate for each input."""
     return click.option(
         "--rows",
-        type=Number(0),
+        type=IntegerType(0),
         default=default,
         show_default=True,
         help="Number of made-up rows for each input of each node; --feed replaces them.",
     )
 
 
-def coordinated(command: Callable[..., Any]) -> Callable[..., Any]:
+def coordination_options(command: Callable[..., Any]) -> Callable[..., Any]:
     """Add `--coordinate`, `--with` and `--shards`, and pass the target on as a TargetSpec."""
 
     @functools.wraps(command)
@@ -172,7 +172,7 @@ def coordinated(command: Callable[..., Any]) -> Callable[..., Any]:
     return insert(MECHANISM(SHARDS(with_spec)))
 
 
-def replay(**changes: Any) -> str:
+def replay_command_line(**changes: Any) -> str:
     """Return the running command as text, with some options changed.
 
     An option that is changed to None is left out, as is one that has its default value.

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from types import TracebackType
 
 from bloomish.analysis.progress import reporting_progress_to
-from bloomish.cli.terminal import unfiltered
+from bloomish.cli.terminal_escaping import unfiltered_stream
 from bloomish.ir.visible import visible
 from bloomish.runtime.evaluate.evaluators import chosen
 
@@ -23,7 +23,7 @@ VARIABLE = "BLOOMISH_PROGRESS_SECONDS"
 _CLEAR = "\r\x1b[K"
 
 
-def _file_seconds() -> float:
+def _log_interval_seconds() -> float:
     try:
         return float(os.environ.get(VARIABLE, _FILE_SECONDS))
     except ValueError:
@@ -39,7 +39,7 @@ class ProgressLine:
 
     def __init__(self, evaluator: str | None = None) -> None:
         self._is_terminal = sys.stderr.isatty()
-        self._seconds = _SECONDS if self._is_terminal else _file_seconds()
+        self._seconds = _SECONDS if self._is_terminal else _log_interval_seconds()
         self._next = time.monotonic() + self._seconds
         self._evaluator = evaluator
 
@@ -51,7 +51,7 @@ class ProgressLine:
         if self._evaluator is not None and chosen(self._evaluator) == "reference":
             text += ", on the slow reference evaluator"
         line = f"{_CLEAR}{visible(text)}" if self._is_terminal else f"{visible(text)}\n"
-        unfiltered(sys.stderr).write(line)
+        unfiltered_stream(sys.stderr).write(line)
         sys.stderr.flush()
 
     async def follow(self, text: Callable[[], str]) -> None:
@@ -72,7 +72,7 @@ class ProgressLine:
         traceback: TracebackType | None,
     ) -> None:
         if self._is_terminal:
-            unfiltered(sys.stderr).write(_CLEAR)
+            unfiltered_stream(sys.stderr).write(_CLEAR)
             sys.stderr.flush()
 
 

@@ -9,7 +9,7 @@ import click
 
 from bloomish.analysis.induction.html_report import render_page
 from bloomish.analysis.induction.report import report_data, text_lines
-from bloomish.cli.options import TARGET, Number
+from bloomish.cli.options import TARGET, IntegerType
 from bloomish.cli.printing import print_json
 from bloomish.cli.progress import ProgressLine
 from bloomish.runtime.simulation.claims.proving import prover_of
@@ -28,7 +28,7 @@ from bloomish.targets.load import load
 )
 @click.option(
     "--seed",
-    type=Number(0),
+    type=IntegerType(0),
     default=0,
     show_default=True,
     help="Seed of the solver. Another one may turn `unknown` into an answer.",
@@ -54,7 +54,7 @@ def prove(target: str, form: str, seed: int) -> int:
 
     Exit status: 0 if all invariants are proved, 1 if one is broken, 3 if one is unknown.
     """
-    loaded = load(_with_claims(target))
+    loaded = load(_resolve_proof_module(target))
     with ProgressLine() as progress:
         proof = prover_of(loaded, seed, progress).prove()
     cluster = loaded.cluster
@@ -69,7 +69,7 @@ def prove(target: str, form: str, seed: int) -> int:
     return proof.status
 
 
-def _with_claims(target: str) -> str:
+def _resolve_proof_module(target: str) -> str:
     """Return the module `proof` of a package that has one, and any other target as it is."""
     if not all(map(str.isidentifier, target.split("."))) or Path(target).is_file():
         return target

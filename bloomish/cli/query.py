@@ -7,11 +7,11 @@ from collections.abc import Sequence
 
 import click
 
-from bloomish.cli.answers import FORMS, POSTGRESQL, Changes, show
-from bloomish.cli.options import Number, Seconds
+from bloomish.cli.options import IntegerType, SecondsType
 from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import ProgressLine
-from bloomish.cli.sources import Place, placed
+from bloomish.cli.read_target import ReadTarget, read_target_options
+from bloomish.cli.result_formatting import FORMS, POSTGRESQL, ChangePrinter, print_answer
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import type_text
 from bloomish.runtime.inspect.query.questions import SECONDS, PreparedQuery, QueryResult
@@ -20,7 +20,7 @@ from bloomish.runtime.inspect.query.source import Source
 
 @click.command()
 @click.argument("text", metavar="[QUERY]", required=False)
-@placed
+@read_target_options
 @click.option(
     "--where",
     "filters",
@@ -28,7 +28,7 @@ from bloomish.runtime.inspect.query.source import Source
     metavar="COLUMN=VALUE",
     help="Only rows of the collection with this value; also with !=, <, <=, > and >=.",
 )
-@click.option("--limit", type=Number(0), help="Print only the first rows.")
+@click.option("--limit", type=IntegerType(0), help="Print only the first rows.")
 @click.option("--follow", is_flag=True, help="Go on, and print each row that comes or goes.")
 @FORMS
 @click.option(
@@ -44,14 +44,14 @@ from bloomish.runtime.inspect.query.source import Source
 )
 @click.option(
     "--seconds",
-    type=Seconds(0.001),
+    type=SecondsType(0.001),
     default=SECONDS,
     show_default=True,
     help="Refuse a query whose joins take longer.",
 )
 def query(
     text: str | None,
-    place: Place,
+    place: ReadTarget,
     filters: Sequence[str],
     limit: int | None,
     follow: bool,
@@ -87,19 +87,19 @@ def query(
     async def run() -> None:
         async with place.open() as source:
             if text is None:
-                return show(collections(source), form)
+                return print_answer(list_collections(source), form)
             question = PreparedQuery(source, text, filters, limit, seconds, exact, print_warning)
             if not follow:
-                return show(await _with_progress(question), form, exact)
-            changes = Changes(form, exact)
+                return print_answer(await _answer_with_progress(question), form, exact)
+            changes = ChangePrinter(form, exact)
             async for lost, gained in question.changes():
-                changes.show(lost, gained)
+                changes.print_change(lost, gained)
 
     asyncio.run(run())
     return 0
 
 
-async def _with_progress(question: PreparedQuery) -> QueryResult:
+async def _answer_with_progress(question: PreparedQuery) -> QueryResult:
     with ProgressLine() as progress:
         asking = asyncio.create_task(question.answer())
         while not (await asyncio.wait([asking], timeout=0.5))[0]:
@@ -107,7 +107,7 @@ async def _with_progress(question: PreparedQuery) -> QueryResult:
         return asking.result()
 
 
-def collections(source: Source) -> QueryResult:
+def list_collections(source: Source) -> QueryResult:
     """Return the list of collections."""
     rows = [
         (

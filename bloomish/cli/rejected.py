@@ -31,10 +31,10 @@ def rejected(cluster_file: str, form: str) -> int:
 
     Exit status: 0 if all nodes have answered, 1 if not.
     """
-    return asyncio.run(_print(ClusterFile.read(cluster_file), form == "json"))
+    return asyncio.run(_print_rejected_rows(ClusterFile.read(cluster_file), form == "json"))
 
 
-async def _print(file: ClusterFile, as_json: bool) -> int:
+async def _print_rejected_rows(file: ClusterFile, as_json: bool) -> int:
     status = 0
     names = [*file.nodes]
     for name in names:

@@ -6,8 +6,8 @@ import asyncio
 
 import click
 
+from bloomish.cli.operator_timeout import run_change_with_timeout
 from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
-from bloomish.cli.patience import run_change
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import REPAIR_FROM, REPAIRS
 from bloomish.runtime.client.dialing import group_of_node
@@ -37,10 +37,12 @@ def repair(giver: str, cluster_file: str, patience: float) -> int:
     Exit status: 0 if all members have the rows of the chosen replica, 1 if --patience ran out
     first.
     """
-    return run_change(_run(ClusterFile.read(cluster_file), giver, patience), patience)
+    return run_change_with_timeout(
+        _repair_replicas(ClusterFile.read(cluster_file), giver, patience), patience
+    )
 
 
-async def _run(file: ClusterFile, giver: str, patience: float) -> None:
+async def _repair_replicas(file: ClusterFile, giver: str, patience: float) -> None:
     up = await answering(file, group_of_node(file.nodes, giver))
     logs = [log for log in up[giver]["logs"] if giver in log["members"]] if giver in up else []
     if not logs:
@@ -58,10 +60,10 @@ async def _run(file: ClusterFile, giver: str, patience: float) -> None:
             f"no answer from {', '.join(down)}", cure="start it, or `bloomish members remove` it"
         )
     async with asyncio.timeout(patience):
-        await asyncio.gather(*(_repair(file, name, log, giver) for name, log in takers))
+        await asyncio.gather(*(_request_repair(file, name, log, giver) for name, log in takers))
 
 
-async def _repair(file: ClusterFile, name: str, log: LogStatus, giver: str) -> None:
+async def _request_repair(file: ClusterFile, name: str, log: LogStatus, giver: str) -> None:
     async with as_operator(name, cluster=file.path) as node:
         if in_log(log, REPAIR_FROM) not in node.collections:
             raise BloomishError(

@@ -1,6 +1,6 @@
 """`bloomish repl`: one node in this process, ticked by hand, for learning and debugging.
 
-It can also attach to a running node: see `attached.py`.
+It can also attach to a running node: see `attached_repl.py`.
 
 Users can also insert rows into tables and delete them. For this, the program gets two more inputs
 for each table, `+table` and `-table`, and the rules `table <= +table` and `table <- -table`.
@@ -19,7 +19,7 @@ import click
 
 from bloomish import ir
 from bloomish.cli.options import EVALUATOR, SEED
-from bloomish.cli.sources import Place, placed
+from bloomish.cli.read_target import ReadTarget, read_target_options
 from bloomish.ir.errors import BloomishError, counted, with_article
 from bloomish.ir.text import Writer, row_text, type_text
 from bloomish.readers.text import input_lines
@@ -44,7 +44,7 @@ MANY_TICKS = 1000
 _WORDS = ("tick", "run", "waiting", "drop", "collections", "rules", "help", "quit")
 
 
-class _Mistake(Exception):
+class _ReplError(Exception):
     """A command that cannot be carried out; the text says why."""
 
 
@@ -52,8 +52,8 @@ class _Mistake(Exception):
 @click.argument("target", metavar="[TARGET]", required=False)
 @EVALUATOR
 @SEED
-@placed
-def repl(target: str | None, evaluator: str, seed: int, place: Place) -> int:
+@read_target_options
+def repl(target: str | None, evaluator: str, seed: int, place: ReadTarget) -> int:
     """Run one node step by step, and look at its rows.
 
     \b
@@ -67,11 +67,11 @@ def repl(target: str | None, evaluator: str, seed: int, place: Place) -> int:
 
     Exit status: 1 if the commands come from a pipe and one of them is wrong, else 0.
     """
-    if place.given:
-        from bloomish.cli.attached import attached
+    if place.is_given:
+        from bloomish.cli.attached_repl import open_attached_repl
 
-        with attached(replace(place, program=place.program or target)) as node:
-            return _converse(node.greeting, node.names, node.do)
+        with open_attached_repl(replace(place, program=place.program or target)) as node:
+            return _run_repl_loop(node.greeting, node.names, node.execute_line)
     if target is None:
         raise click.UsageError("Name a TARGET, or a running node with --cluster or --node.")
     loaded = load(target)
@@ -85,7 +85,7 @@ def repl(target: str | None, evaluator: str, seed: int, place: Place) -> int:
         )
     declared = roles(loaded)
     (role,) = declared.roles
-    session = Session(
+    session = ReplSession(
         role.program,
         make_evaluator(
             _with_inputs(role.program),
@@ -97,33 +97,33 @@ def repl(target: str | None, evaluator: str, seed: int, place: Place) -> int:
         ),
     )
     greeting = f"{role.program.name} on the {session.evaluator.name}"
-    return _converse(greeting, session.names, session.do)
+    return _run_repl_loop(greeting, session.names, session.execute_line)
 
 
-def _converse(greeting: str, names: Sequence[str], do: Callable[[str], None]) -> int:
+def _run_repl_loop(greeting: str, names: Sequence[str], do: Callable[[str], None]) -> int:
     """Carry out the lines of standard input, and return the exit status."""
     if sys.stdin.isatty():
         print(f"{greeting}; help lists the commands")
     mistakes = 0
-    for line in map(str.strip, _lines(names)):
+    for line in map(str.strip, _input_lines(names)):
         if line in ("quit", "exit"):
             break
         try:
             if line and not line.startswith("#"):
                 do(line)
-        except (_Mistake, BloomishError) as mistake:
+        except (_ReplError, BloomishError) as mistake:
             mistakes += 1
             print(f"? {mistake}")
         sys.stdout.flush()
     return 1 if mistakes and not sys.stdin.isatty() else 0
 
 
-def _lines(names: Sequence[str]) -> Iterable[str]:
+def _input_lines(names: Sequence[str]) -> Iterable[str]:
     """Return the lines of standard input; a terminal gets line editing and completion."""
-    return _edited(names) if sys.stdin.isatty() else input_lines()
+    return _readline_lines(names) if sys.stdin.isatty() else input_lines()
 
 
-def _edited(names: Sequence[str]) -> Iterator[str]:
+def _readline_lines(names: Sequence[str]) -> Iterator[str]:
     import readline
 
     words = [*names, *_WORDS]
@@ -163,7 +163,7 @@ def _with_inputs(program: ir.Program) -> ir.Program:
     return replace(program, collections=tuple(collections), rules=tuple(rules))
 
 
-class Session:
+class ReplSession:
     """One node, and the commands that a user can type."""
 
     def __init__(self, program: ir.Program, evaluator: Evaluator) -> None:
@@ -176,12 +176,12 @@ class Session:
             if collection.wire
         }
         self._commands: dict[str, Callable[[str], None]] = {
-            "tick": self._tick,
-            "run": self._run,
-            "waiting": self._waiting,
+            "tick": self._run_ticks,
+            "run": self._run_until_quiescent,
+            "waiting": self._print_pending_rows,
             "drop": lambda rest: self.evaluator.set_arrivals([]),
-            "collections": self._list,
-            "rules": self._rules,
+            "collections": self._print_collections,
+            "rules": self._print_rules,
             "help": lambda rest: print(HELP),
         }
 
@@ -190,67 +190,67 @@ class Session:
         """Names of the collections, for completion."""
         return list(self._collections)
 
-    def do(self, line: str) -> None:
+    def execute_line(self, line: str) -> None:
         """Carry out one line."""
         word, _, rest = line.partition(" ")
         if line in self._collections:
-            self._show(line)
+            self._print_collection(line)
         elif word in self._commands:
             self._commands[word](rest.strip())
         elif "(" in line:
-            self._put(line)
+            self._insert_or_delete_row(line)
         else:
-            raise _Mistake(f"neither a collection nor a command: {word} (`help` lists both)")
+            raise _ReplError(f"neither a collection nor a command: {word} (`help` lists both)")
 
     # -- rows
 
-    def _put(self, line: str) -> None:
+    def _insert_or_delete_row(self, line: str) -> None:
         sign = line[0] if line[0] in "+-" else ""
         name, _, arguments = line.removeprefix(sign).partition("(")
         name = name.strip()
-        collection = self._find(name)
+        collection = self._find_collection(name)
         if not arguments.endswith(")"):
-            raise _Mistake(f"a row is written {name}(value, ...)")
-        row = _values(arguments[:-1])
+            raise _ReplError(f"a row is written {name}(value, ...)")
+        row = _parse_row_values(arguments[:-1])
         if sign == "-" and collection.kind != "table":
-            raise _Mistake(f"rows are deleted from tables; {name} is a {collection.kind}")
+            raise _ReplError(f"rows are deleted from tables; {name} is a {collection.kind}")
         entry = name
         if collection.kind == "table":
             entry = f"{sign or '+'}{name}"
         elif collection.kind not in ("input", "channel", "periodic"):
-            raise _Mistake(
+            raise _ReplError(
                 f"rows go into inputs, channels, periodics and tables; "
                 f"{name} is {with_article(collection.kind)}"
             )
         try:
             self.evaluator.insert(entry, [row])
         except RowRefused as fault:
-            raise _Mistake(str(fault).replace(entry, name)) from fault
+            raise _ReplError(str(fault).replace(entry, name)) from fault
 
-    def _find(self, name: str) -> ir.Collection:
+    def _find_collection(self, name: str) -> ir.Collection:
         if name not in self._collections:
-            raise _Mistake(f"no collection {name!r}; there are: {', '.join(self._collections)}")
+            raise _ReplError(f"no collection {name!r}; there are: {', '.join(self._collections)}")
         return self._collections[name]
 
-    def _show(self, name: str) -> None:
+    def _print_collection(self, name: str) -> None:
         rows = self.evaluator.contents(name)
         for row in rows:
             print(f"  {row_text(name, row)}")
         print(f"  {counted(len(rows), 'row')}")
 
-    def _waiting(self, rest: str) -> None:
+    def _print_pending_rows(self, rest: str) -> None:
         for name, row in self.evaluator.arrivals():
             print(f"  {row_text(name.removeprefix('+'), row)}")
 
     # -- ticks
 
-    def _tick(self, rest: str) -> None:
+    def _run_ticks(self, rest: str) -> None:
         if rest and not (rest.isdecimal() and int(rest) > 0):
-            raise _Mistake("write `tick`, or `tick 3` for three ticks")
+            raise _ReplError("write `tick`, or `tick 3` for three ticks")
         for _ in range(int(rest or 1)):
             self._one_tick()
 
-    def _run(self, rest: str) -> None:
+    def _run_until_quiescent(self, rest: str) -> None:
         for _ in range(MANY_TICKS):
             tick = self._one_tick()
             if not tick.again and not self.evaluator.arrivals():
@@ -261,7 +261,7 @@ class Session:
         try:
             tick = self.evaluator.tick(time.time())
         except TickFailed as failure:
-            raise _Mistake(
+            raise _ReplError(
                 f"the tick failed, and will fail again until you `drop` the rows that wait: "
                 f"{failure}"
             ) from failure
@@ -280,7 +280,7 @@ class Session:
 
     # -- looking around
 
-    def _list(self, rest: str) -> None:
+    def _print_collections(self, rest: str) -> None:
         for collection in self._program.collections:
             columns = ", ".join(
                 f"{column.name}: {'key ' if column.key else ''}{type_text(column.type)}"
@@ -289,18 +289,18 @@ class Session:
             rows = len(self.evaluator.contents(collection.name))
             print(f"  {collection.kind:10} {collection.name}({columns})  {counted(rows, 'row')}")
 
-    def _rules(self, name: str) -> None:
+    def _print_rules(self, name: str) -> None:
         if name:
-            self._find(name)
+            self._find_collection(name)
         for rule in self._program.rules:
             if not name or rule.head == name:
                 print(f"  {Writer().rule(rule)}")
 
 
-def _values(text: str) -> Row:
+def _parse_row_values(text: str) -> Row:
     """Parse the values of a row, written as in Python."""
     try:
         values: Any = ast.literal_eval(f"({text},)") if text.strip() else ()
     except (ValueError, SyntaxError) as fault:
-        raise _Mistake(f"write values as in Python; {text} is not Python: {fault}") from fault
+        raise _ReplError(f"write values as in Python; {text} is not Python: {fault}") from fault
     return tuple(values)

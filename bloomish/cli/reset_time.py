@@ -8,8 +8,8 @@ from typing import Any
 
 import click
 
+from bloomish.cli.operator_timeout import run_change_with_timeout
 from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
-from bloomish.cli.patience import run_change
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import SERVING
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -44,16 +44,18 @@ def reset_time(cluster_file: str, patience: float) -> int:
 
     Exit status: 0 if no agreed time is ahead any more, 1 if --patience ran out first.
     """
-    return run_change(_run(ClusterFile.read(cluster_file), patience), patience)
+    return run_change_with_timeout(
+        _reset_all_services(ClusterFile.read(cluster_file), patience), patience
+    )
 
 
-async def _run(file: ClusterFile, patience: float) -> None:
+async def _reset_all_services(file: ClusterFile, patience: float) -> None:
     async with asyncio.timeout(patience):
-        for clocks in await _services(file):
-            await _reset(file, clocks)
+        for clocks in await _clocks_by_service(file):
+            await _reset_agreed_time(file, clocks)
 
 
-async def _services(file: ClusterFile) -> list[Clocks]:
+async def _clocks_by_service(file: ClusterFile) -> list[Clocks]:
     """Return the clocks of the replicas that are ready, for each service with all its groups."""
     replicas = {
         name: status for name, status in (await answering(file)).items() if status.get("service")
@@ -82,7 +84,7 @@ async def _services(file: ClusterFile) -> list[Clocks]:
     return list(services.values())
 
 
-async def _reset(file: ClusterFile, clocks: Clocks) -> None:
+async def _reset_agreed_time(file: ClusterFile, clocks: Clocks) -> None:
     """Set the agreed time of all groups back by the same amount.
 
     The amount must be the same, because commits carry times from one group to another.

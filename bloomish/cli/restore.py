@@ -14,10 +14,10 @@ import click
 from rich.filesize import decimal
 
 from bloomish.analysis.load import load_target
-from bloomish.cli.options import Number
+from bloomish.cli.options import IntegerType
 from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import ProgressLine
-from bloomish.cli.times import TIME_UNIT, TIME_ZONE
+from bloomish.cli.time_options import TIME_UNIT, TIME_ZONE
 from bloomish.files import destination
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.visible import visible
@@ -42,7 +42,7 @@ LONGEST = 200
 """How many characters of an edit are shown."""
 
 
-def _seconds(until: str, times: Times) -> float:
+def _parse_until(until: str, times: Times) -> float:
     """Return the time of `--until` in seconds since 1970.  A time without a zone is local."""
     if times.unit is None:
         with suppress(ValueError, OverflowError, OSError):  # such as 20310517, which is no number
@@ -99,7 +99,7 @@ def _seconds(until: str, times: Times) -> float:
 @TIME_UNIT
 @click.option(
     "--before",
-    type=Number(1),
+    type=IntegerType(1),
     metavar="EVENT",
     help="Restore what the log had just before the edit or upgrade with this number.",
 )
@@ -153,11 +153,11 @@ def restore(
 
     Exit status of --list: 0 if all files are whole, 1 if one is damaged or missing.
     """
-    until = None if until_text is None else _seconds(until_text, Times(time_zone, time_unit))
+    until = None if until_text is None else _parse_until(until_text, Times(time_zone, time_unit))
     if lists + (until is not None) + (before is not None) > 1:
         raise click.UsageError("Choose one of --list, --until and --before.")
     if lists:
-        return _list_moments(backup)
+        return _print_restore_points(backup)
     if cluster_file is None:
         raise click.UsageError("Missing option '--cluster'.")
     if send == (data is not None):
@@ -170,10 +170,10 @@ def restore(
             raise BloomishError(
                 f"{source} has the stores of all nodes, and no tasks", cure="leave out `--new-salt`"
             )
-        return _of_all_nodes(source, file, data)
+        return _restore_all_nodes(source, file, data)
     replicas = Replicas.of(file)
     warnings: list[str] = []
-    with _destination(file, replicas, data) as (stores, deliver):
+    with _destination_stores(file, replicas, data) as (stores, deliver):
         try:
             with ProgressLine() as line:
                 identity = restore_backup(
@@ -196,7 +196,7 @@ def restore(
     return 0
 
 
-def _of_all_nodes(backup: Path, file: ClusterFile, data: str | None) -> int:
+def _restore_all_nodes(backup: Path, file: ClusterFile, data: str | None) -> int:
     declared = roles(load_target(file.spec), tuple(file.nodes))
     try:
         with ProgressLine() as line:
@@ -218,7 +218,7 @@ def _of_all_nodes(backup: Path, file: ClusterFile, data: str | None) -> int:
 
 
 @contextmanager
-def _destination(
+def _destination_stores(
     file: ClusterFile, replicas: Replicas, data: str | None
 ) -> Iterator[tuple[dict[str, Path], Callable[[str], None]]]:
     """Yield the stores' paths, and a function to call afterwards with the new identity."""
@@ -250,17 +250,17 @@ def _chosen_source(backup: Path, until: float | None, before: int | None) -> Pat
     If `backup` is a full copy inside such a folder, the moment is replayed from that copy.
     """
     if backup.is_dir():
-        return restorable(_folder(backup), until, before, "", print_warning)
+        return restorable(_open_backup_folder(backup), until, before, "", print_warning)
     if until is None and before is None:
         return backup
     if not backup.with_name(INDEX).exists():
-        raise _one_moment(backup)
+        raise _not_continuous_error(backup)
     return restorable(Folder.read(backup.parent), until, before, backup.name, print_warning)
 
 
-def _folder(path: Path) -> Folder:
+def _open_backup_folder(path: Path) -> Folder:
     if not path.is_dir():
-        raise _one_moment(path)
+        raise _not_continuous_error(path)
     if not (path / INDEX).exists() and not any(path.glob("[0-9]*.backup")):
         raise BloomishError(
             f"{path} is no folder of `bloomish backup --follow`",
@@ -269,15 +269,15 @@ def _folder(path: Path) -> Folder:
     return Folder.read(path)
 
 
-def _one_moment(backup: Path) -> BloomishError:
+def _not_continuous_error(backup: Path) -> BloomishError:
     return BloomishError(
         f"{backup} has only one moment", cure="name a folder of `bloomish backup --follow`"
     )
 
 
-def _list_moments(path: Path) -> int:
+def _print_restore_points(path: Path) -> int:
     """Print the copies and events of a continuous backup.  Return 1 if a file is damaged."""
-    folder = _folder(path)
+    folder = _open_backup_folder(path)
     with ProgressLine() as line:
         index, problems = whole_part(folder, line)
     lines = [

@@ -19,12 +19,26 @@ from typing import TYPE_CHECKING, Any, get_args
 
 import click
 
-from bloomish.cli.options import EVALUATOR, FEEDS, FORMAT, SEED, TARGET, Seconds, coordinated
-from bloomish.cli.output import Output
+from bloomish.cli.interactive_input import (
+    input_hint_lines,
+    is_terminal_foreground,
+    parse_input_line,
+    read_terminal_lines,
+    user_inputs,
+)
+from bloomish.cli.options import (
+    EVALUATOR,
+    FEEDS,
+    FORMAT,
+    SEED,
+    TARGET,
+    SecondsType,
+    coordination_options,
+)
 from bloomish.cli.progress import ProgressLine
-from bloomish.cli.times import TIME_UNIT, TIME_ZONE
-from bloomish.cli.typed_rows import has_the_terminal, hints, inputs_of, typed_lines, typed_row
-from bloomish.cli.web import API, api_options, web_server
+from bloomish.cli.run_output import RunPrinter
+from bloomish.cli.time_options import TIME_UNIT, TIME_ZONE
+from bloomish.cli.web_options import API, api_options, web_server
 from bloomish.deprecated.running import directory_option
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import SWITCH
@@ -66,7 +80,7 @@ LAST_WORK = 10.0
 """Seconds for which a run waits for rest after Ctrl-D."""
 
 
-class _Command(click.Command):
+class _RunCommand(click.Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Give `--api` its default address unless the next word is `[HOST:]PORT`.
 
@@ -80,12 +94,12 @@ class _Command(click.Command):
         return super().parse_args(ctx, words)
 
 
-@click.command(cls=_Command)
+@click.command(cls=_RunCommand)
 @TARGET
 @FEEDS
 @click.option(
     "--lateness",
-    type=Seconds(),
+    type=SecondsType(),
     metavar="NUMBER",
     help="Let --feed insert watermarks, this far behind the latest time of its rows: in the unit "
     "of that column, or in seconds for dates. A row that is further behind an earlier row of its "
@@ -93,7 +107,7 @@ class _Command(click.Command):
 )
 @click.option(
     "--max-jump",
-    type=Seconds(),
+    type=SecondsType(),
     metavar="NUMBER",
     help="Hold a row of --feed that is further ahead than this, and set it aside if the next 100 "
     "rows stay behind it. In the unit of --lateness.",
@@ -113,7 +127,7 @@ class _Command(click.Command):
     help="Print the rows of this output; by default the rows of all outputs are printed.",
 )
 @click.option("--no-watch", is_flag=True, help="Print no outputs, only violations of invariants.")
-@click.option("--for", "seconds", type=Seconds(), help="Stop after this many seconds.")
+@click.option("--for", "seconds", type=SecondsType(), help="Stop after this many seconds.")
 @click.option(
     "--until-quiet",
     is_flag=True,
@@ -177,7 +191,7 @@ class _Command(click.Command):
     help="Open the console for the requests for which this function returns True. Without it, "
     "the console of a service with callers needs the secret that this command prints.",
 )
-@coordinated
+@coordination_options
 @directory_option
 def run(
     target: TargetSpec,
@@ -230,7 +244,7 @@ def run(
     if reload:
         if on or any(text.endswith("=-") for text in feeds):
             raise BadOption("--reload needs nodes on this machine, and feeds that are files")
-        from bloomish.cli.reloading import run_reloading
+        from bloomish.cli.hot_reload import run_reloading
 
         arguments = click.get_current_context().meta["arguments"]
         return run_reloading(target, arguments, data, cluster_file, seconds)
@@ -241,14 +255,14 @@ def run(
     if sum(input_file.source == "-" for input_file in parsed) > 1:
         raise BadOption("standard input can feed only one collection")
     marks = FeedMarks(declared, parsed, lateness, closes=not keep_open)
-    watched = _watched(watches, no_watch, declared)
+    watched = _watched_collections(watches, no_watch, declared)
     _check_files(declared, trace=trace, cluster=cluster_file, data=data, tls=tls)
-    launcher = _ray(trace, tls, insecure) if on else LocalProcesses()
+    launcher = _connect_to_ray(trace, tls, insecure) if on else LocalProcesses()
     of_api = api_cert, api_cert_key, api_authorize, api_caller, web_authorize
     web = _web_server(api, *of_api, origins=origins, error_details=api_error_details)
-    output = Output(declared, form)
+    output = RunPrinter(declared, form)
     for warning in unfilled_rosters(declared.target):
-        output.message(f"WARNING: {warning}")
+        output.print_message(f"WARNING: {warning}")
     cluster = launch(
         declared,
         evaluator=evaluator,
@@ -258,17 +272,17 @@ def run(
         cluster_file=cluster_file,
         tls=tls,
         restart=restart,
-        report=output.message,
+        report=output.print_message,
         # The rows of a service are those of its users.  A program's are what this command feeds.
         log_rows=log_rows or not service_roles(declared),
         launcher=launcher,
     )
-    session = _Session(declared, parsed, marks, watched, seconds, until_quiet, output, web)
+    session = _ClusterRun(declared, parsed, marks, watched, seconds, until_quiet, output, web)
     session.keeps_data = data is not None
     session.evaluator = evaluator
     session.max_jump = max_jump
-    is_free = all(input_file.source != "-" for input_file in parsed) and has_the_terminal()
-    session.is_typed = is_free and bool(inputs_of(declared))
+    is_free = all(input_file.source != "-" for input_file in parsed) and is_terminal_foreground()
+    session.is_typed = is_free and bool(user_inputs(declared))
     return asyncio.run(session.run(cluster))
 
 
@@ -281,7 +295,7 @@ def _web_server(address: str | None, *options: str | None, **more: object) -> We
     return web_server("--api", address, *options, **more)
 
 
-def _ray(trace: str | None, tls: str | None, insecure: bool) -> Launcher:
+def _connect_to_ray(trace: str | None, tls: str | None, insecure: bool) -> Launcher:
     """Connect to the Ray cluster."""
     if trace is not None:
         raise BadOption("--trace: all nodes write to one file, so they must run on this machine")
@@ -315,7 +329,9 @@ def _check_files(
             raise BadOption(f"--{option} {path}: this is a folder, not a file")
 
 
-def _watched(watches: Sequence[str], no_watch: bool, declared: Roles) -> list[tuple[str, str]]:
+def _watched_collections(
+    watches: Sequence[str], no_watch: bool, declared: Roles
+) -> list[tuple[str, str]]:
     """Return what is printed, as (node, collection): the chosen outputs and all invariants."""
     places = [select(text, declared, WATCHABLE, "output") for text in watches]
     kinds = ("invariant",) if no_watch or watches else WATCHABLE
@@ -336,7 +352,7 @@ def _watched(watches: Sequence[str], no_watch: bool, declared: Roles) -> list[tu
 
 
 @dataclass
-class _Session:
+class _ClusterRun:
     """One run: starts the cluster, feeds it, prints its outputs, and stops it."""
 
     declared: Roles
@@ -345,7 +361,7 @@ class _Session:
     watched: Sequence[tuple[str, str]]
     seconds: float | None
     until_quiet: bool
-    output: Output
+    output: RunPrinter
     web: WebServer | None = None
     keeps_data: bool = False
     evaluator: str = "auto"
@@ -362,35 +378,39 @@ class _Session:
     async def run(self, launching: launch) -> int:
         loop = asyncio.get_running_loop()
         for number in (signal.SIGINT, signal.SIGTERM):
-            loop.add_signal_handler(number, self._signalled, number)
+            loop.add_signal_handler(number, self._handle_signal, number)
         started = time.monotonic()
         statuses: Mapping[str, Status] = {}
         try:
             async with AsyncExitStack() as stack:
-                self.cluster = await self._unless_signalled(stack, launching)
+                self.cluster = await self._start_unless_signalled(stack, launching)
                 if self.cluster is not None:
-                    self.output.started(self.cluster, time.monotonic() - started, self.keeps_data)
+                    self.output.print_startup(
+                        self.cluster, time.monotonic() - started, self.keeps_data
+                    )
                     if self.web is not None:
                         from bloomish.runtime.web.console.serving import console_and_apis
 
-                        serving = console_and_apis(self.web, self.cluster, self.output.message)
+                        serving = console_and_apis(
+                            self.web, self.cluster, self.output.print_message
+                        )
                         await stack.enter_async_context(serving)
-                    statuses = await self._serve(self.cluster)
+                    statuses = await self._feed_and_watch(self.cluster)
         except (StartFailed, RequestFailed) as fault:
-            self.output.message(str(fault))
+            self.output.print_message(str(fault))
             return 1
         except OSError as fault:
-            self.output.message(f"the run could not be started: {fault}")
+            self.output.print_message(f"the run could not be started: {fault}")
             return 1
-        late = self.marks.late_by_input() | _refused_as_late(self.late_before, statuses)
+        late = self.marks.late_by_input() | _late_row_counts(self.late_before, statuses)
         for problem in _dropped(self.late_before, statuses):
-            self.output.problem(problem)
-        self.output.summary(statuses, time.monotonic() - started, late)
+            self.output.print_problem(problem)
+        self.output.print_summary(statuses, time.monotonic() - started, late)
         if self.signal:
             return 128 + self.signal
         return 1 if self.output.problems or self.output.violations else 0
 
-    def _signalled(self, number: int) -> None:
+    def _handle_signal(self, number: int) -> None:
         if self.signal and self.cluster is not None:
             # A second Ctrl-C means: do not wait for the nodes to stop in order.
             for name in self.cluster.members:
@@ -399,11 +419,11 @@ class _Session:
         self.ended.set()
 
     @property
-    def _patience(self) -> float:
+    def _shutdown_timeout(self) -> float:
         """Seconds that a node may take to answer once the run is over."""
         return 1.0 if self.signal else 5.0
 
-    async def _unless_signalled(
+    async def _start_unless_signalled(
         self, stack: AsyncExitStack, launching: launch
     ) -> RunningCluster | None:
         """Start the cluster; return None if a signal comes first."""
@@ -418,7 +438,7 @@ class _Session:
             return None
         return start.result()
 
-    async def _serve(self, cluster: RunningCluster) -> Mapping[str, Status]:
+    async def _feed_and_watch(self, cluster: RunningCluster) -> Mapping[str, Status]:
         """Feed and watch the cluster until the run ends; return the last statuses of its nodes."""
         if self.keeps_data:
             self.late_before = await cluster.status(FIRST_STATUS)
@@ -429,20 +449,20 @@ class _Session:
         watches = [
             (name, collection, nodes[name].changes(collection)) for name, collection in self.watched
         ]
-        printing = [asyncio.ensure_future(self._print(*watch)) for watch in watches]
-        for hint in hints(self.declared, self.is_typed):
-            self.output.message(hint)
+        printing = [asyncio.ensure_future(self._print_output_rows(*watch)) for watch in watches]
+        for hint in input_hint_lines(self.declared, self.is_typed):
+            self.output.print_message(hint)
         feeding = asyncio.ensure_future(self._feed_all(nodes))
         showing = [asyncio.ensure_future(self._show_counters(cluster, feeding))]
         if self.is_typed:
             showing.append(asyncio.ensure_future(self._take_typed_rows(cluster, nodes)))
-        ending = asyncio.ensure_future(self._until_end(cluster, feeding))
+        ending = asyncio.ensure_future(self._wait_for_end(cluster, feeding))
         await asyncio.wait({ending})
-        await _finish([ending, feeding, *showing])
-        statuses = await cluster.status(self._patience)
+        await _cancel_tasks([ending, feeding, *showing])
+        statuses = await cluster.status(self._shutdown_timeout)
         for name in cluster.running:
             if name not in statuses:
-                self.output.problem(f"{name} runs but does not answer")
+                self.output.print_problem(f"{name} runs but does not answer")
         self.output.problems += [
             f"{name}: {member.reason}"
             for name, member in cluster.members.items()
@@ -451,11 +471,11 @@ class _Session:
         # A node answers a request only after it has sent all rows that it output earlier.
         for name in nodes.keys() & statuses.keys():
             with suppress(RequestFailed, TimeoutError):
-                await asyncio.wait_for(nodes[name].status(), self._patience)
-        await _finish(printing)
+                await asyncio.wait_for(nodes[name].status(), self._shutdown_timeout)
+        await _cancel_tasks(printing)
         for name, collection, watch in watches:
             for change in watch.ready():
-                self.output.row(name, collection, change)
+                self.output.print_row(name, collection, change)
         sys.stdout.flush()
         await self._check_eventually(cluster, statuses)
         for node in nodes.values():
@@ -465,26 +485,26 @@ class _Session:
     # -- feeding
 
     async def _feed_all(self, nodes: dict[str, RemoteNode]) -> None:
-        ends = self._ends()
+        ends = self._end_of_input()
 
         async def mark(number: int, has_ended: bool = False) -> None:
             for risen in self.marks.after(number, has_ended):
-                await insert(risen.watermark, nodes, self.output.problem)
-                await insert(risen.late, nodes, self.output.problem)
+                await insert(risen.watermark, nodes, self.output.print_problem)
+                await insert(risen.late, nodes, self.output.print_problem)
 
         async def one_feed(number: int, input_file: Feed) -> bool:
-            holds_back = partial(self.marks.holds_back, number, self.output.message)
+            holds_back = partial(self.marks.holds_back, number, self.output.print_message)
             to = input_file.selection
             jumps = FeedJumps(self.declared, to.nodes[0], to.collection, self.max_jump)
             try:
                 async for rows in feed(
-                    input_file, nodes, self.output.problem, ends, holds_back, jumps
+                    input_file, nodes, self.output.print_problem, ends, holds_back, jumps
                 ):
-                    self.output.count_fed(to, len(rows))
+                    self.output.count_inserted(to, len(rows))
                     await mark(number)
                 await mark(number, has_ended=True)
             except RequestFailed as fault:
-                self.output.problem(str(fault))
+                self.output.print_problem(str(fault))
                 return False
             return True
 
@@ -496,7 +516,7 @@ class _Session:
         """Tell the roles that were fed that there will be no more rows."""
         problems = len(self.output.problems)
         if ends.latest and self.keeps_data and ends.rows(self._fed_nodes()):
-            self.output.message(
+            self.output.print_message(
                 "NOTE: the feeds have ended, so all windows close, and later rows will be late\n"
                 "  help: add --keep-open to go on with this data in another run"
             )
@@ -504,36 +524,36 @@ class _Session:
             try:
                 await nodes[name].insert(collection, rows)
             except RequestFailed as fault:
-                self.output.problem(str(fault))
+                self.output.print_problem(str(fault))
         if len(self.output.problems) == problems:
             with suppress(RequestFailed):  # these rows are counted as late in any case
-                await insert(self.marks.rest(), nodes, self.output.problem)
+                await insert(self.marks.rest(), nodes, self.output.print_problem)
         for latest in filter(is_too_great, ends.latest.values()):
-            self.output.problem(
+            self.output.print_problem(
                 f"a row has the time {latest}, which is so great that its window may never close\n"
                 "  help: correct that time, or remove the row"
             )
 
     async def _take_typed_rows(self, cluster: RunningCluster, nodes: dict[str, RemoteNode]) -> None:
         """Insert each row that the user types.  After Ctrl-D, end the run once it is at rest."""
-        from bloomish.cli.dashboard import show_once
+        from bloomish.cli.dashboard import print_counters
 
-        ends = self._ends()
+        ends = self._end_of_input()
         roles = set[str]()
-        async for line in typed_lines():
+        async for line in read_terminal_lines():
             if not line.strip():
-                await show_once(cluster, self.output)
+                await print_counters(cluster, self.output)
                 continue
             try:
-                names, collection, row = typed_row(line, self.declared)
+                names, collection, row = parse_input_line(line, self.declared)
                 for name in names:
                     nodes[name] = nodes.get(name) or await cluster.connect(name)
                     await nodes[name].insert(collection, [row])
                     ends.record(name, collection, [row])
                     roles.add(self.declared.of(name).name)
-                self.output.count_fed(Selection(collection, tuple(names), every_node=True), 1)
+                self.output.count_inserted(Selection(collection, tuple(names), every_node=True), 1)
             except (BloomishError, RequestFailed) as fault:
-                self.output.message(str(fault))
+                self.output.print_message(str(fault))
         typed_at = [
             node for role in self.declared.roles if role.name in roles for node in role.nodes
         ]
@@ -549,12 +569,12 @@ class _Session:
     async def _show_counters(self, cluster: RunningCluster, feeding: asyncio.Future[None]) -> None:
         """Show live counters on a terminal.  They would overwrite what the user types."""
         if sys.stderr.isatty() and (self.feeds or self.until_quiet or not self.is_typed):
-            from bloomish.cli.dashboard import show
+            from bloomish.cli.dashboard import show_live_counters
 
             is_temporary = self.is_typed and not self.until_quiet
-            await show(cluster, self.output, lambda: is_temporary and feeding.done())
+            await show_live_counters(cluster, self.output, lambda: is_temporary and feeding.done())
 
-    def _ends(self) -> EndOfInput:
+    def _end_of_input(self) -> EndOfInput:
         return EndOfInput(
             {node: role.program for role in self.declared.roles for node in role.nodes}
         )
@@ -566,7 +586,7 @@ class _Session:
 
     # -- ending
 
-    async def _until_end(self, cluster: RunningCluster, feeding: asyncio.Future[None]) -> None:
+    async def _wait_for_end(self, cluster: RunningCluster, feeding: asyncio.Future[None]) -> None:
         """Wait for a signal, the time limit, a cluster at rest, or the end of the last node."""
         ends = [
             asyncio.ensure_future(self.ended.wait()),
@@ -575,14 +595,16 @@ class _Session:
         if self.seconds is not None:
             ends.append(asyncio.ensure_future(asyncio.sleep(self.seconds)))
         if self.until_quiet:
-            ends.append(asyncio.ensure_future(_quiet(cluster, feeding)))
+            ends.append(asyncio.ensure_future(_wait_for_quiescence(cluster, feeding)))
             if not sys.stderr.isatty():  # a terminal has the live counters
                 line = ProgressLine(self.evaluator)
-                ends.append(asyncio.ensure_future(line.follow(lambda: self._progress(feeding))))
+                ends.append(
+                    asyncio.ensure_future(line.follow(lambda: self._progress_text(feeding)))
+                )
         await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
-        await _finish(ends)
+        await _cancel_tasks(ends)
 
-    def _progress(self, feeding: asyncio.Future[None]) -> str:
+    def _progress_text(self, feeding: asyncio.Future[None]) -> str:
         doing = "waiting until the cluster is at rest" if feeding.done() else "feeding"
         return f"{doing}; rows fed: {self.output.fed:,}"
 
@@ -602,25 +624,27 @@ class _Session:
                 async with cluster.connect(node) as client:
                     for name in names:
                         if not await client.contents(name):
-                            self.output.problem(f"{node}: {name} is empty at the end of the run")
+                            self.output.print_problem(
+                                f"{node}: {name} is empty at the end of the run"
+                            )
 
     # -- printing
 
-    async def _print(self, name: str, collection: str, watch: Watch[Change]) -> None:
+    async def _print_output_rows(self, name: str, collection: str, watch: Watch[Change]) -> None:
         """Print the rows of an output.  If its node is restarted, the watch goes on."""
         try:
             async for change in watch:
-                self.output.row(name, collection, change)
+                self.output.print_row(name, collection, change)
                 for more in watch.ready():
-                    self.output.row(name, collection, more)
+                    self.output.print_row(name, collection, more)
                 sys.stdout.flush()
         except NodeUnavailable:
             return  # the cluster has reported why
         except RequestFailed as fault:
-            self.output.problem(f"{name}: {fault}")
+            self.output.print_problem(f"{name}: {fault}")
 
 
-def _refused_as_late(before: Mapping[str, Status], after: Mapping[str, Status]) -> Counter[str]:
+def _late_row_counts(before: Mapping[str, Status], after: Mapping[str, Status]) -> Counter[str]:
     """Return how many rows of each input the nodes have refused between two sets of statuses."""
     found = Counter[str]()
     for name, status in after.items():
@@ -640,12 +664,12 @@ def _dropped(before: Mapping[str, Status], after: Mapping[str, Status]) -> list[
     return problems
 
 
-async def _quiet(cluster: RunningCluster, feeding: asyncio.Future[None]) -> None:
+async def _wait_for_quiescence(cluster: RunningCluster, feeding: asyncio.Future[None]) -> None:
     await feeding
     await cluster.quiet()
 
 
-async def _finish(tasks: Sequence[asyncio.Future[Any]]) -> None:
+async def _cancel_tasks(tasks: Sequence[asyncio.Future[Any]]) -> None:
     """Cancel tasks that still run; raise the first exception of any."""
     for task in tasks:
         task.cancel()

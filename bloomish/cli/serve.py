@@ -7,7 +7,7 @@ import asyncio
 import click
 
 from bloomish.cli.options import CLUSTER_FILE
-from bloomish.cli.web import API, api_options, until_signalled, web_server
+from bloomish.cli.web_options import API, api_options, wait_for_signal, web_server
 from bloomish.runtime.network.cluster_file import ClusterFile
 
 
@@ -59,6 +59,6 @@ def serve(
         async with apis_of_file(server, file, roles) as urls:
             for url in urls:
                 click.echo(f"the API: {url}", err=True)
-            return await until_signalled()
+            return await wait_for_signal()
 
     return asyncio.run(serving())

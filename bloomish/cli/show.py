@@ -41,9 +41,9 @@ def show(target: str, form: str, rule: str | None) -> None:
     if rule is not None and (form != "plan" or not rule):
         raise click.UsageError("--rule needs a line or a name, and `--format plan`.")
     if form in ("html", "dot"):
-        from bloomish.cli.picture import picture
+        from bloomish.cli.diagrams import render_diagram
 
-        click.echo(picture(target, form)[0], nl=False)
+        click.echo(render_diagram(target, form)[0], nl=False)
         return
     loaded = load(target)
     for warning in loaded.warnings:
@@ -54,9 +54,9 @@ def show(target: str, form: str, rule: str | None) -> None:
         click.echo(plans_text(roles(loaded), rule or ""), nl=False)
         return
     data = loaded.cluster.deployment if loaded.cluster is not None else loaded.programs[0].program
-    click.echo(f"{to_json(data, indent=2)}\n" if form == "json" else printed(data), nl=False)
+    click.echo(f"{to_json(data, indent=2)}\n" if form == "json" else as_source_text(data), nl=False)
 
 
-def printed(data: ir.Program | ir.Deployment) -> str:
+def as_source_text(data: ir.Program | ir.Deployment) -> str:
     """Return a program or a cluster as the text of a file that works in any folder."""
     return program_text(data) if isinstance(data, ir.Program) else deployment_text(data)

@@ -18,10 +18,10 @@ from bloomish.cli.options import (
     FORMAT,
     NODES,
     TARGET,
-    Number,
-    coordinated,
-    replay,
-    rows,
+    IntegerType,
+    coordination_options,
+    replay_command_line,
+    rows_option,
 )
 from bloomish.cli.printing import print_json, print_lines, write_trace
 from bloomish.cli.progress import showing_progress
@@ -49,7 +49,7 @@ from bloomish.targets.spec import TargetSpec
 @click.option("--seed", type=int, help="Do a single run, with this seed.")
 @click.option(
     "--seeds",
-    type=Number(1),
+    type=IntegerType(1),
     default=100,
     show_default=True,
     help="Number of runs, each with its own seed.",
@@ -65,13 +65,13 @@ from bloomish.targets.spec import TargetSpec
 @click.option(
     "--for",
     "ticks",
-    type=Number(1),
+    type=IntegerType(1),
     default=2_000,
     show_default=True,
     metavar="TICKS",
     help="Maximum number of ticks of a run while there are faults, and again after them.",
 )
-@rows(3)
+@rows_option(3)
 @FEEDS
 @NODES
 @CONVERGED
@@ -95,7 +95,7 @@ from bloomish.targets.spec import TargetSpec
 )
 @EVALUATOR
 @FORMAT
-@coordinated
+@coordination_options
 def sim(
     target: TargetSpec,
     seed: int | None,
@@ -157,7 +157,7 @@ def sim(
     tried = summary.tried
     last = summary.last
     if last.violations:
-        report["replay"] = replay(
+        report["replay"] = replay_command_line(
             seed=last.seed,
             schedule=format_schedule(summary.faults),
             seeds=None,
@@ -166,14 +166,14 @@ def sim(
             form=None,
         )
     plays = seed is None and wanted is None and not last.violations
-    report["not_as_told"] = list(_not_as_told(settings, stories, seeds)) if plays else []
+    report["not_as_told"] = list(_story_failures(settings, stories, seeds)) if plays else []
     failed = last.violations or report["not_as_told"]
     status = 1 if failed else 0 if tried.complete and not report["undecided"] else 3
     report |= {"status": status, **coverage_data(tried)}
     if form == "json":
         print_json(json_keys.of_sim(report))
     else:
-        _print(report, tried)
+        _print_report(report, tried)
     if trace is not None:
         records = recording(settings, last.seed, summary.faults)
         write_trace(trace, map(to_line, records))
@@ -197,7 +197,7 @@ def _story_files(name: str | None) -> Sequence[Path]:
     return found
 
 
-def _not_as_told(
+def _story_failures(
     settings: SimulationSettings, stories: Mapping[str, Story], seeds: int
 ) -> Iterator[str]:
     """Play each story with at most `seeds` seeds, and yield a line for each failure."""
@@ -208,7 +208,7 @@ def _not_as_told(
             yield f"{file}:{failure.line}: {failure}" if failure.line else f"{file}: {failure}"
 
 
-def _print(report: dict[str, Any], tried: Coverage) -> None:
+def _print_report(report: dict[str, Any], tried: Coverage) -> None:
     seeds = report["seeds"]
     which = f"seed {seeds[0]}" if len(seeds) == 1 else f"{len(seeds)} seeds"
     rate = report["ticks"] / report["seconds"] if report["seconds"] else 0.0

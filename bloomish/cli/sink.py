@@ -7,7 +7,7 @@ import asyncio
 import click
 
 from bloomish.cli.options import CLUSTER_FILE
-from bloomish.cli.source import counting, say
+from bloomish.cli.source import counts_printed_on_exit, print_notice
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.pipes.interface import Incomplete
@@ -55,9 +55,9 @@ def sink(pair: str, cluster_file: str, table: str, since: str, until_quiet: bool
     file = ClusterFile.read(cluster_file)
     target = sink_at(place, table)
     try:
-        with counting("result", "stored", "skipped") as counts:
-            asyncio.run(run_sink(file, output, target, since, until_quiet, say, counts))
+        with counts_printed_on_exit("result", "stored", "skipped") as counts:
+            asyncio.run(run_sink(file, output, target, since, until_quiet, print_notice, counts))
     except Incomplete as refusal:
-        say(f"bloomish: {refusal}")
+        print_notice(f"bloomish: {refusal}")
         return 1
     return 0

@@ -11,8 +11,8 @@ from datetime import tzinfo
 
 import click
 
-from bloomish.cli.options import CLUSTER_FILE, Number, Seconds
-from bloomish.cli.times import TIME_UNIT, TIME_ZONE
+from bloomish.cli.options import CLUSTER_FILE, IntegerType, SecondsType
+from bloomish.cli.time_options import TIME_UNIT, TIME_ZONE
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.visible import visible
 from bloomish.runtime.input.times import Times
@@ -25,13 +25,13 @@ from bloomish.runtime.operate.pipes.reading import Feeding, Stop, run_sources
 NOT_INSERTED = ("late", "implausible", "unreadable", "rejected", DROPPED)
 
 
-def say(text: str) -> None:
+def print_notice(text: str) -> None:
     """Print a line for people.  It may have the text of a record."""
     click.echo(visible(text), err=True)
 
 
 @contextmanager
-def counting(noun: str, first: str, *others: str) -> Iterator[Counter[str]]:
+def counts_printed_on_exit(noun: str, first: str, *others: str) -> Iterator[Counter[str]]:
     """Yield some counts.  Print them at the end, also if Ctrl-C or SIGTERM ends the command."""
     counts = Counter[str]()
 
@@ -63,14 +63,14 @@ def counting(noun: str, first: str, *others: str) -> Iterator[Counter[str]]:
 @CLUSTER_FILE
 @click.option(
     "--lateness",
-    type=Seconds(),
+    type=SecondsType(),
     metavar="NUMBER",
     help="How far a row may be behind an earlier row of its partition: in the unit of the time "
     "column, or in seconds for dates. An input with a watermark needs this, or --end.",
 )
 @click.option(
     "--max-jump",
-    type=Seconds(),
+    type=SecondsType(),
     metavar="NUMBER",
     help="Hold a row that is further ahead than this, until the next rows show whether its time is "
     "right. By default 3,600, or 100 times the lateness if that is more; `inf` holds no row.",
@@ -92,7 +92,7 @@ def counting(noun: str, first: str, *others: str) -> Iterator[Counter[str]]:
 )
 @click.option(
     "--max-waiting",
-    type=Number(1),
+    type=IntegerType(1),
     default=Stop.max_waiting,
     show_default=True,
     help="Wait while a node keeps more results than this for a sink.",
@@ -130,20 +130,22 @@ def source(
         raise click.UsageError("--name is for a single source.")
     if lateness == float("inf"):
         raise click.UsageError("--lateness must be finite. With --end, you can leave it out.")
-    feedings = [_feeding(pair, end) for pair in pairs]
+    feedings = [_parse_source_argument(pair, end) for pair in pairs]
     feedings[0].source.name = name or feedings[0].source.name
     reading = Reading(lateness, max_jump, Times(time_zone, time_unit), id_column)
     stop = Stop(until_quiet or end, end, max_waiting)
     file = ClusterFile.read(cluster_file)
-    with counting("row", "inserted", *NOT_INSERTED) as counts:
-        asyncio.run(run_sources(file, feedings, reading, stop, say, counts))
+    with counts_printed_on_exit("row", "inserted", *NOT_INSERTED) as counts:
+        asyncio.run(run_sources(file, feedings, reading, stop, print_notice, counts))
     others = any(counts[kind] for kind in NOT_INSERTED)
     if others:
-        say(f"  help: `bloomish rejected --cluster {cluster_file}` prints the latest of these rows")
+        print_notice(
+            f"  help: `bloomish rejected --cluster {cluster_file}` prints the latest of these rows"
+        )
     return 1 if others else 0
 
 
-def _feeding(pair: str, is_whole: bool) -> Feeding:
+def _parse_source_argument(pair: str, is_whole: bool) -> Feeding:
     left, _, place = pair.partition("=")
     who, _, input = left.rpartition(":")
     if not (input and place) or "/" in left:

@@ -13,9 +13,9 @@ from rich.console import Console
 from rich.filesize import decimal
 from rich.table import Table
 
-from bloomish.cli.options import CLUSTER_FILE, FORMAT, Seconds
-from bloomish.cli.terminal import unfiltered
-from bloomish.cli.web import CONSOLE, until_signalled, web_server
+from bloomish.cli.options import CLUSTER_FILE, FORMAT, SecondsType
+from bloomish.cli.terminal_escaping import unfiltered_stream
+from bloomish.cli.web_options import CONSOLE, wait_for_signal, web_server
 from bloomish.ir.errors import counted
 from bloomish.ir.visible import visible
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -42,7 +42,7 @@ COLUMNS = ("node", "state", "slot", "behind", "rejected", "queued", "store", "di
 @FORMAT
 @click.option(
     "--patience",
-    type=Seconds(0.001),
+    type=SecondsType(0.001),
     help=f"Wait this many seconds for each node, also while it starts; by default {PATIENCE:g}.",
 )
 @click.option(
@@ -91,7 +91,7 @@ def status(
     if web is not None:
         if form != "text":
             raise click.UsageError("--web cannot be combined with --format.")
-        return _serve(cluster_file, web_writes, web, web_cert, web_cert_key, web_authorize)
+        return _serve_console(cluster_file, web_writes, web, web_cert, web_cert_key, web_authorize)
     if web_writes or web_cert or web_cert_key or web_authorize:
         raise click.UsageError(
             "--web-writes, --web-cert, --web-cert-key and --web-authorize need --web."
@@ -108,17 +108,19 @@ def status(
         verdict = {"healthy": not problems, "problems": problems, "warnings": found.warnings}
         print(json.dumps({**verdict, "nodes": nodes}, indent=2))
         return 1 if problems else 0
-    console = Console(file=unfiltered(sys.stdout), highlight=False, markup=False, emoji=False)
+    console = Console(
+        file=unfiltered_stream(sys.stdout), highlight=False, markup=False, emoji=False
+    )
     console.width = 10_000  # otherwise long names are cut off, and may look alike
-    console.print(_table(statuses))
+    console.print(_node_table(statuses))
     for held in (
-        *_rights(statuses),
-        *_primaries(statuses),
-        *_frontiers(everybody := {**statuses, **hosted_nodes(statuses)}),
-        *_pipes(everybody),
-        *_commits(statuses),
-        *_scheduled(statuses),
-        *_backup(statuses),
+        *_escrow_rights_lines(statuses),
+        *_primary_lines(statuses),
+        *_frontier_lines(everybody := {**statuses, **hosted_nodes(statuses)}),
+        *_source_and_sink_lines(everybody),
+        *_cross_group_commit_lines(statuses),
+        *_timer_and_task_lines(statuses),
+        *_backup_lines(statuses),
     ):
         print(visible(held))
     for warning in found.warnings:
@@ -129,19 +131,19 @@ def status(
     return 1 if problems else 0
 
 
-def _serve(cluster_file: str, writes: bool, address: str, *options: str | None) -> int:
+def _serve_console(cluster_file: str, writes: bool, address: str, *options: str | None) -> int:
     """Serve the console until a signal comes."""
     server = web_server("--web", address, *options)
     from bloomish.runtime.web.console.serving import console_of_file
 
     async def serve() -> int:
         async with console_of_file(server, cluster_file, writes, partial(click.echo, err=True)):
-            return await until_signalled()
+            return await wait_for_signal()
 
     return asyncio.run(serve())
 
 
-def _rights(statuses: Statuses) -> Iterator[str]:
+def _escrow_rights_lines(statuses: Statuses) -> Iterator[str]:
     """Yield who holds which escrow rights, as the leaders know it."""
     for held in escrow_rights(statuses):
         keys = held["largest"]
@@ -150,7 +152,7 @@ def _rights(statuses: Statuses) -> Iterator[str]:
         yield f"rights: {held['replica']} holds {', '.join(keys)}"
 
 
-def _primaries(statuses: Statuses) -> Iterator[str]:
+def _primary_lines(statuses: Statuses) -> Iterator[str]:
     hosted = hosted_nodes(statuses)
     members = members_of(statuses)
     for node, name in primaries(statuses).items():
@@ -159,7 +161,7 @@ def _primaries(statuses: Statuses) -> Iterator[str]:
         yield line + f"; {counted(rejected, 'rejected row')}" * bool(rejected)
 
 
-def _frontiers(statuses: Statuses) -> Iterator[str]:
+def _frontier_lines(statuses: Statuses) -> Iterator[str]:
     for name, node_status in statuses.items():
         if isinstance(node_status, str):
             continue
@@ -170,7 +172,7 @@ def _frontiers(statuses: Statuses) -> Iterator[str]:
             yield f"{name}: {stream['stream']} {state}"
 
 
-def _pipes(statuses: Statuses) -> Iterator[str]:
+def _source_and_sink_lines(statuses: Statuses) -> Iterator[str]:
     """Yield how far each source and each sink has come."""
     for name, status in statuses.items():
         if isinstance(status, dict):
@@ -178,7 +180,7 @@ def _pipes(statuses: Statuses) -> Iterator[str]:
             yield from (f"{name}: {sink_text(sink)}" for sink in status.get("sinks", ()))
 
 
-def _commits(statuses: Statuses) -> Iterator[str]:
+def _cross_group_commit_lines(statuses: Statuses) -> Iterator[str]:
     """Yield each group's unfinished commits with other groups, as its leader knows them."""
     for name, service in led_services(statuses).items():
         commits = service.get("commits")
@@ -190,7 +192,7 @@ def _commits(statuses: Statuses) -> Iterator[str]:
             )
 
 
-def _scheduled(statuses: Statuses) -> Iterator[str]:
+def _timer_and_task_lines(statuses: Statuses) -> Iterator[str]:
     """Yield the state of each timer and task, as each leader knows it."""
     for node, service in led_services(statuses).items():
         for name, state in service.get("scheduled", {}).items():
@@ -203,12 +205,12 @@ def _scheduled(statuses: Statuses) -> Iterator[str]:
             yield line
 
 
-def _backup(statuses: Statuses) -> Iterator[str]:
+def _backup_lines(statuses: Statuses) -> Iterator[str]:
     if backup := newest_backup(statuses):
         yield f"backup: has all changes up to {duration(backup['age_seconds'])} ago"
 
 
-def _table(statuses: Statuses) -> Table:
+def _node_table(statuses: Statuses) -> Table:
     table = Table(box=None, padding=(0, 2, 0, 0))
     for column in COLUMNS:
         table.add_column(column, justify="left" if column in ("node", "state") else "right")

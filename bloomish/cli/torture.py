@@ -13,7 +13,15 @@ from typing import Any
 import click
 
 from bloomish.analysis.load import load_target
-from bloomish.cli.options import EVALUATOR, FORMAT, TARGET, Number, Seconds, coordinated, replay
+from bloomish.cli.options import (
+    EVALUATOR,
+    FORMAT,
+    TARGET,
+    IntegerType,
+    SecondsType,
+    coordination_options,
+    replay_command_line,
+)
 from bloomish.cli.printing import print_lines, worst_status
 from bloomish.cli.progress import ProgressLine
 from bloomish.files import make_folder
@@ -51,12 +59,12 @@ KINDS = process_faults.KINDS
     metavar="ROLE=N",
     help="Number of nodes of a role, such as replica=5.",
 )
-@click.option("--runs", type=Number(1), default=1, show_default=True, help="Number of runs.")
+@click.option("--runs", type=IntegerType(1), default=1, show_default=True, help="Number of runs.")
 @click.option("--seed", type=int, default=0, show_default=True, help="Seed of the first run.")
 @click.option(
     "--for",
     "seconds",
-    type=Seconds(1),
+    type=SecondsType(1),
     default=10.0,
     show_default=True,
     help="Duration of each run, in seconds.",
@@ -73,21 +81,21 @@ KINDS = process_faults.KINDS
 )
 @click.option(
     "--clients",
-    type=Number(1),
+    type=IntegerType(1),
     default=4,
     show_default=True,
     help="Number of clients for each kind of object.",
 )
 @click.option(
     "--patience",
-    type=Seconds(0.01),
+    type=SecondsType(0.01),
     default=1.0,
     show_default=True,
     help="Seconds after which an operation without an answer counts as unknown.",
 )
 @click.option(
     "--recovery",
-    type=Seconds(1),
+    type=SecondsType(1),
     default=30.0,
     show_default=True,
     help="Seconds after the last fault within which every client must get an answer.",
@@ -106,7 +114,7 @@ KINDS = process_faults.KINDS
 )
 @EVALUATOR
 @FORMAT
-@coordinated
+@coordination_options
 def torture(
     target: TargetSpec,
     operations: Path | None,
@@ -138,7 +146,7 @@ def torture(
     Exit status: 0 if every history is linearizable and every client got an answer after the last
     fault, 1 if not, 3 if a check reached its limit first, or if an operation was never answered.
     """
-    declared = resized(roles(load_target(target)), dict(map(_size, sizes)))
+    declared = resized(roles(load_target(target)), dict(map(_parse_role_size, sizes)))
     _check_folders(data, histories)
     wanted = None
     if schedule is not None:
@@ -149,12 +157,12 @@ def torture(
     if operations is None and any(role.program.service for role in declared.roles):
         from bloomish.runtime.simulation.services.on_processes import torture_services as run
     else:
-        sections = read_operations(operations or _operations_beside(declared), declared)
+        sections = read_operations(operations or _find_operations_file(declared), declared)
     settings = TortureSettings(
         declared,
         sections,
         seconds,
-        _kinds(faults),
+        _parse_fault_kinds(faults),
         wanted,
         clients,
         patience=patience,
@@ -169,17 +177,17 @@ def torture(
             click.echo(
                 f"seed {run_seed}: {format_schedule(planned(settings, run_seed)) or 'no faults'}"
             )
-        outcome = asyncio.run(_followed(run(settings, run_seed), run_seed, evaluator))
-        again = again_with(run_seed, format_schedule(outcome.schedule))
+        outcome = asyncio.run(_await_with_progress(run(settings, run_seed), run_seed, evaluator))
+        again = reproduce_command(run_seed, format_schedule(outcome.schedule))
         if form == "json":
-            click.echo(json.dumps(_data(outcome, again), ensure_ascii=False))
+            click.echo(json.dumps(_outcome_data(outcome, again), ensure_ascii=False))
         else:
-            print_lines(_lines(outcome, again), "  ")
+            print_lines(_outcome_lines(outcome, again), "  ")
         statuses.add(outcome.status)
     return worst_status(statuses)
 
 
-async def _followed(
+async def _await_with_progress(
     running: Coroutine[Any, Any, TortureResult], seed: int, evaluator: str
 ) -> TortureResult:
     """Return the result of a run, and show meanwhile for how long it has been running."""
@@ -194,9 +202,11 @@ async def _followed(
             showing.cancel()
 
 
-def again_with(seed: int, schedule: str) -> str:
+def reproduce_command(seed: int, schedule: str) -> str:
     """Return a command for the same faults and load; processes may still behave differently."""
-    return replay(seed=seed, schedule=schedule, faults=None, runs=None, histories=None, form=None)
+    return replay_command_line(
+        seed=seed, schedule=schedule, faults=None, runs=None, histories=None, form=None
+    )
 
 
 def _check_folders(data: Path | None, histories: Path | None) -> None:
@@ -209,7 +219,7 @@ def _check_folders(data: Path | None, histories: Path | None) -> None:
             raise BloomishError(f"--histories {histories}: {fault.strerror}") from None
 
 
-def _operations_beside(declared: Roles) -> Path:
+def _find_operations_file(declared: Roles) -> Path:
     """Find the file of operations that belongs to a program."""
     missing: dict[str, None] = {}
     for role in declared.roles:
@@ -221,14 +231,14 @@ def _operations_beside(declared: Roles) -> Path:
     raise BloomishError(f"--operations FILE is needed: there is none of {', '.join(missing)}")
 
 
-def _size(text: str) -> tuple[str, int]:
+def _parse_role_size(text: str) -> tuple[str, int]:
     role, equals, number = text.partition("=")
     if not equals or not number.isdecimal() or not int(number):
         raise BloomishError(f"--size {text}: write ROLE=N, such as replica=5")
     return role, int(number)
 
 
-def _kinds(text: str) -> tuple[str, ...]:
+def _parse_fault_kinds(text: str) -> tuple[str, ...]:
     kinds = tuple(word.strip() for word in text.split(",") if word.strip() not in ("", "none"))
     for kind in kinds:
         if kind not in KINDS:
@@ -239,7 +249,7 @@ def _kinds(text: str) -> tuple[str, ...]:
 # -------------------------------------------------------------------- the report
 
 
-def _lines(outcome: TortureResult, again: str) -> Iterator[str]:
+def _outcome_lines(outcome: TortureResult, again: str) -> Iterator[str]:
     counts = outcome.counts
     recovered = ""
     if outcome.recovered is not None:
@@ -264,7 +274,7 @@ def _lines(outcome: TortureResult, again: str) -> Iterator[str]:
         yield f"again: {again}"
 
 
-def _data(outcome: TortureResult, again: str) -> dict[str, Any]:
+def _outcome_data(outcome: TortureResult, again: str) -> dict[str, Any]:
     return {
         "seed": outcome.seed,
         "status": outcome.status,

@@ -10,9 +10,9 @@ from typing import Any
 
 import click
 
-from bloomish.cli.options import FORMAT, Number
+from bloomish.cli.options import FORMAT, IntegerType
 from bloomish.cli.printing import print_json
-from bloomish.cli.sources import Place, placed
+from bloomish.cli.read_target import ReadTarget, read_target_options
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.inspect.why.explain import Explainer
 from bloomish.runtime.inspect.why.live import state_of
@@ -22,7 +22,7 @@ from bloomish.runtime.inspect.why.steps import LINES, lines
 
 _OPTIONS = (
     click.argument("row", metavar="ROW"),
-    placed,
+    read_target_options,
     click.option(
         "--trace",
         type=click.Path(path_type=Path),
@@ -30,10 +30,10 @@ _OPTIONS = (
     ),
     click.option("--sim", metavar="TARGET", help="Ask about a run that is simulated now."),
     click.option("--seed", type=int, help="The seed of that run, as for `sim`; by default 0."),
-    click.option("--tick", type=Number(1), help="In a run, ask about this tick of the node."),
+    click.option("--tick", type=IntegerType(1), help="In a run, ask about this tick of the node."),
     click.option(
         "--limit",
-        type=Number(1),
+        type=IntegerType(1),
         default=LINES,
         show_default=True,
         help="Stop expanding the derivation after about this many lines.",
@@ -42,7 +42,7 @@ _OPTIONS = (
 )
 
 
-def asking(command: Callable[..., int]) -> Callable[..., int]:
+def why_options(command: Callable[..., int]) -> Callable[..., int]:
     """Add the argument and the options of `why` and `why-not`."""
     for option in reversed(_OPTIONS):
         command = option(command)
@@ -50,7 +50,7 @@ def asking(command: Callable[..., int]) -> Callable[..., int]:
 
 
 @click.command()
-@asking
+@why_options
 def why(**options: Any) -> int:
     """Show how a row was derived, down to the stored rows.
 
@@ -68,13 +68,13 @@ def why(**options: Any) -> int:
 
     Exit status: 0 if the row is there, or is a call. 1 if it is missing; the command then says why.
     """
-    return explain(True, **options)
+    return explain_row(True, **options)
 
 
-def explain(
+def explain_row(
     wanted: bool,
     row: str,
-    place: Place,
+    place: ReadTarget,
     trace: Path | None,
     sim: str | None,
     seed: int | None,
@@ -88,7 +88,7 @@ def explain(
     missing, or if `why-not` finds it present.
     """
     is_run = trace is not None or sim is not None
-    is_node = bool(place.cluster_file or place.store) if is_run else place.given
+    is_node = bool(place.cluster_file or place.store) if is_run else place.is_given
     if is_node + (trace is not None) + (sim is not None) != 1:
         raise BloomishError(
             "name one place to ask",
@@ -100,9 +100,9 @@ def explain(
     if sim is None and seed is not None:
         raise BloomishError("a seed names a simulated run", cure="add `--sim TARGET`")
     if is_node:
-        with _opened(place) as state:
+        with _open_state(place) as state:
             found = answer(question(row, state.rules), [state], Explainer())
-            _print(found, limit, form)
+            _print_explanation(found, limit, form)
     else:
         # Imported late, so that a question to a node need not load the simulator.
         from bloomish.runtime.simulation import recorded
@@ -112,14 +112,14 @@ def explain(
         else:
             run = recorded.simulated_run(str(sim), seed or 0)
         found = (run.why if wanted else run.why_not)(row, place.node, tick)
-        _print(found, limit, form)
+        _print_explanation(found, limit, form)
     if found.holds in (wanted, None):
         return 0
     click.echo("the row is missing" if wanted else "the row is there", err=True)
     return 1
 
 
-def _print(found: WhyAnswer, limit: int, form: str) -> None:
+def _print_explanation(found: WhyAnswer, limit: int, form: str) -> None:
     tree = lines(found.steps, limit)
     if form == "json":
         data = {"holds": found.holds, "steps": [line.data() for line in tree]}
@@ -129,7 +129,7 @@ def _print(found: WhyAnswer, limit: int, form: str) -> None:
 
 
 @contextmanager
-def _opened(place: Place) -> Iterator[State]:
+def _open_state(place: ReadTarget) -> Iterator[State]:
     """Open a node or a store.  The event loop runs only while rows are fetched."""
     with asyncio.Runner() as runner:
         stack = AsyncExitStack()

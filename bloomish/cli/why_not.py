@@ -6,11 +6,11 @@ from typing import Any
 
 import click
 
-from bloomish.cli.why import asking, explain
+from bloomish.cli.why import explain_row, why_options
 
 
 @click.command("why-not")
-@asking
+@why_options
 def why_not(**options: Any) -> int:
     """Show why no rule derives a row.
 
@@ -25,4 +25,4 @@ def why_not(**options: Any) -> int:
 
     Exit status: 0 if the row is missing, or is a call. 1 if it is there; the command then says why.
     """
-    return explain(False, **options)
+    return explain_row(False, **options)

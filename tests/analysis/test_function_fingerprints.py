@@ -9,9 +9,9 @@ from bloomish.analysis.services import prover
 from bloomish.analysis.services.plan import classify_operation
 from bloomish.analysis.services.prover import PairQuestion
 from bloomish.analysis.target_loading import load_for_analysis
-from bloomish.cli import reports
-from bloomish.cli.asked import Asked
-from bloomish.cli.check import report_on
+from bloomish.cli import check_reports
+from bloomish.cli.check import report_and_status
+from bloomish.cli.check_options import CheckOptions
 from bloomish.runtime.simulation.explain.targets import parts_of
 from bloomish.targets.load import load
 
@@ -120,7 +120,7 @@ def test_an_edit_repeats_only_the_questions_that_read_its_rule(shop, monkeypatch
         ({"least": -1}, {"buy", "note"}),
     ):
         asked.clear()
-        text, _ = report_on(shop(**edit), Asked())
+        text, _ = report_and_status(shop(**edit), CheckOptions())
         assert asked == expected and "is refused (sold_out)" in " ".join(text.split())
 
 
@@ -129,11 +129,15 @@ def test_a_report_with_a_function_is_cached_unless_that_reads_a_mutable_global(s
     mutable = (
         "SIZES = [1]\nclass Size:\n    def __rmul__(self, n): return n * SIZES[0]\nSIZE = Size()"
     )
-    first = report_on(shop(), Asked())
-    report_on(shop(mutable), Asked())
-    monkeypatch.setattr(reports, "printed_report", lambda *_: ("anew", 0))
-    assert report_on(shop(), Asked()) == first
-    assert report_on(shop("SIZE = 2"), Asked())[0] == report_on(shop(mutable), Asked())[0] == "anew"
+    first = report_and_status(shop(), CheckOptions())
+    report_and_status(shop(mutable), CheckOptions())
+    monkeypatch.setattr(check_reports, "render_check_report", lambda *_: ("anew", 0))
+    assert report_and_status(shop(), CheckOptions()) == first
+    assert (
+        report_and_status(shop("SIZE = 2"), CheckOptions())[0]
+        == report_and_status(shop(mutable), CheckOptions())[0]
+        == "anew"
+    )
 
 
 @pytest.mark.slow

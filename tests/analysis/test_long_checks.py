@@ -9,8 +9,8 @@ from benchmarks.analysis import modules
 from bloomish.analysis import check, result_cache
 from bloomish.analysis.progress import reporting_progress_to
 from bloomish.cli import check as command
-from bloomish.cli import reports
-from bloomish.cli.asked import Asked
+from bloomish.cli import check_reports
+from bloomish.cli.check_options import CheckOptions
 
 
 def test_a_check_names_each_collection_that_it_judges():
@@ -24,12 +24,12 @@ def test_a_check_names_each_collection_that_it_judges():
 def test_a_report_is_remembered_until_the_program_or_an_option_changes(monkeypatch, tmp_path):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     program = modules(20)
-    first = command.report_on(program, Asked(explore=False))
-    monkeypatch.setattr(reports, "printed_report", None)
-    assert command.report_on(program, Asked(explore=False)) == first
+    first = command.report_and_status(program, CheckOptions(explore=False))
+    monkeypatch.setattr(check_reports, "render_check_report", None)
+    assert command.report_and_status(program, CheckOptions(explore=False)) == first
     for other, form in ((program, "json"), (replace(program, rules=program.rules[1:]), "text")):
         with pytest.raises(TypeError, match="not callable"):
-            command.report_on(other, Asked(form=form, explore=False))
+            command.report_and_status(other, CheckOptions(form=form, explore=False))
 
 
 def test_the_cache_forgets_only_files_that_are_both_old_and_many(tmp_path, monkeypatch):

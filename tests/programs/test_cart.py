@@ -25,7 +25,7 @@ CARTS = (demo.DESTRUCTIVE, demo.COORDINATED, demo.LATTICE)
 def acts(sessions: int) -> list[tuple[str, Row]]:
     """Return the recorded actions of the first sessions, as rows for replica-0."""
     rows = []
-    for mine in demo.recorded(None).values():
+    for mine in demo.recorded_actions(None).values():
         for collection, row in mine:
             if row[0] <= f"s{sessions:02}":
                 channel = {"do": "act", "pay": "checkout"}[collection]
@@ -35,7 +35,7 @@ def acts(sessions: int) -> list[tuple[str, Row]]:
 
 def deliver(
     program: type[Program], rows: list[tuple[str, Row]], rng: random.Random
-) -> demo.Replica:
+) -> demo.ReplicaContents:
     """Deliver the rows in some order, in some batches, with some duplicates.
 
     Return the final state.
@@ -57,8 +57,8 @@ def deliver(
             tick = replica.tick()
         receipts.update(tick.events.get("receipt", []), tick.added.get("receipt", []))
         assert not tick.removed.get("receipt")
-    carts = demo.holdings(replica.contents("cart"))
-    return demo.Replica(carts, demo.holdings(sorted(receipts)))
+    carts = demo.items_by_session(replica.contents("cart"))
+    return demo.ReplicaContents(carts, demo.items_by_session(sorted(receipts)))
 
 
 def program_externals(program: type[Program]) -> object:
@@ -67,7 +67,7 @@ def program_externals(program: type[Program]) -> object:
     return compile(program).externals
 
 
-def endings(program: type[Program], schedules: int = 6) -> list[demo.Replica]:
+def endings(program: type[Program], schedules: int = 6) -> list[demo.ReplicaContents]:
     rows = acts(sessions=2)
     return [deliver(program, rows, random.Random(seed)) for seed in range(schedules)]
 
@@ -80,7 +80,7 @@ def test_the_lattice_cart_ends_equally_under_every_order() -> None:
 
 def test_the_lattice_carts_receipt_is_what_the_checkout_lists() -> None:
     wanted: dict[str, dict[str, int]] = {}
-    recorded = [row for mine in demo.recorded(None).values() for row in mine]
+    recorded = [row for mine in demo.recorded_actions(None).values() for row in mine]
     changes = {row[1]: row for collection, row in recorded if collection == "do"}
     for collection, row in recorded:
         if collection == "pay" and row[0] <= "s02":
@@ -114,7 +114,7 @@ def test_the_recorded_acts_are_what_the_script_makes() -> None:
 @pytest.mark.parametrize("cart", CARTS, ids=lambda cart: cart.name)
 def test_six_processes(cart: demo.Cart) -> None:
     """Replay the first recorded actions on real processes. Each replica gets its own order."""
-    some = demo.recorded(300)
+    some = demo.recorded_actions(300)
     outcome = asyncio.run(demo.run_cart(cart, some, "auto", lambda acts: None))
     assert set(outcome.replicas) == set(demo.REPLICAS)
     assert all(replica.carts for replica in outcome.replicas.values())

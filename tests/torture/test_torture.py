@@ -14,7 +14,7 @@ from click.testing import CliRunner
 
 from bloomish.analysis.load import load_target
 from bloomish.cli.main import bloomish
-from bloomish.cli.torture import again_with
+from bloomish.cli.torture import reproduce_command
 from bloomish.cli.torture import torture as torture_command
 from bloomish.runtime.simulation.linearizability.history import read_history
 from bloomish.runtime.simulation.linearizability.models import find_model
@@ -325,7 +325,7 @@ def test_what_is_printed_asks_for_the_same_again(asked: str, schedule: str) -> N
 
     context = parsed([*shlex.split(asked), "--runs", "3", "--seed", "5", "--format", "json"])
     with context.scope():
-        program, verb, *arguments = shlex.split(again_with(7, schedule))
+        program, verb, *arguments = shlex.split(reproduce_command(7, schedule))
     assert (program, verb) == ("bloomish", "torture")
     same = {"seed": 7, "schedule": schedule, "runs": 1, "form": "text"}
     assert parsed(arguments).params == context.params | same

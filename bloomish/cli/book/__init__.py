@@ -10,7 +10,7 @@ from pathlib import Path
 
 import click
 
-from bloomish.cli.book.systems import CHAPTERS, System, cluster_of, find_system, systems
+from bloomish.cli.book.systems import CHAPTERS, BookSystem, cluster_of, find_system, list_systems
 from bloomish.cli.options import EVALUATOR
 from bloomish.cli.printing import print_lines, write_page
 from bloomish.runtime.simulation.story.measured import Measured
@@ -75,32 +75,32 @@ def book(
     if system is None:
         if program or story or page or processes:
             raise click.UsageError("--program, --story, --page and --processes need a SYSTEM.")
-        print_lines(_contents())
+        print_lines(_table_of_contents())
         return 0
     found = replace(find_system(system), story=story)
     if processes:
         player = partial(play_on_processes, evaluator=evaluator)
-        return 0 if _tell(found, program or found.target(), player, page, slice(1)) else 1
+        return 0 if _play_stories(found, program or found.target(), player, page, slice(1)) else 1
     player = partial(play, evaluator=evaluator)
     if program or story:
-        return 0 if _tell(found, program or found.target(), player, page) else 1
+        return 0 if _play_stories(found, program or found.target(), player, page) else 1
     click.echo(f"{found.introduction}\n")
     as_told = True
-    if found.has("exercise"):
-        _set_exercise(found, player, page)
-    if found.has("system"):
-        as_told &= _tell(found, found.target(), player, page)
-    if found.has("broken"):
+    if found.has_file("exercise"):
+        _print_exercise(found, player, page)
+    if found.has_file("system"):
+        as_told &= _play_stories(found, found.target(), player, page)
+    if found.has_file("broken"):
         beside = page and page.with_stem(f"{page.stem}-broken")
-        as_told &= _tell_broken(found, player, beside)
-    if found.has("measure"):
-        as_told &= _measure(found)
+        as_told &= _play_stories_on_broken(found, player, beside)
+    if found.has_file("measure"):
+        as_told &= _run_measurement(found)
     click.echo(f"\nRead more: {found.page}")
     return 0 if as_told else 1
 
 
-def _contents() -> Iterator[str]:
-    every = systems()
+def _table_of_contents() -> Iterator[str]:
+    every = list_systems()
     wide = max(len(system.name) for system in every)
     for chapter, inside in groupby(every, key=lambda system: system.chapter):
         yield f"{chapter}. {CHAPTERS[chapter]}"
@@ -109,8 +109,8 @@ def _contents() -> Iterator[str]:
     yield "`bloomish book NAME` runs one of them."
 
 
-def _tell(
-    system: System, target: str, player: Player, page: Path | None, which: slice = slice(None)
+def _play_stories(
+    system: BookSystem, target: str, player: Player, page: Path | None, which: slice = slice(None)
 ) -> bool:
     """Play the stories of a system, and print what happens.  Return whether all passed."""
     cluster = cluster_of(target)
@@ -126,15 +126,15 @@ def _tell(
         if not run.failures:
             times = f" in {run.seed + 1} runs" if run.seed else ""
             click.echo(f"Everything went as told{times}.")
-    _draw(page, [run for _, run in runs])
+    _draw_run(page, [run for _, run in runs])
     return not any(run.failures for _, run in runs)
 
 
-def _set_exercise(system: System, player: Player, page: Path | None) -> None:
+def _print_exercise(system: BookSystem, player: Player, page: Path | None) -> None:
     """Print an exercise: a faulty program to repair, or a program whose verdicts to predict."""
     target = system.target("exercise")
-    if system.has("solution"):
-        _tell(system, target, player, page)
+    if system.has_file("solution"):
+        _play_stories(system, target, player, page)
         click.echo(f"\nYour turn: copy {system.folder / 'exercise.py'}, and change it. Then run")
         click.echo(f"  bloomish book {system.name} --program YOUR_FILE.py")
     else:
@@ -142,7 +142,7 @@ def _set_exercise(system: System, player: Player, page: Path | None) -> None:
         click.echo(f"Then run\n  bloomish check {target}")
 
 
-def _tell_broken(system: System, player: Player, page: Path | None) -> bool:
+def _play_stories_on_broken(system: BookSystem, player: Player, page: Path | None) -> bool:
     """Play the stories on the changed program until one breaks the expected property.
 
     Return whether one does.
@@ -164,11 +164,11 @@ def _tell_broken(system: System, player: Player, page: Path | None) -> bool:
     if not breaks:
         others = ", ".join({failure.collection for failure in failures}) or "nothing"
         click.echo(f"NOT AS TOLD: this should break {broken.BREAKS}, but it breaks {others}")
-    _draw(page, runs)
+    _draw_run(page, runs)
     return bool(breaks)
 
 
-def _draw(page: Path | None, runs: Sequence[Played]) -> None:
+def _draw_run(page: Path | None, runs: Sequence[Played]) -> None:
     """Draw the first run that failed; if none did, the first one."""
     if page is not None and runs:
         run = next((run for run in runs if run.failures), runs[0])
@@ -176,7 +176,7 @@ def _draw(page: Path | None, runs: Sequence[Played]) -> None:
         click.echo(f"{page}: the run as a picture")
 
 
-def _measure(system: System) -> bool:
+def _run_measurement(system: BookSystem) -> bool:
     """Print a measurement, and return whether it shows what the book claims."""
     measured: Measured = system.module("measure").measure()
     click.echo("\nMeasured:")

@@ -30,7 +30,7 @@ CHAPTERS = {
 
 
 @dataclass(frozen=True)
-class System:
+class BookSystem:
     """One folder: a page, a program, its story, a broken program, a measurement."""
 
     folder: Path
@@ -61,11 +61,11 @@ class System:
     def introduction(self) -> str:
         """The page up to its first section, as plain text; the whole page if nothing can be run."""
         text = read_text(self.page).removeprefix("# ")
-        if any(map(self.has, PARTS)):
+        if any(map(self.has_file, PARTS)):
             text = text.partition("\n## ")[0]
         return "\n".join(line for line in text.splitlines() if not line.startswith("```")).strip()
 
-    def has(self, part: str) -> bool:
+    def has_file(self, part: str) -> bool:
         """Return whether the folder has a file `part.py`."""
         return (self.folder / f"{part}.py").is_file()
 
@@ -92,10 +92,10 @@ def cluster_of(target: str) -> SimulatedCluster:
     return cluster_of_target(load_target(TargetSpec(target)))
 
 
-def systems() -> list[System]:
+def list_systems() -> list[BookSystem]:
     """Return all systems by chapter, in the order of `order.txt`, and then the unlisted ones."""
     book = Path(str(files("bloomish.programs"))) / "book"
-    found = [System(page.parent) for page in book.glob("chapter?/*/README.md")]
+    found = [BookSystem(page.parent) for page in book.glob("chapter?/*/README.md")]
     lines = read_text(book / "order.txt").splitlines()
     taught = [name for line in lines for name in line.partition("#")[0].split()]
     places = {name: place for place, name in enumerate(taught)}
@@ -105,9 +105,9 @@ def systems() -> list[System]:
     )
 
 
-def find_system(name: str) -> System:
+def find_system(name: str) -> BookSystem:
     """Return the system with this name; raise BloomishError if there is none."""
-    known = {system.name: system for system in systems()}
+    known = {system.name: system for system in list_systems()}
     if name in known:
         return known[name]
     words = name.lower()

@@ -32,15 +32,15 @@ from bloomish.cli.demo.carts import (
     MODULE,
     Action,
     Cart,
-    Outcome,
-    recorded,
+    CartRun,
+    recorded_actions,
     run_cart,
 )
 from bloomish.cli.demo.programs import play_programs
-from bloomish.cli.demo.story import Story
-from bloomish.cli.options import EVALUATOR, FORMAT, Number
-from bloomish.cli.terminal import unfiltered
-from bloomish.cli.web import CONSOLE, web_server
+from bloomish.cli.demo.results import CartsDemoResult
+from bloomish.cli.options import EVALUATOR, FORMAT, IntegerType
+from bloomish.cli.terminal_escaping import unfiltered_stream
+from bloomish.cli.web_options import CONSOLE, web_server
 from bloomish.runtime.evaluate.evaluators import chosen
 from bloomish.runtime.simulation.explain.targets import parts_of
 from bloomish.runtime.simulation.explore.space import ExplorationLimits
@@ -58,7 +58,7 @@ MESSAGES = (("replica-0", "ann", 1, "milk", 2), ("replica-0", "ann", 2, "milk", 
 @click.argument("story", type=click.Choice(["shop", "programs", "carts"]), required=False)
 @click.option(
     "--actions",
-    type=Number(1),
+    type=IntegerType(1),
     help="Replay only the first N recorded actions of the carts.",
 )
 @click.option(
@@ -94,35 +94,35 @@ def demo(story: str | None, actions: int | None, web: str | None, evaluator: str
             "--web is for the shop, as text\n  help: write `bloomish demo --web`"
         )
     if story == "programs":
-        return _programs(evaluator, form)
+        return _run_programs_demo(evaluator, form)
     if story == "shop" or (story is None and actions is None and form == "text"):
-        return _shop(evaluator, form, web)
-    return _carts(actions, evaluator, form)
+        return _run_shop_demo(evaluator, form, web)
+    return _run_carts_demo(actions, evaluator, form)
 
 
-def _programs(evaluator: str, form: str) -> int:
+def _run_programs_demo(evaluator: str, form: str) -> int:
     scenes = asyncio.run(play_programs(evaluator, click.echo if form == "text" else lambda _: None))
     if form == "json":
         click.echo(json.dumps(asdict(scenes), indent=1))
-    return _status(scenes.contradictions)
+    return _report_contradictions(scenes.contradictions)
 
 
-def _status(contradictions: list[str]) -> int:
+def _report_contradictions(contradictions: list[str]) -> int:
     for line in contradictions:
         click.echo(f"this must not happen: {line}", err=True)
     return 1 if contradictions else 0
 
 
-def _shop(evaluator: str, form: str, web: str | None) -> int:
+def _run_shop_demo(evaluator: str, form: str, web: str | None) -> int:
     say = click.echo if form == "text" else lambda line: None
     then = None
     if web is not None:
         if not web.isdecimal() and web != CONSOLE:
             raise click.UsageError(f"--web {web}: this is no port\n  help: write `--web 8080`")
         server = web_server("--web", web)
-        from bloomish.cli.demo.customers import keep_open
+        from bloomish.cli.demo.customers import serve_until_signalled
 
-        then = partial(keep_open, server, say)
+        then = partial(serve_until_signalled, server, say)
     say(f"1. The shop is written for one machine. `bloomish check {shop.TARGET}` says:\n")
     parts = parts_of(shop.TARGET)
     assert parts is not None
@@ -131,18 +131,18 @@ def _shop(evaluator: str, form: str, web: str | None) -> int:
     story = asyncio.run(shop.play_shop(evaluator, say, then))
     if form == "json":
         click.echo(json.dumps({"plan": services.as_data(explained), **asdict(story)}, indent=1))
-    return _status(story.contradictions)
+    return _report_contradictions(story.contradictions)
 
 
-def _carts(actions: int | None, evaluator: str, form: str) -> int:
-    progress = Console(file=unfiltered(sys.stderr))
+def _run_carts_demo(actions: int | None, evaluator: str, form: str) -> int:
+    progress = Console(file=unfiltered_stream(sys.stderr))
     name = chosen(evaluator)
     if name == "reference":
         actions = actions or ACTIONS_OF_REFERENCE
     terminal = Console(
-        file=unfiltered(sys.stdout), highlight=False, soft_wrap=True, quiet=form != "text"
+        file=unfiltered_stream(sys.stdout), highlight=False, soft_wrap=True, quiet=form != "text"
     )
-    story = asyncio.run(_play(recorded(actions), evaluator, name, progress, terminal))
+    story = asyncio.run(_play_carts(recorded_actions(actions), evaluator, name, progress, terminal))
     if form == "json":
         click.echo(json.dumps(report.as_data(story), indent=1))
     for line in story.contradictions:
@@ -150,42 +150,42 @@ def _carts(actions: int | None, evaluator: str, form: str) -> int:
     return 1 if story.contradictions else 0
 
 
-async def _play(
+async def _play_carts(
     actions: dict[str, list[Action]],
     evaluator: str,
     name: str,
     progress: Console,
     terminal: Console,
-) -> Story:
+) -> CartsDemoResult:
     """Run the carts, and print every part of the story as soon as it has happened."""
     total = sum(map(len, actions.values()))
 
-    terminal.print(report.opening(total))
-    drifting = await _run(DESTRUCTIVE, actions, evaluator, progress)
-    terminal.print(report.replicas(drifting))
+    terminal.print(report.introduction_text(total))
+    drifting = await _run_cart_with_progress(DESTRUCTIVE, actions, evaluator, progress)
+    terminal.print(report.replica_comparison_text(drifting))
 
     checked = check(DESTRUCTIVE.target)
-    shown = _witness()
-    terminal.print(report.verdict(checked))
-    terminal.print(report.schedules(shown))
+    shown = _find_diverging_schedules()
+    terminal.print(report.blamed_rules_text(checked))
+    terminal.print(report.schedules_text(shown))
 
     plan = coordinate(DESTRUCTIVE.target).plan
-    terminal.print(report.insertion(plan))
-    agreeing = await _run(COORDINATED, actions, evaluator, progress)
-    terminal.print(report.replicas(agreeing))
+    terminal.print(report.insertion_text(plan))
+    agreeing = await _run_cart_with_progress(COORDINATED, actions, evaluator, progress)
+    terminal.print(report.replica_comparison_text(agreeing))
 
-    terminal.print(report.without_coordination())
-    lattice = await _run(LATTICE, actions, evaluator, progress)
-    terminal.print(report.replicas(lattice))
+    terminal.print(report.coordination_free_introduction())
+    lattice = await _run_cart_with_progress(LATTICE, actions, evaluator, progress)
+    terminal.print(report.replica_comparison_text(lattice))
 
-    story = Story(total, name, (drifting, agreeing, lattice), checked, shown, plan)
-    terminal.print(report.price(story.outcomes))
+    story = CartsDemoResult(total, name, (drifting, agreeing, lattice), checked, shown, plan)
+    terminal.print(report.message_cost_text(story.outcomes))
     return story
 
 
-async def _run(
+async def _run_cart_with_progress(
     cart: Cart, actions: dict[str, list[Action]], evaluator: str, progress: Console
-) -> Outcome:
+) -> CartRun:
     """Run one cart, with a progress bar on a terminal."""
     columns = (
         TextColumn("{task.description}"),
@@ -201,7 +201,7 @@ async def _run(
         return await run_cart(cart, actions, evaluator, lambda done: bars.advance(bar, done))
 
 
-def _witness() -> Witness:
+def _find_diverging_schedules() -> Witness:
     """Find two schedules of two messages that leave one replica with different carts."""
     cluster = load_cluster(f"{MODULE}:DestructiveCart", ("replica-0",))
     inserts = [Insert(0, "replica-0", "act", (row,)) for row in MESSAGES]

@@ -52,7 +52,7 @@ LATTICE = Cart("LatticeCart", f"{MODULE}:lattice", must_agree=True)
 
 
 @dataclass
-class Replica:
+class ReplicaContents:
     """What one replica holds at the end."""
 
     carts: Holdings
@@ -60,15 +60,15 @@ class Replica:
 
 
 @dataclass
-class Outcome:
+class CartRun:
     """The run of one cart, and how many rows its nodes have sent."""
 
     cart: Cart
     actions: int
     sent: int = 0
-    replicas: dict[str, Replica] = field(default_factory=dict)
+    replicas: dict[str, ReplicaContents] = field(default_factory=dict)
 
-    def differing(self, what: str) -> list[str]:
+    def diverged_sessions(self, what: str) -> list[str]:
         """Return the sessions whose `carts` or `receipts` differ between replicas."""
         held: list[Holdings] = [getattr(replica, what) for replica in self.replicas.values()]
         return [
@@ -84,10 +84,10 @@ class Outcome:
     @property
     def agrees(self) -> bool:
         """Whether all replicas hold the same carts and receipts."""
-        return not self.differing("carts") and not self.differing("receipts")
+        return not self.diverged_sessions("carts") and not self.diverged_sessions("receipts")
 
 
-def recorded(limit: int | None) -> dict[str, list[Action]]:
+def recorded_actions(limit: int | None) -> dict[str, list[Action]]:
     """Return the recorded actions of each shopper, in their order."""
     text = (files("bloomish.programs") / "data" / "cart_actions.csv").read_text()
     actions: dict[str, list[Action]] = {shopper: [] for shopper in SHOPPERS}
@@ -104,9 +104,9 @@ def recorded(limit: int | None) -> dict[str, list[Action]]:
 
 async def run_cart(
     cart: Cart, actions: dict[str, list[Action]], evaluator: str, progress: Callable[[int], None]
-) -> Outcome:
+) -> CartRun:
     """Run six processes from start to rest, and return what the replicas hold then."""
-    outcome = Outcome(cart, sum(map(len, actions.values())))
+    outcome = CartRun(cart, sum(map(len, actions.values())))
     # One cart is meant to go wrong, so the warning about missing coordination is turned off.
     launching = launch(cart.target, coordinate=cart.coordinate, evaluator=evaluator, check=False)
     async with launching as cluster, AsyncExitStack() as stack:
@@ -116,18 +116,18 @@ async def run_cart(
         }
         watches = {name: await nodes[name].watch("receipt") for name in REPLICAS}
         await asyncio.gather(
-            *(replay(nodes[replica], mine, progress) for replica, mine in actions.items())
+            *(replay_actions(nodes[replica], mine, progress) for replica, mine in actions.items())
         )
-        printed = await at_rest(nodes, watches)
+        printed = await wait_for_final_receipts(nodes, watches)
         for status in (await cluster.status()).values():
             outcome.sent += status["counters"]["rows_out"]
         for name in REPLICAS:
-            carts = holdings(await nodes[name].contents("cart"))
-            outcome.replicas[name] = Replica(carts, holdings(printed[name]))
+            carts = items_by_session(await nodes[name].contents("cart"))
+            outcome.replicas[name] = ReplicaContents(carts, items_by_session(printed[name]))
     return outcome
 
 
-async def replay(
+async def replay_actions(
     device: RemoteNode, actions: Sequence[Action], progress: Callable[[int], None]
 ) -> None:
     """Send the actions of one device in their order, several at a time."""
@@ -139,7 +139,7 @@ async def replay(
             progress(len(batch))
 
 
-async def at_rest(
+async def wait_for_final_receipts(
     nodes: dict[str, RemoteNode], watches: dict[str, Watch[Any]]
 ) -> dict[str, list[Any]]:
     """Wait until no replica changes any more, and return their receipts.
@@ -161,7 +161,7 @@ async def at_rest(
     return printed
 
 
-def holdings(rows: Sequence[tuple[Any, ...]]) -> Holdings:
+def items_by_session(rows: Sequence[tuple[Any, ...]]) -> Holdings:
     """Return the items of each session.
 
     Rows are (session, item, quantity), or (session, requests) with all changes of the session.

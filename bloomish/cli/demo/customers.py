@@ -7,7 +7,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from random import Random
 
-from bloomish.cli.web import until_signalled
+from bloomish.cli.web_options import wait_for_signal
 from bloomish.runtime.client.client import RequestFailed
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.web.api.server import WebServer
@@ -19,22 +19,24 @@ CALLS = 10
 """About how many calls the customers make in a second."""
 
 
-async def keep_open(server: WebServer, say: Callable[[str], None], cluster: RunningCluster) -> None:
+async def serve_until_signalled(
+    server: WebServer, say: Callable[[str], None], cluster: RunningCluster
+) -> None:
     """Serve the console until a signal comes."""
     say("\n7. The shop stays open until Ctrl-C. Kill a replica, and watch the console.\n")
     for name, member in cluster.members.items():
         if member.process is not None:
             say(f"  {name} is the process {member.process.pid}")
     async with console_and_apis(server, cluster, lambda line: say(f"  {line}")):
-        shopping = asyncio.create_task(_shop_at(cluster, Random(0)))
+        shopping = asyncio.create_task(_simulate_customer(cluster, Random(0)))
         try:
-            await until_signalled()
+            await wait_for_signal()
         finally:
             shopping.cancel()
             await asyncio.wait({shopping})
 
 
-async def _shop_at(cluster: RunningCluster, random: Random) -> None:
+async def _simulate_customer(cluster: RunningCluster, random: Random) -> None:
     """Make calls for ever.  Nobody restocks teapots, so their buyers are refused."""
     async with cluster.connect("shop") as shop:
         while True:

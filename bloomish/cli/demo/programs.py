@@ -18,7 +18,7 @@ Tables = dict[str, list[Any]]
 
 
 @dataclass
-class Scenes:
+class ProgramsDemoResult:
     """What the nodes of each program hold at the end."""
 
     carts: dict[str, list[str]] = field(default_factory=dict)
@@ -27,14 +27,16 @@ class Scenes:
     contradictions: list[str] = field(default_factory=list)
 
 
-class _Play:
+class _ProgramsDemo:
     def __init__(self, evaluator: str, say: Callable[[str], None]) -> None:
         self._evaluator = evaluator
         self._say = say
-        self.scenes = Scenes()
+        self.scenes = ProgramsDemoResult()
 
     @asynccontextmanager
-    async def _running(self, name: str, coordinate: bool) -> AsyncIterator[dict[str, RemoteNode]]:
+    async def _launch_program(
+        self, name: str, coordinate: bool
+    ) -> AsyncIterator[dict[str, RemoteNode]]:
         self._say(f"  $ bloomish run bloomish.programs.{name}{' --coordinate' * coordinate}")
         launching = launch(
             f"bloomish.programs.{name}", coordinate=coordinate, evaluator=self._evaluator
@@ -45,7 +47,7 @@ class _Play:
                 for member in cluster.members
             }
 
-    async def _until(
+    async def _wait_for_rows(
         self, nodes: dict[str, RemoteNode], role: str, name: str, is_done: Callable[[Tables], bool]
     ) -> Tables:
         """Return a collection's rows at each node of a role, once `is_done` or after `PATIENCE`."""
@@ -68,31 +70,33 @@ class _Play:
         if not holds:
             self.scenes.contradictions.append(what)
 
-    async def lattice(self) -> None:
+    async def play_lattice_scene(self) -> None:
         self._say("A. A lattice needs no coordination. Three devices fill one cart at once.\n")
         items = ("milk", "tea", "rice")
-        async with self._running("cart:lattice", False) as nodes:
+        async with self._launch_program("cart:lattice", False) as nodes:
             rows = {
                 f"shopper-{number}": ("ann", number, item, 1) for number, item in enumerate(items)
             }
-            await _at_once(nodes, "do", rows)
-            carts = await self._until(
+            await _insert_concurrently(nodes, "do", rows)
+            carts = await self._wait_for_rows(
                 nodes,
                 "replica",
                 "cart",
-                lambda found: all(len(_items(node_rows)) == 3 for node_rows in found.values()),
+                lambda found: all(len(_cart_items(node_rows)) == 3 for node_rows in found.values()),
             )
         for replica, cart in carts.items():
-            self.scenes.carts[replica] = _items(cart)
-            self._say(f"  {replica}   {', '.join(_items(cart))}")
+            self.scenes.carts[replica] = _cart_items(cart)
+            self._say(f"  {replica}   {', '.join(_cart_items(cart))}")
 
-    async def log(self) -> None:
+    async def play_log_scene(self) -> None:
         self._say(
             "\nB. Two users claim one name at once. The program has a race, so it gets Paxos.\n"
         )
-        async with self._running("user_names", True) as nodes:
-            await _at_once(nodes, "want", {"client-0": ("root", "ada"), "client-1": ("root", "bo")})
-            owners = await self._until(
+        async with self._launch_program("user_names", True) as nodes:
+            await _insert_concurrently(
+                nodes, "want", {"client-0": ("root", "ada"), "client-1": ("root", "bo")}
+            )
+            owners = await self._wait_for_rows(
                 nodes, "registry", "owners", lambda found: all(found.values())
             )
         for registry, rows in owners.items():
@@ -101,20 +105,20 @@ class _Play:
                 self._say(f"  {registry}  {name} belongs to {owner}")
         self._expect(len({*self.scenes.owners.values()}) == 1, "the name has two owners")
 
-    async def commit(self) -> None:
+    async def play_commit_scene(self) -> None:
         self._say(
             "\nC. Alice has 100, and sends 70 to Bob and 70 to Carol at another bank. A debit and"
             "\n   its credit must both happen or neither, so the program gets two-phase commit.\n"
         )
-        async with self._running("bank", True) as nodes:
+        async with self._launch_program("bank", True) as nodes:
             rows = {
                 f"teller-{number}": (number + 1, "bank-0", "alice", "bank-1", payee, 70)
                 for number, payee in enumerate(("bob", "carol"))
             }
-            await _at_once(nodes, "transfer", rows)
-            await self._until(nodes, "teller", "short", lambda found: any(found.values()))
+            await _insert_concurrently(nodes, "transfer", rows)
+            await self._wait_for_rows(nodes, "teller", "short", lambda found: any(found.values()))
             for table in ("drawn", "paid"):
-                await self._until(nodes, "bank", table, lambda found: any(found.values()))
+                await self._wait_for_rows(nodes, "bank", table, lambda found: any(found.values()))
             for bank, accounts in (("bank-0", ["alice"]), ("bank-1", ["bob", "carol"])):
                 held: list[Any] = await nodes[bank].contents("balance")
                 balances = dict(held)
@@ -125,20 +129,22 @@ class _Play:
         self._expect(moved == [30, 100, 170], "not exactly one transfer has happened")
 
 
-async def _at_once(nodes: dict[str, RemoteNode], name: str, rows: dict[str, Any]) -> None:
+async def _insert_concurrently(
+    nodes: dict[str, RemoteNode], name: str, rows: dict[str, Any]
+) -> None:
     await asyncio.gather(*(nodes[node].insert(name, [row]) for node, row in rows.items()))
 
 
-def _items(cart: Sequence[Any]) -> list[str]:
+def _cart_items(cart: Sequence[Any]) -> list[str]:
     return sorted(
         item for _, asked in cart for changes in dict(asked).values() for item, _ in changes
     )
 
 
-async def play_programs(evaluator: str, say: Callable[[str], None]) -> Scenes:
+async def play_programs(evaluator: str, say: Callable[[str], None]) -> ProgramsDemoResult:
     """Run the three programs, and `say` each part when it has happened."""
-    play = _Play(evaluator, say)
-    await play.lattice()
-    await play.log()
-    await play.commit()
+    play = _ProgramsDemo(evaluator, say)
+    await play.play_lattice_scene()
+    await play.play_log_scene()
+    await play.play_commit_scene()
     return play.scenes

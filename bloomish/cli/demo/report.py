@@ -9,8 +9,8 @@ from typing import Any
 
 from bloomish.analysis.coordination.plan import CoordinationPlan
 from bloomish.analysis.result import Report
-from bloomish.cli.demo.carts import COORDINATED, DESTRUCTIVE, LATTICE, REPLICAS, Outcome
-from bloomish.cli.demo.story import Story
+from bloomish.cli.demo.carts import COORDINATED, DESTRUCTIVE, LATTICE, REPLICAS, CartRun
+from bloomish.cli.demo.results import CartsDemoResult
 from bloomish.runtime.simulation.explore.witness import Witness, WitnessSchedule
 
 WIDTH = 10
@@ -23,7 +23,7 @@ def _title(number: int, text: str) -> str:
     return f"[bold]{number}. {text}[/bold]"
 
 
-def opening(actions: int) -> str:
+def introduction_text(actions: int) -> str:
     """Introduce the cart whose replicas disagree."""
     return "\n".join(
         [
@@ -35,10 +35,10 @@ def opening(actions: int) -> str:
     )
 
 
-def replicas(outcome: Outcome) -> str:
+def replica_comparison_text(outcome: CartRun) -> str:
     """Compare the replicas: a line per session, with the units in its cart and on its receipt."""
-    carts = set(outcome.differing("carts"))
-    receipts = set(outcome.differing("receipts"))
+    carts = set(outcome.diverged_sessions("carts"))
+    receipts = set(outcome.diverged_sessions("receipts"))
     names = "".join(f"{name:>{WIDTH}}" for name in REPLICAS)
     wide = 3 * WIDTH
     lines = [
@@ -46,14 +46,14 @@ def replicas(outcome: Outcome) -> str:
         f"{'session':8}{names}   {names}",
     ]
     for session in sorted(outcome.sessions("carts") | outcome.sessions("receipts")):
-        left = _units(outcome, "carts", session, session in carts)
-        right = _units(outcome, "receipts", session, session in receipts)
+        left = _unit_counts_line(outcome, "carts", session, session in carts)
+        right = _unit_counts_line(outcome, "receipts", session, session in receipts)
         word = "  [red]differ[/red]" if session in carts | receipts else ""
         lines.append(f"{session:8}{left}   {right}{word}")
-    return "\n".join([*lines, "", *_conclusion(outcome), ""])
+    return "\n".join([*lines, "", *_agreement_lines(outcome), ""])
 
 
-def _units(outcome: Outcome, what: str, session: str, differ: bool) -> str:
+def _unit_counts_line(outcome: CartRun, what: str, session: str, differ: bool) -> str:
     counts = "".join(
         f"{sum(getattr(replica, what).get(session, {}).values()):>{WIDTH}}"
         for replica in outcome.replicas.values()
@@ -62,11 +62,11 @@ def _units(outcome: Outcome, what: str, session: str, differ: bool) -> str:
     return f"[{colour}]{counts}[/{colour}]"
 
 
-def _conclusion(outcome: Outcome) -> list[str]:
+def _agreement_lines(outcome: CartRun) -> list[str]:
     """Say whether the replicas agree."""
     lines = []
     for what in ("carts", "receipts"):
-        differing = outcome.differing(what)
+        differing = outcome.diverged_sessions(what)
         sessions = outcome.sessions(what)
         if not sessions:
             lines.append(f"{what:9} none yet")
@@ -76,15 +76,15 @@ def _conclusion(outcome: Outcome) -> list[str]:
             continue
         lines.append(
             f"{what:9} [red]replicas disagree[/red] on {len(differing)} of {len(sessions)}, "
-            f"such as {'; '.join(_examples(outcome, what))}"
+            f"such as {'; '.join(_differing_item_lines(outcome, what))}"
         )
     return lines
 
 
-def _examples(outcome: Outcome, what: str) -> list[str]:
+def _differing_item_lines(outcome: CartRun, what: str) -> list[str]:
     """Return a few items whose quantities differ between the replicas."""
     examples = []
-    for session in outcome.differing(what):
+    for session in outcome.diverged_sessions(what):
         held = [getattr(replica, what).get(session, {}) for replica in outcome.replicas.values()]
         for item in sorted(set().union(*held)):
             quantities = [carts.get(item, 0) for carts in held]
@@ -93,26 +93,26 @@ def _examples(outcome: Outcome, what: str) -> list[str]:
     return examples[:EXAMPLES]
 
 
-def verdict(checked: Report) -> str:
+def blamed_rules_text(checked: Report) -> str:
     """Name the rules to blame."""
     lines = [_title(2, f"Why: bloomish check {DESTRUCTIVE.target}")]
     for checked_verdict in checked.verdicts:
         lines.append(f"{checked_verdict.collection}  [red]{checked_verdict.word}[/red]")
     for point in checked.points:
         place = f"{PurePath(point.span.file).name}:{point.span.line}"
-        lines.append(f"  {place:12} {point.kind}: {_escaped(point.why)}")
+        lines.append(f"  {place:12} {point.kind}: {_escape_markup(point.why)}")
     return "\n".join([*lines, ""])
 
 
-def schedules(shown: Witness) -> str:
+def schedules_text(shown: Witness) -> str:
     """Show two schedules of the same messages that end differently."""
     lines = ["The same two messages, in two orders, at one replica:"]
     for schedule in (shown.first, shown.second):
-        lines += _schedule(schedule)
+        lines += _schedule_lines(schedule)
     return "\n".join([*lines, ""])
 
 
-def _schedule(schedule: WitnessSchedule) -> list[str]:
+def _schedule_lines(schedule: WitnessSchedule) -> list[str]:
     ticks = [tick for tick in schedule.ticks if tick.taken]
     said = [" and ".join(f"{row[4]:+d} {row[3]}" for _, row in tick.taken) for tick in ticks]
     ends = [
@@ -122,7 +122,7 @@ def _schedule(schedule: WitnessSchedule) -> list[str]:
     return [f"  {', then '.join(said) + at_once:30} ends with {', '.join(ends)}"]
 
 
-def insertion(plan: CoordinationPlan) -> str:
+def insertion_text(plan: CoordinationPlan) -> str:
     """Say what is inserted, and what it costs."""
     lines = [
         _title(3, f"The same program, coordinated: bloomish run {COORDINATED.target} --coordinate")
@@ -132,15 +132,15 @@ def insertion(plan: CoordinationPlan) -> str:
             f"{inserted.price.messages:g} messages per action, fewer if actions share a batch; "
             f"{inserted.price.round_trips:g} round trips"
         )
-        lines.append(f"{inserted.mechanism} at {inserted.role}: {_escaped(inserted.what)}")
+        lines.append(f"{inserted.mechanism} at {inserted.role}: {_escape_markup(inserted.what)}")
         for head, text in (("costs", costs), ("stops", inserted.price.stops)):
             lines += wrap(
-                _escaped(text), 80, initial_indent=f"  {head}  ", subsequent_indent=" " * 9
+                _escape_markup(text), 80, initial_indent=f"  {head}  ", subsequent_indent=" " * 9
             )
     return "\n".join([*lines, ""])
 
 
-def without_coordination() -> str:
+def coordination_free_introduction() -> str:
     """Introduce the cart that needs no coordination."""
     return "\n".join(
         [
@@ -152,7 +152,7 @@ def without_coordination() -> str:
     )
 
 
-def price(outcomes: Sequence[Outcome]) -> str:
+def message_cost_text(outcomes: Sequence[CartRun]) -> str:
     """Compare the messages of the runs.  A run is too short to say how fast a cart is."""
     head = f"{'':30}{'messages per action':>21}   replicas"
     lines = [_title(5, "The price"), head]
@@ -163,12 +163,12 @@ def price(outcomes: Sequence[Outcome]) -> str:
     return "\n".join(lines)
 
 
-def as_data(story: Story) -> dict[str, Any]:
+def as_data(story: CartsDemoResult) -> dict[str, Any]:
     """Return the story as data for JSON."""
     return {
         "actions": story.actions,
         "evaluator": story.evaluator,
-        "runs": [_run(outcome) for outcome in story.outcomes],
+        "runs": [_run_data(outcome) for outcome in story.outcomes],
         "points": [
             {
                 "rule": point.rule,
@@ -196,15 +196,15 @@ def as_data(story: Story) -> dict[str, Any]:
     }
 
 
-def _run(outcome: Outcome) -> dict[str, Any]:
+def _run_data(outcome: CartRun) -> dict[str, Any]:
     return {
         "program": outcome.cart.name,
         "target": outcome.cart.target,
         "messages_per_action": round(outcome.sent / outcome.actions, 2),
-        "carts_agree": not outcome.differing("carts"),
-        "receipts_agree": not outcome.differing("receipts"),
-        "carts_differ": outcome.differing("carts"),
-        "receipts_differ": outcome.differing("receipts"),
+        "carts_agree": not outcome.diverged_sessions("carts"),
+        "receipts_agree": not outcome.diverged_sessions("receipts"),
+        "carts_differ": outcome.diverged_sessions("carts"),
+        "receipts_differ": outcome.diverged_sessions("receipts"),
         "replicas": {
             name: {"carts": replica.carts, "receipts": replica.receipts}
             for name, replica in outcome.replicas.items()
@@ -212,6 +212,6 @@ def _run(outcome: Outcome) -> dict[str, Any]:
     }
 
 
-def _escaped(text: str) -> str:
+def _escape_markup(text: str) -> str:
     """Escape text that rich would read as markup."""
     return text.replace("[", r"\[")

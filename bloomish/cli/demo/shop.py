@@ -23,7 +23,7 @@ PATIENCE = 2.0
 
 
 @dataclass(frozen=True)
-class Exchange:
+class CallRecord:
     """A call at a replica, and its answer."""
 
     replica: str
@@ -36,12 +36,12 @@ class Exchange:
 class ShopStory:
     """All calls of the demo, and what each replica has at the end."""
 
-    calls: list[Exchange] = field(default_factory=list)
+    calls: list[CallRecord] = field(default_factory=list)
     tables: dict[str, dict[str, int]] = field(default_factory=dict)
     contradictions: list[str] = field(default_factory=list)
 
 
-class _Play:
+class _ShopDemo:
     def __init__(self, nodes: dict[str, RemoteNode], say: Callable[[str], None]) -> None:
         self.nodes = nodes
         self.say = say
@@ -61,7 +61,7 @@ class _Play:
         except NodeUnavailable:
             answer = NO_ANSWER
         text = f"{name}({', '.join(map(repr, values))})".replace("'", '"')
-        exchange = Exchange(replica, text, answer, (time() - started) * 1000)
+        exchange = CallRecord(replica, text, answer, (time() - started) * 1000)
         self.story.calls.append(exchange)
         self.say(f"  {replica}  {text:<34}{answer:<19}{exchange.milliseconds:>7,.0f} ms")
         return answer
@@ -78,7 +78,7 @@ class _Play:
         await call(first, "restock", "teapot", 1)
         await call(alone, "restock", "cup", 60)
         await call(alone, "buy", "di", {"cup": 1})
-        await self.look()
+        await self.record_replica_tables()
 
         say(f"\n3. The network is cut: {alone} is alone. It still sells its share of cups.\n")
         network.cut(CUT)
@@ -106,14 +106,14 @@ class _Play:
         self.expect([*bought, again].count(OK) == 1, "the teapot was not sold exactly once")
 
         say("\n6. The log now has the calls of both sides.\n")
-        await self.look()
+        await self.record_replica_tables()
         for replica, rows in self.story.tables.items():
             say(f"  {replica}  " + ", ".join(f"{name}: {number}" for name, number in rows.items()))
             expected = {"tea": 15, "teapots": 0, "cups": 57, "orders": 3, "reviews": 2}
             self.expect(rows == expected, f"{replica} has {rows}")
         return self.story
 
-    async def look(self) -> None:
+    async def record_replica_tables(self) -> None:
         """Note what each replica has, once it has all calls so far."""
         for replica, node in self.nodes.items():
             stock = {}
@@ -140,7 +140,7 @@ async def play_shop(
         ):
             nodes = {name: await cluster.connect(name) for name in REPLICAS}
             try:
-                story = await _Play(nodes, say).run(network)
+                story = await _ShopDemo(nodes, say).run(network)
             finally:
                 for node in nodes.values():
                     await node.close()

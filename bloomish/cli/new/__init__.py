@@ -32,8 +32,8 @@ def new(folder: Path) -> None:
     NAME is a folder that is new or empty. The project also has a README, settings for ruff and
     mypy, and a summary of the language for coding assistants.
     """
-    name = _module(folder)
-    files = _files(name)
+    name = _module_name_for(folder)
+    files = _project_files(name)
     if folder.exists() and not _is_unfinished(folder, files):
         raise BloomishError(f"{folder} is not empty", cure="choose a new name, or an empty folder")
     make_folder(folder)
@@ -43,7 +43,7 @@ def new(folder: Path) -> None:
     click.echo(f"\nNext: cd {shlex.quote(str(folder))} && bloomish check {name}.py")
 
 
-def _files(name: str) -> dict[str, bytes]:
+def _project_files(name: str) -> dict[str, bytes]:
     """Return the content of each file of a project."""
     title = name.title().replace("_", "")
     if keyword.iskeyword(title) or title in ("Cluster", "Decimal", "Key", "Service"):
@@ -65,7 +65,7 @@ def _is_unfinished(folder: Path, files: Mapping[str, bytes]) -> bool:
     )
 
 
-def _module(folder: Path) -> str:
+def _module_name_for(folder: Path) -> str:
     """Return the name of the service's module and role."""
     name = re.sub(r"[-. ]", "_", folder.resolve().name).lower()
     if not re.fullmatch(r"[a-z][a-z0-9_]{0,39}", name) or keyword.iskeyword(name):

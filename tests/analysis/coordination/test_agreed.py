@@ -9,7 +9,7 @@ import pytest
 from bloomish import coordinate
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.report.plan_report import render
-from bloomish.cli.show import printed
+from bloomish.cli.show import as_source_text
 from bloomish.programs.protocols.draws import agreed_draw
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
@@ -143,7 +143,7 @@ def test_one_log_gives_the_time_for_all_keys() -> None:
 def test_the_printed_program_is_the_same(tmp_path) -> None:
     deployment = made(LOTTERY + "    other(k, 1) <+- a(_, k, v) & (v < now())\n" + STANDING)
     path = tmp_path / "lottery.py"
-    path.write_text(printed(deployment.deployed.deployment))
+    path.write_text(as_source_text(deployment.deployed.deployment))
     again = coordinate(load(str(path)))
     assert not again.plan.insertions and not again.after.status
     assert again.after.verdict("value").word == "ordered"

@@ -12,7 +12,7 @@ from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.commit.transaction_detection import TransactionAnalysis
 from bloomish.analysis.report.plan_report import render
 from bloomish.cli.coordinate import coordinate as command
-from bloomish.cli.show import printed
+from bloomish.cli.show import as_source_text
 from bloomish.runtime.node.replica.versions import version_of
 from bloomish.targets.load import load
 from tests.analysis.coordination.case_files import Case
@@ -188,7 +188,7 @@ def test_a_line_that_changes_no_plan_changes_no_version():
 def test_the_lines_survive_printing(tmp_path):
     text = BANK + '    assume("varies", value)\n' + client(*TRANSFER, 'assume("together", a, b)')
     before = as_deployment(cluster(text)).deployment
-    (tmp_path / "printed_lines.py").write_text(printed(before))
+    (tmp_path / "printed_lines.py").write_text(as_source_text(before))
     after = load(str(tmp_path / "printed_lines.py")).cluster.deployment
     assert [one.program.intents for one in after.roles] == [r.program.intents for r in before.roles]
     assert after.roles[1].program.intents[0].collections == ("a", "b")

@@ -5,7 +5,7 @@ import pytest
 from bloomish import coordinate, simulate
 from bloomish.analysis.coordination.plan_attempt import analyse_deployment
 from bloomish.analysis.coordination.program_editing import role_of
-from bloomish.cli.show import printed
+from bloomish.cli.show import as_source_text
 from bloomish.programs.log.sieve import BEAT
 from bloomish.runtime.node.replica.logs import Logs
 from bloomish.runtime.node.status.health import health
@@ -590,5 +590,5 @@ def test_a_plan_warns_if_a_late_copy_may_bring_a_deleted_row_back():
 )
 def test_the_file_of_a_plan_with_stamps_needs_no_more_coordination(text, tmp_path):
     path = tmp_path / f"stamped_{len(text)}.py"
-    path.write_text(printed(coordinate(cluster(text)).deployed.deployment))
+    path.write_text(as_source_text(coordinate(cluster(text)).deployed.deployment))
     assert not analyse_deployment(load(str(path)).cluster).report.status

@@ -52,7 +52,7 @@ from bloomish.analysis.mode_inference import infer_modes
 from bloomish.analysis.report.plan_report import render as rendered
 from bloomish.analysis.report.text import render
 from bloomish.cli.main import run
-from bloomish.cli.show import printed
+from bloomish.cli.show import as_source_text
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import to_json
 from bloomish.programs.protocols.sharding import shard_of
@@ -337,7 +337,7 @@ def test_a_lattice_column_survives_the_log_and_its_images() -> None:
 
     made = coordinate(Cluster(replica=Sets * 2, writer=Writer))
     assert made.after.status == 0
-    text = printed(made.deployed.deployment)
+    text = as_source_text(made.deployed.deployment)
     assert "SetUnion(str)" in text
 
 
@@ -703,12 +703,12 @@ def test_the_result_is_an_ordinary_program_file(target: str, shards: int, tmp_pa
     made = coordinate(str(PROGRAMS / target), shards=shards)
     assert {one.shards for one in made.plan.insertions} == {shards}
     file = tmp_path / "made.py"
-    file.write_text(printed(made.deployed.deployment))
+    file.write_text(as_source_text(made.deployed.deployment))
     read = load(str(file))
     assert read.cluster is not None
     again = read.cluster.deployment
     assert "# coordination: order" in file.read_text()
-    assert stated(printed(again)) == stated(file.read_text())
+    assert stated(as_source_text(again)) == stated(file.read_text())
     found = check(str(file))
     assert found.status == 0
     assert found.modes == made.after.modes

@@ -25,7 +25,7 @@ from bloomish import (
 )
 from bloomish.analysis.coordination.seal import seal_rewriting as seal_splice
 from bloomish.analysis.load import load_target
-from bloomish.cli.show import printed
+from bloomish.cli.show import as_source_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import outcomes
@@ -104,7 +104,7 @@ def test_every_schedule_collects_the_garbage_and_nothing_else(limits: dict[str, 
 
 def test_the_result_is_a_program(tmp_path: Path) -> None:
     path = tmp_path / "collecting.py"
-    path.write_text(printed(coordinate(GARBAGE, "seal").deployed.deployment))
+    path.write_text(as_source_text(coordinate(GARBAGE, "seal").deployed.deployment))
     assert check(str(path)).status == 0
 
 

@@ -35,7 +35,7 @@ from bloomish import (
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.seal import seal_rewriting as seal_splice
 from bloomish.analysis.load import load_target
-from bloomish.cli.show import printed
+from bloomish.cli.show import as_source_text
 from bloomish.ir.json import from_json, to_json
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.explore.explorer import explore
@@ -402,7 +402,7 @@ def test_nor_does_a_crash_matter(name: str) -> None:
 def test_the_result_is_a_program(name: str, tmp_path: Path) -> None:
     made = sealed(name)
     path = tmp_path / "sealed.py"
-    path.write_text(printed(made.deployed.deployment))
+    path.write_text(as_source_text(made.deployed.deployment))
     again = check(str(path))
     assert again.status == 0
     cluster = load_cluster(str(path))

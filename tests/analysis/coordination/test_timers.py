@@ -25,7 +25,7 @@ from bloomish import (
 )
 from bloomish.analysis.coordination.log.log_insertion import _LogInserter
 from bloomish.analysis.report.plan_report import render
-from bloomish.cli.show import printed
+from bloomish.cli.show import as_source_text
 from bloomish.runtime.simulation.coordinated.load import judged, verdicts_of
 from bloomish.runtime.simulation.coordinated.world import JudgedWorld
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
@@ -178,7 +178,7 @@ def test_with_shards_the_plan_says_why_there_is_one_log():
 @pytest.mark.slow
 def test_the_printed_program_is_proved(tmp_path):
     path = tmp_path / "meters_in_order.py"
-    path.write_text(printed(coordinated(Meter).deployed.deployment))
+    path.write_text(as_source_text(coordinated(Meter).deployed.deployment))
     again = coordinate(load(str(path)))
     assert not again.plan.insertions and again.status == 0
 

@@ -17,7 +17,7 @@ from bloomish.analysis.report import json as json_report
 from bloomish.analysis.report.dataflow_diagram import picture_of
 from bloomish.analysis.report.next_step_hints import CommandHints
 from bloomish.analysis.report.text_formatting import screen_height
-from bloomish.cli import reports
+from bloomish.cli import check_reports
 from bloomish.cli.main import run
 from bloomish.runtime.simulation.explore.checking import quick_check
 from tests.programs.micro import growing, racing, unsettled
@@ -91,7 +91,7 @@ def test_why_lists_the_names_if_it_gets_a_wrong_one(capsys: Any) -> None:
 
 
 def test_the_short_report_tries_no_fix(monkeypatch: pytest.MonkeyPatch, capsys: Any) -> None:
-    monkeypatch.setattr(reports, "with_verified_fixes", None)
+    monkeypatch.setattr(check_reports, "with_verified_fixes", None)
     assert run(["check", KVS]) == 1
     said = capsys.readouterr().out
     assert said.count("\n    fix  ") == 1 and f"more: bloomish check {KVS} --why P1" in said

@@ -20,8 +20,8 @@ from bloomish import (
 from bloomish.analysis.progress import reporting_progress_to
 from bloomish.analysis.services.fixes import OperationFixes
 from bloomish.analysis.services.plan import plan_of
-from bloomish.cli.asked import Asked
-from bloomish.cli.reports import printed_report
+from bloomish.cli.check_options import CheckOptions
+from bloomish.cli.check_reports import render_check_report
 from bloomish.runtime.simulation.explain import explain
 from tests.services.random_services import machine_of
 from tests.services.visits import notes_of
@@ -71,11 +71,11 @@ def test_fixes_are_sought_only_for_the_operation_that_is_asked_about(monkeypatch
         "cheapest_fix",
         lambda self, one: sought.append(one.name) or search(self, one),
     )
-    printed, _ = printed_report(Wall, Asked("wall.py"))
+    printed, _ = render_check_report(Wall, CheckOptions("wall.py"))
     classes = [line.split()[:2] for line in printed.splitlines()[1:4]]
     assert classes == [["write", "free"], ["star", "ordered"], ["add_up", "ordered"]]
     assert not sought and "more: bloomish check wall.py --why star" in printed
-    printed, _ = printed_report(Wall, Asked("wall.py", why="star"))
+    printed, _ = render_check_report(Wall, CheckOptions("wall.py", why="star"))
     assert sought == ["star"] and "remove `late=True` from write" in printed
 
 

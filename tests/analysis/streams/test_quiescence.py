@@ -8,7 +8,7 @@ import pytest
 
 from bloomish import check, coordinate, simulate
 from bloomish.cli.main import run
-from bloomish.cli.show import printed
+from bloomish.cli.show import as_source_text
 from tests.analysis.streams.test_windows import FAULTS
 
 HEAD = """
@@ -113,7 +113,7 @@ def test_a_final_output_shows_only_the_rows_of_a_batch(batch, tmp_path):
     path, seeds = program(tmp_path, *PROGRAMS[batch]), iter(range(100))
     made = coordinate(path)
     assert made.after.status == 0 and made.plan.insertions[0].mechanism == "rest"
-    (tmp_path / "same.py").write_text(printed(made.deployed.deployment))
+    (tmp_path / "same.py").write_text(as_source_text(made.deployed.deployment))
     assert check(str(tmp_path / "same.py")).status == 0
 
     def attempt(run):

@@ -8,7 +8,7 @@ from collections import Counter
 import pytest
 
 from bloomish import check, coordinate, simulate
-from bloomish.cli.show import printed
+from bloomish.cli.show import as_source_text
 from tests.programs.worlds import streams
 
 LINKS = streams.LINKS
@@ -91,7 +91,7 @@ def test_rounds_end_as_a_batch_does(batch):
 def test_a_key_that_cannot_be_proved_becomes_an_invariant(tmp_path):
     made = coordinate(streams.ranking)
     assert "got" in made.plan.insertions[0].checked_keys
-    (tmp_path / "same.py").write_text(printed(made.deployed.deployment))
+    (tmp_path / "same.py").write_text(as_source_text(made.deployed.deployment))
     assert check(str(tmp_path / "same.py")).status == 0
     source = open(streams.__file__).read().replace("& Workers.home(a % 3, here)", "")
     source = source.replace("rank(0, a, 1.0)", "rank(0, a, 1.0 + i)").replace(

@@ -7,7 +7,7 @@ import pytest
 
 from bloomish import Program, check, coordinate, input, output, simulate, table, variables
 from bloomish.analysis.report.plan_report import render
-from bloomish.cli.show import printed
+from bloomish.cli.show import as_source_text
 from bloomish.runtime.store.windows import changed_windows
 from tests.analysis.streams.test_window_guards import played
 from tests.analysis.streams.test_windows import FAULTS, written
@@ -178,7 +178,7 @@ def test_results_are_those_of_the_sorted_rows_in_all_runs_and_at_all_replicas(ba
 
 @pytest.mark.slow
 def test_a_printed_program_is_proved_until_its_order_is_edited(tmp_path):
-    text = printed(coordinate(program(tmp_path, *PROGRAMS[sessions])).deployed.deployment)
+    text = as_source_text(coordinate(program(tmp_path, *PROGRAMS[sessions])).deployed.deployment)
     edited = text.replace(".submit(cell_3,", ".submit(cell_2,", 1)
     for name, source in (("same", text), ("edited", edited)):
         (tmp_path / f"{name}.py").write_text(source)

@@ -7,7 +7,7 @@ import pytest
 
 from bloomish import check, coordinate, simulate
 from bloomish.analysis.report.plan_report import render
-from bloomish.cli.show import printed
+from bloomish.cli.show import as_source_text
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.store.windows import changed_windows
 from tests.analysis.streams.test_windows import COUNT, written
@@ -196,7 +196,7 @@ def test_one_bound_or_a_chain_gives_the_rows_of_a_batch(batch, tmp_path):
     made = coordinate(path)
     assert made.after.status == 0 and made.plan.insertions[-1].growing == growing
     assert ("all earlier rows" in render(made)) == (batch not in (chained, counters))
-    (tmp_path / "same.py").write_text(printed(made.deployed.deployment))
+    (tmp_path / "same.py").write_text(as_source_text(made.deployed.deployment))
     assert check(str(tmp_path / "same.py")).status == 0
 
     @simulate(path, coordinate=True, seeds=3, schedule="restart node-0 0.55-0.56")

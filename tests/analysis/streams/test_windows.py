@@ -11,7 +11,7 @@ import pytest
 from bloomish import ProgramError, check, coordinate, simulate
 from bloomish.analysis.report.plan_report import render
 from bloomish.cli.main import run
-from bloomish.cli.show import printed
+from bloomish.cli.show import as_source_text
 from tests.programs.worlds import streams
 
 FAULTS = "loss=0.1,duplicate=0.1,reorder=0.5"
@@ -249,7 +249,7 @@ def test_the_verdicts_say_what_loses_rows_and_what_is_assumed(tmp_path):
 
 @pytest.mark.slow
 def test_a_printed_program_is_proved_until_its_wait_is_edited(tmp_path):
-    text = printed(coordinate(streams.stages).deployed.deployment)
+    text = as_source_text(coordinate(streams.stages).deployed.deployment)
     hasty = text.replace("// 20))", "// 10))", 1)
     for name, source in (("same", text), ("hasty", hasty)):
         (tmp_path / f"{name}.py").write_text(source)

@@ -15,13 +15,13 @@ from pathlib import Path
 
 import pytest
 
-from bloomish.cli.book.systems import System, cluster_of, find_system, systems
+from bloomish.cli.book.systems import BookSystem, cluster_of, find_system, list_systems
 from bloomish.cli.main import run
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.simulation.story.play import play
 from tests.pages import blocks, matches
 
-SYSTEMS = systems()
+SYSTEMS = list_systems()
 STORIES = sorted(Path(__file__).with_name("stories").glob("*/*.txt"))
 LINES = 80
 """The most lines of code of a system, without imports."""
@@ -41,13 +41,15 @@ ON_PROCESSES = (
 
 named = pytest.mark.parametrize("system", SYSTEMS, ids=lambda system: system.name)
 runnable = pytest.mark.parametrize(
-    "system", [one for one in SYSTEMS if one.has("system")], ids=lambda system: system.name
+    "system", [one for one in SYSTEMS if one.has_file("system")], ids=lambda system: system.name
 )
 
 
 @pytest.mark.slow(quick=["fencing"])
 @named
-def test_the_page_shows_what_happens(system: System, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_page_shows_what_happens(
+    system: BookSystem, capsys: pytest.CaptureFixture[str]
+) -> None:
     """Run the commands of the page. `bloomish book` fails if the broken program does not break."""
     shown = "".join(block.text for block in blocks(system.page) if block.language == "console")
     commands = dict(part.split("\n", 1) for part in shown.split("$ ")[1:])
@@ -60,16 +62,18 @@ def test_the_page_shows_what_happens(system: System, capsys: pytest.CaptureFixtu
         assert status == 0 or arguments[0] == "check", f"{command}\n{printed}"
         assert not wanted.strip() or matches(wanted, printed), f"{command}\n{printed}"
     for part, name in (("system", "check"), ("measure", "book"), ("exercise", "book")):
-        assert not system.has(part) or any(f"bloomish {name}" in one for one in commands)
+        assert not system.has_file(part) or any(f"bloomish {name}" in one for one in commands)
 
 
 @named
-def test_the_page_has_all_parts(system: System) -> None:
+def test_the_page_has_all_parts(system: BookSystem) -> None:
     lines = system.page.read_text().splitlines()
     sections = [line.removeprefix("## ") for line in lines if line.startswith("## ")]
     wanted = ["Run it", "What you will see", "The verdict", "The claim", "Change one rule"]
-    if system.has("system"):
-        assert sections == wanted and system.has("broken") and list(system.folder.glob("*.txt"))
+    if system.has_file("system"):
+        assert (
+            sections == wanted and system.has_file("broken") and list(system.folder.glob("*.txt"))
+        )
     assert system.introduction.count("\n\n") >= 1, "say in a paragraph what the book claims"
     assert any("http://book.mixu.net/distsys/" in line for line in lines), "name the chapter"
 
@@ -78,7 +82,10 @@ def test_the_page_has_all_parts(system: System) -> None:
 @pytest.mark.parametrize("seeds", [4, pytest.param(60, marks=pytest.mark.campaign)])
 @runnable
 def test_the_claim_holds_under_the_faults_of_its_page(
-    system: System, seeds: int, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+    system: BookSystem,
+    seeds: int,
+    capsys: pytest.CaptureFixture[str],
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """`sim` ends with 3 if a system states no property, or if no run has put one to the test."""
     section = system.page.read_text().partition("## The claim")[2].partition("\n## ")[0]
@@ -88,14 +95,14 @@ def test_the_claim_holds_under_the_faults_of_its_page(
     assert "not survive" in " ".join(section.split()), "say which faults are too much"
     assert f"--story {system.name}" in command, "the stories catch what random runs seldom reach"
     if seeds < 60:  # the test of the page has played the stories
-        monkeypatch.setattr("bloomish.cli.sim._not_as_told", lambda *_: ())
+        monkeypatch.setattr("bloomish.cli.sim._story_failures", lambda *_: ())
     status = run([*command.split(), "--seeds", str(seeds), "--format", "json"])
     report = json.loads(capsys.readouterr().out)
     assert status == 0, report
     assert not report["rejected"] or system.name in OF_THE_STORE, report["why_rejected"]
 
 
-def expects_what_breaks(system: System) -> bool:
+def expects_what_breaks(system: BookSystem) -> bool:
     """Return whether a story says what the collection must show that `broken.py` breaks."""
     (name,) = re.findall(r'(?m)^BREAKS = "(.*)"$', (system.folder / "broken.py").read_text())
     return any(re.search(rf"\b{name}\s*\(", path.read_text()) for path in system.story_files)
@@ -104,10 +111,10 @@ def expects_what_breaks(system: System) -> bool:
 @pytest.mark.slow(quick=["hello_world"])
 @pytest.mark.parametrize(
     "system",
-    [one for one in SYSTEMS if one.has("system") and expects_what_breaks(one)],
+    [one for one in SYSTEMS if one.has_file("system") and expects_what_breaks(one)],
     ids=lambda system: system.name,
 )
-def test_the_broken_program_violates_the_claim(system: System) -> None:
+def test_the_broken_program_violates_the_claim(system: BookSystem) -> None:
     """Play the stories without what they expect, so that only the program's properties judge.
 
     For the other systems, `bloomish book` has shown this: only a property can fail there.
@@ -137,7 +144,7 @@ def test_the_systems_stand_in_the_order_in_which_they_are_taught() -> None:
 
 
 @runnable
-def test_a_system_is_short(system: System) -> None:
+def test_a_system_is_short(system: BookSystem) -> None:
     lines = lines_of_code(system.folder / "system.py")
     assert lines <= LONGER.get(system.name, LINES)
 
@@ -168,12 +175,12 @@ def lines_of_code(path: Path) -> int:
     [
         pytest.param(one, marks=() if one.name in ON_PROCESSES else pytest.mark.campaign)
         for one in SYSTEMS
-        if one.has("system")
+        if one.has_file("system")
     ],
     ids=lambda system: system.name,
 )
 def test_a_system_runs_on_real_processes(
-    system: System, capsys: pytest.CaptureFixture[str]
+    system: BookSystem, capsys: pytest.CaptureFixture[str]
 ) -> None:
     status = run(["book", system.name, "--processes", "--program", system.target()])
     assert status == 0, capsys.readouterr().out
@@ -190,7 +197,7 @@ def test_a_system_runs_on_real_processes(
     ],
     ids=lambda system: system.name,
 )
-def test_a_system_survives_random_faults(system: System) -> None:
+def test_a_system_survives_random_faults(system: BookSystem) -> None:
     """Play the stories with random faults 200 times."""
     cluster = cluster_of(system.target())
     for story in system.stories(cluster):
@@ -198,8 +205,10 @@ def test_a_system_survives_random_faults(system: System) -> None:
             assert not play(replace(story, seeds=200), cluster).failures
 
 
-@pytest.mark.parametrize("system", [one for one in SYSTEMS if one.has("solution")], ids=str)
-def test_a_solution_solves_its_exercise(system: System, capsys: pytest.CaptureFixture[str]) -> None:
+@pytest.mark.parametrize("system", [one for one in SYSTEMS if one.has_file("solution")], ids=str)
+def test_a_solution_solves_its_exercise(
+    system: BookSystem, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert run(["book", system.name, "--program", system.target("exercise")]) == 1
     status = run(["book", system.name, "--program", system.target("solution")])
     assert status == 0, capsys.readouterr().out

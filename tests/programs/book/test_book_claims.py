@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from bloomish.cli.book.systems import find_system, systems
+from bloomish.cli.book.systems import find_system, list_systems
 from bloomish.cli.main import run
 
 QUICK = {"commit_wait", "fencing", "pn_set", "paxos"}
@@ -21,8 +21,8 @@ def command_of(system, target):
     "system",
     [
         pytest.param(one, marks=pytest.mark.slow if one.name in QUICK else pytest.mark.campaign)
-        for one in systems()
-        if one.has("broken")
+        for one in list_systems()
+        if one.has_file("broken")
     ],
     ids=lambda system: system.name,
 )

@@ -10,7 +10,7 @@ import pytest
 
 from bloomish import BloomishError, ir
 from bloomish.cli.main import run
-from bloomish.cli.restore import _seconds
+from bloomish.cli.restore import _parse_until
 from bloomish.lattices.values import Values
 from bloomish.notation.columns import column_type
 from bloomish.runtime.input.row_text import RowReader
@@ -58,7 +58,7 @@ def read(text, form, times, for_table=False):
 def test_each_form_is_read_in_tables_in_json_and_by_restore(text, times):
     assert read(text, "csv", times) == read(text, "csv", times, for_table=True) == [MOMENT]
     assert read(text, "jsonl", times) == [MOMENT]
-    assert _seconds(str(text), times) == MOMENT.timestamp()
+    assert _parse_until(str(text), times) == MOMENT.timestamp()
 
 
 def test_the_times_of_python_s_mail_come_back():

@@ -6,7 +6,7 @@ import pytest
 
 from bloomish import Failed, Ok, Refused, compile, partition
 from bloomish.analysis.compiled_services import with_compiled_services
-from bloomish.cli.show import printed
+from bloomish.cli.show import as_source_text
 from bloomish.programs.services.tpcc import Wholesale
 from bloomish.runtime.simulation.services.machine import Call, Machine
 from bloomish.targets.load import load
@@ -114,7 +114,7 @@ def test_tpcc_by_warehouse():
 @pytest.mark.campaign
 def test_the_printed_groups_are_programs(tmp_path):
     cluster = with_compiled_services(load(library.__file__)).cluster.deployment
-    (tmp_path / "printed.py").write_text(printed(cluster))
+    (tmp_path / "printed.py").write_text(as_source_text(cluster))
     again = load(str(tmp_path / "printed.py")).cluster.deployment
     assert [(one.name, len(one.program.rules)) for one in again.roles] == [
         (one.name, len(one.program.rules)) for one in cluster.roles

@@ -21,7 +21,7 @@ from bloomish import (
     timer,
     variables,
 )
-from bloomish.cli.status import _scheduled
+from bloomish.cli.status import _timer_and_task_lines
 from bloomish.runtime.client.service.tasks import AT_ONCE
 from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.simulation.random.testing import SimulatedRun
@@ -82,7 +82,7 @@ def test_a_thread_keeps_its_place_beyond_its_time_and_status_shows_it(node):
     node.ask("add", "narrow", ["a later one"])
     node.ask("add", "alarm", ["wake"])
     until(lambda: len(node.contents("serving.work")) == 3 and state(node, "alarm")["failing"])
-    lines = {line.split()[1]: line for line in _scheduled({"n": node.status()})}
+    lines = {line.split()[1]: line for line in _timer_and_task_lines({"n": node.status()})}
     counts, oldest, last = lines["narrow"].split("; ")
     assert counts == "task narrow at n: 3 due, 2 running, 2 failing"
     assert oldest.startswith('the oldest row: narrow("hang 1"), due for ')

@@ -14,8 +14,8 @@ import networkx as nx
 import pytest
 
 from bloomish import RequestFailed, connect
-from bloomish.cli.answers import Changes
-from bloomish.cli.sources import Place
+from bloomish.cli.read_target import ReadTarget
+from bloomish.cli.result_formatting import ChangePrinter
 from bloomish.runtime.evaluate.selection import Comparison, Selection
 from bloomish.runtime.inspect.query.questions import PreparedQuery
 from bloomish.runtime.inspect.query.source import Source
@@ -245,18 +245,18 @@ def test_the_repl_attaches(command, at):
 
 @async_test
 async def test_following(folder, capsys):
-    async with Place(str(folder / "cluster.toml")).open() as source:
+    async with ReadTarget(str(folder / "cluster.toml")).open() as source:
         counts = PreparedQuery(source, "SELECT count(*) AS n FROM recent WHERE n >= 30").changes()
         events = PreparedQuery(source, "arrived", ["n>30"], 2).changes()
-        as_json, as_csv = Changes("json"), Changes("csv")
-        as_json.show(*await anext(counts))
+        as_json, as_csv = ChangePrinter("json"), ChangePrinter("csv")
+        as_json.print_change(*await anext(counts))
         first = await anext(events)
         await source.remote.insert("put", [(n, "x", *PARCELS[0][2:]) for n in (30, 31, 32, 33)])
-        as_json.show(*await anext(counts))
+        as_json.print_change(*await anext(counts))
         lines = map(json.loads, capsys.readouterr().out.splitlines())
         assert [(one["added"], one["row"]["n"]) for one in lines] == [(1, 0), (0, 0), (1, 4)]
         for change in [first, *[one async for one in events]]:
-            as_csv.show(*change)
+            as_csv.print_change(*change)
         assert capsys.readouterr().out == "change,n\nadded,31\nadded,32\n"
 
 

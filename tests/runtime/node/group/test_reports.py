@@ -6,7 +6,7 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from bloomish import Program, input, table
-from bloomish.cli.status import _table
+from bloomish.cli.status import _node_table
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluators import make_evaluator
@@ -49,7 +49,7 @@ def test_an_empty_member_does_not_call_running_members_missing():
 )
 def test_the_table_shows_the_primary(primary, states):
     statuses = {name: member(name, name == FIRST, name == primary) for name in MEMBERS}
-    assert [*_table(statuses).columns[1].cells] == states
+    assert [*_node_table(statuses).columns[1].cells] == states
 
 
 def test_the_cure_for_a_node_that_is_down_fits_its_kind():

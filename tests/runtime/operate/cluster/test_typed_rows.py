@@ -9,7 +9,7 @@ import pexpect
 import pytest
 
 from bloomish.analysis.load import missing_coordination_warning
-from bloomish.cli.typed_rows import hints, typed_row
+from bloomish.cli.interactive_input import input_hint_lines, parse_input_line
 from bloomish.ir.errors import BloomishError
 from bloomish.targets.load import load
 from bloomish.targets.roles import roles
@@ -46,7 +46,7 @@ def shop(tmp_path):
     ],
 )
 def test_a_row_is_typed_as_it_is_printed(shop, line, nodes):
-    assert typed_row(line, shop) == (tuple(nodes), "order", ROW)
+    assert parse_input_line(line, shop) == (tuple(nodes), "order", ROW)
 
 
 @pytest.mark.parametrize(
@@ -66,11 +66,11 @@ def test_a_row_is_typed_as_it_is_printed(shop, line, nodes):
 )
 def test_a_wrong_line_gets_help(shop, line):
     with pytest.raises(BloomishError, match="help: "):
-        typed_row(line, shop)
+        parse_input_line(line, shop)
 
 
 def test_a_run_names_its_inputs_and_the_option(shop):
-    assert [*hints(shop, is_typed=False)] == [
+    assert [*input_hint_lines(shop, is_typed=False)] == [
         "inputs: order(item, day, sizes, note); insert a file of rows with --feed order=FILE"
     ]
 

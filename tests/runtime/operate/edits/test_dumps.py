@@ -15,7 +15,7 @@ import pytest
 
 from benchmarks import postgres
 from bloomish import BloomishError, ir
-from bloomish.cli.answers import POSTGRESQL, show
+from bloomish.cli.result_formatting import POSTGRESQL, print_answer
 from bloomish.ir.scalars import BY_NAME
 from bloomish.lattices.values import Values
 from bloomish.notation.columns import column_type
@@ -82,7 +82,7 @@ def read(data, is_csv, has_header=None, **types):
 
 
 def written(answer, capsys):
-    show(answer, POSTGRESQL)
+    print_answer(answer, POSTGRESQL)
     return capsys.readouterr().out.encode()
 
 

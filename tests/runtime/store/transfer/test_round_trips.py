@@ -17,8 +17,8 @@ from hypothesis import assume, example, given, settings
 from hypothesis import strategies as st
 
 from bloomish import Bool, Lex, MapUnion, Max, Min, Pair, SetUnion, ir
-from bloomish.cli.answers import show
 from bloomish.cli.main import run
+from bloomish.cli.result_formatting import print_answer
 from bloomish.ir.sets import set_of
 from bloomish.lattices.values import Misfit, Values
 from bloomish.notation.columns import column_type
@@ -150,7 +150,7 @@ def assert_same(found, rows):
 
 def printed(types, rows, form, exact=True):
     with contextlib.redirect_stdout(io.StringIO(newline="")) as out:
-        show(QueryResult.of(columns_of(types), rows, tagged=exact), form, exact)
+        print_answer(QueryResult.of(columns_of(types), rows, tagged=exact), form, exact)
     return out.getvalue()
 
 

@@ -62,7 +62,7 @@ def web_server(option: str, address: str, *options: str | None, **more: Any) -> 
     return WebServer(option, address, *options, **more)
 
 
-async def until_signalled() -> int:
+async def wait_for_signal() -> int:
     """Wait for Ctrl-C or SIGTERM, and return the exit status for it."""
     signals = asyncio.Queue[int]()
     for number in (signal.SIGINT, signal.SIGTERM):

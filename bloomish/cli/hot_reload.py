@@ -74,68 +74,70 @@ class _Reloader:
 
     def run(self) -> int:
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-            signal.signal(number, self._signalled)
+            signal.signal(number, self._handle_signal)
         try:
             self._try_version()
             if not self.stamps:
                 return self.status  # there is no file to wait for
             while not self.ended.wait(LOOK) and time.monotonic() < self.deadline:
-                if changed := self._changed():
-                    _say(f"{', '.join(Path(file).name for file in changed)} changed")
+                if changed := self._changed_files():
+                    _print_notice(f"{', '.join(Path(file).name for file in changed)} changed")
                     self._try_version()
                 elif self.child is not None and self.child.poll() is not None:
                     self.status = self.child.returncode
                     self.child = None
-                    self._say_ended()
+                    self._report_run_ended()
         finally:
             self._stop()
         return 128 + self.signal if self.signal else self.status
 
-    def _signalled(self, number: int, frame: object) -> None:
+    def _handle_signal(self, number: int, frame: object) -> None:
         if self.signal and self.child is not None:
             self.child.send_signal(number)  # a second signal makes the child kill its nodes
         self.signal = number
         self.ended.set()
 
-    def _changed(self) -> list[str]:
+    def _changed_files(self) -> list[str]:
         """Return the files that were saved, once the editor has finished writing them."""
-        now = _stamps(self.stamps)
-        if now == self.stamps or self.ended.wait(LOOK) or now != _stamps(now):
+        now = _file_stamps(self.stamps)
+        if now == self.stamps or self.ended.wait(LOOK) or now != _file_stamps(now):
             return []
         before, self.stamps = self.stamps, now
         return [name for name, stamp in now.items() if stamp != before[name]]
 
     def _try_version(self) -> None:
         """Start the saved version, unless it does not load or does not fit the stored data."""
-        files, problem, is_refusal = self._inspect()
-        self.stamps = _stamps(files) | self.stamps
+        files, problem, is_refusal = self._check_in_subprocess()
+        self.stamps = _file_stamps(files) | self.stamps
         if self.ended.is_set():
             return
         if not problem:
             if self.child is not None:
-                _say("the new version starts, and keeps the data")
+                _print_notice("the new version starts, and keeps the data")
             self._stop()
             # This file signals that a version is ready.
             require_of_a_run(Path(self.cluster_file))
             Path(self.cluster_file).unlink(missing_ok=True)
-            self.child = _python("bloomish", *self.command)
+            self.child = _spawn_module("bloomish", *self.command)
             self.status = 0
             return
-        _say(problem)
+        _print_notice(problem)
         if is_refusal:
-            _say(f"help: change the program as this says. To begin without rows, {self.afresh}")
+            _print_notice(
+                f"help: change the program as this says. To begin without rows, {self.afresh}"
+            )
         if self.child is not None:
-            _say("the version before goes on")
+            _print_notice("the version before goes on")
         else:
             self.status = 2
 
-    def _inspect(self) -> tuple[list[str], str, bool]:
+    def _check_in_subprocess(self) -> tuple[list[str], str, bool]:
         runs = self.child is not None and Path(self.cluster_file).exists()
         spec = [self.target.text, self.target.coordinate, self.target.mechanism, self.target.shards]
         with TemporaryDirectory() as folder:
             report = Path(folder, "report.json")
             question = [spec, self.data, self.cluster_file * runs, str(report)]
-            _python(__name__, json.dumps(question)).wait()
+            _spawn_module(__name__, json.dumps(question)).wait()
             if not report.exists():
                 return [], "the new version has ended the process that loaded it", False
             files, problem, is_refusal = json.loads(report.read_text())
@@ -148,23 +150,25 @@ class _Reloader:
             self.child = None
             self.status = 0 if abs(status) in (signal.SIGTERM, 128 + signal.SIGTERM) else status
 
-    def _say_ended(self) -> None:
-        _say("the run has ended; saving a file starts it again")
+    def _report_run_ended(self) -> None:
+        _print_notice("the run has ended; saving a file starts it again")
         if self.status and not Path(self.cluster_file).exists():
-            _say(f"help: if the nodes refuse their data and you need none of it, {self.afresh}")
+            _print_notice(
+                f"help: if the nodes refuse their data and you need none of it, {self.afresh}"
+            )
 
 
-def _python(module: str, *arguments: str) -> subprocess.Popen[bytes]:
+def _spawn_module(module: str, *arguments: str) -> subprocess.Popen[bytes]:
     """Run a module in a child process.  Ctrl-C reaches only the parent, which ends the child."""
     command = [sys.executable, "-m", module, *arguments]
     return subprocess.Popen(command, stdin=subprocess.DEVNULL, process_group=0)
 
 
-def _say(text: str) -> None:
+def _print_notice(text: str) -> None:
     click.echo(f"bloomish: {text}", err=True)
 
 
-def _stamps(files: Iterable[str]) -> Stamps:
+def _file_stamps(files: Iterable[str]) -> Stamps:
     def stamp(file: str) -> tuple[int, int] | None:
         try:
             status = Path(file).stat()
@@ -178,7 +182,7 @@ def _stamps(files: Iterable[str]) -> Stamps:
 # --- the child process that checks a new version
 
 
-def _problem(target: TargetSpec, data: str, cluster_file: str) -> tuple[str, bool]:
+def _why_cannot_start(target: TargetSpec, data: str, cluster_file: str) -> tuple[str, bool]:
     """Return why a version cannot start, and whether the data is the reason."""
     from bloomish.runtime.operate.cluster.cluster import roles_to_launch
     from bloomish.runtime.operate.preview import preview
@@ -204,7 +208,7 @@ def _problem(target: TargetSpec, data: str, cluster_file: str) -> tuple[str, boo
     return f"this version cannot keep the data:\n{indent(problems, '  ')}", True
 
 
-def _sources(target: TargetSpec, read: Iterable[str]) -> list[str]:
+def _watched_files(target: TargetSpec, read: Iterable[str]) -> list[str]:
     """Return the user's files among those that were read, with the lock files beside them."""
     installed = [Path(sysconfig.get_path(name)).resolve() for name in ("stdlib", "purelib")]
     installed += (PACKAGE / name for name in ("bloomish", "analysis", "runtime", "programs"))
@@ -227,9 +231,9 @@ def _main(question: str) -> None:
 
     sys.addaudithook(note)
     sys.setrecursionlimit(3_000)  # walking an expression takes several frames per level
-    found = _problem(target, data, cluster_file)
+    found = _why_cannot_start(target, data, cluster_file)
     imported = (getattr(module, "__file__", None) or "" for module in list(sys.modules.values()))
-    Path(report).write_text(json.dumps([_sources(target, {*compiled, *imported}), *found]))
+    Path(report).write_text(json.dumps([_watched_files(target, {*compiled, *imported}), *found]))
 
 
 if __name__ == "__main__":

@@ -6,17 +6,17 @@ from dataclasses import dataclass
 
 from bloomish.analysis.coordination.plan import CoordinationPlan
 from bloomish.analysis.result import Report
-from bloomish.cli.demo.carts import Outcome
+from bloomish.cli.demo.carts import CartRun
 from bloomish.runtime.simulation.explore.witness import Witness
 
 
 @dataclass(frozen=True)
-class Story:
+class CartsDemoResult:
     """All results of one demo."""
 
     actions: int
     evaluator: str
-    outcomes: tuple[Outcome, ...]
+    outcomes: tuple[CartRun, ...]
     checked: Report
     witness: Witness
     plan: CoordinationPlan
@@ -25,8 +25,8 @@ class Story:
     def contradictions(self) -> list[str]:
         """Carts and receipts on which replicas differ, although the analysis rules it out."""
         return [
-            f"{outcome.cart.name}: {what} of {', '.join(outcome.differing(what))}"
+            f"{outcome.cart.name}: {what} of {', '.join(outcome.diverged_sessions(what))}"
             for outcome in self.outcomes
             for what in ("carts", "receipts")
-            if outcome.cart.must_agree and outcome.differing(what)
+            if outcome.cart.must_agree and outcome.diverged_sessions(what)
         ]

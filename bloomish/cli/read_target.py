@@ -41,7 +41,7 @@ PROGRAM = click.option(
 
 
 @dataclass(frozen=True)
-class Place:
+class ReadTarget:
     """The command line options that name the node or the store to read."""
 
     cluster_file: str | None = None
@@ -50,22 +50,24 @@ class Place:
     program: str | None = None
 
     @property
-    def given(self) -> bool:
+    def is_given(self) -> bool:
         """Whether some option names a node or a store."""
         return bool(self.cluster_file or self.node or self.store)
 
     @cached_property
-    def _file(self) -> ClusterFile | None:
+    def _parsed_cluster_file(self) -> ClusterFile | None:
         return ClusterFile.read(self.cluster_file) if self.cluster_file else None
 
     @cached_property
     def _target(self) -> Target | None:
-        text = self.program or (self._file.spec.text if self._file else "")
+        text = self.program or (
+            self._parsed_cluster_file.spec.text if self._parsed_cluster_file else ""
+        )
         return load(text) if text else None
 
     def connect(self) -> connect:
         """Return the connection to the node, which is not open yet."""
-        file = self._file
+        file = self._parsed_cluster_file
         if file is None and ":" not in self.node:
             raise BloomishError(
                 "no running node is named", cure="add `--cluster FILE`, or `--node HOST:PORT`"
@@ -87,12 +89,14 @@ class Place:
         For a partitioned service, `--node` must name a group, unless `any_group` is set.
         """
         if self.store is None:
-            if not self.given:
+            if not self.is_given:
                 raise BloomishError(
                     "no node and no store is named",
                     cure="add `--cluster FILE`, `--node HOST:PORT` or `--store FILE`",
                 )
-            roles = declared_roles(self._file.nodes if self._file else ())
+            roles = declared_roles(
+                self._parsed_cluster_file.nodes if self._parsed_cluster_file else ()
+            )
             groups = roles.get(self.node or min(roles, default=""), [])
             if len(groups) > 1 and not any_group and (self.node or len(roles) == 1):
                 raise BloomishError(
@@ -110,17 +114,17 @@ class Place:
         source: Source = stored(
             self.store, lambda: self._externals(source.program.name), self._rosters
         )
-        yield self._with_lines(source)
+        yield self._with_source_positions(source)
 
     def _externals(self, name: str) -> Externals:
         return externals_in(self._target, name) if self._target else Externals()
 
     def _rosters(self, node: str) -> Mapping[str, Sequence[str]]:
-        if self._file is None or self._target is None:
+        if self._parsed_cluster_file is None or self._target is None:
             return {}
-        return roles(self._target, tuple(self._file.nodes)).rosters
+        return roles(self._target, tuple(self._parsed_cluster_file.nodes)).rosters
 
-    def _with_lines(self, source: Source) -> Source:
+    def _with_source_positions(self, source: Source) -> Source:
         """Return a store whose rules have source positions.
 
         A rule that is no longer in the program's file gets none.
@@ -131,13 +135,13 @@ class Place:
         return replace(source, program=replace(source.program, rules=rules))
 
 
-def placed(command: Callable[..., Any]) -> Callable[..., Any]:
+def read_target_options(command: Callable[..., Any]) -> Callable[..., Any]:
     """Add `--cluster`, `--node`, `--store` and `--program`, and pass them on as `place`."""
 
     @functools.wraps(command)
     def with_place(
         cluster_file: str | None, node: str, store: Path | None, program: str | None, **options: Any
     ) -> Any:
-        return command(place=Place(cluster_file, node, store, program), **options)
+        return command(place=ReadTarget(cluster_file, node, store, program), **options)
 
     return CLUSTER(NODE(_STORE(PROGRAM(with_place))))

@@ -14,7 +14,7 @@ import click
 from rich.cells import cell_len
 
 from bloomish import ir
-from bloomish.cli.terminal import write_data
+from bloomish.cli.terminal_escaping import write_data
 from bloomish.ir.errors import counted
 from bloomish.ir.visible import visible
 from bloomish.runtime.input.cells import holds_json, is_ambiguous, may_be_empty
@@ -47,7 +47,7 @@ be read as None or as the end of the data.
 _NULL = object()
 
 
-def show(answer: QueryResult, form: str, exact: bool = False) -> None:
+def print_answer(answer: QueryResult, form: str, exact: bool = False) -> None:
     """Print an answer.  With `exact`, CSV has every value unchanged."""
     if form == "json":
         for place, row in enumerate(answer.rows):
@@ -59,25 +59,25 @@ def show(answer: QueryResult, form: str, exact: bool = False) -> None:
     elif form == POSTGRESQL:
         _write_for_postgresql(answer)
     else:
-        lines = Table(answer).lines(answer.rows, heading=True)
+        lines = AlignedTable(answer).lines(answer.rows, heading=True)
         while some := [*islice(lines, 1000)]:
             print("\n".join(some))
         print(counted(len(answer.rows), "row") + (", and more beyond the limit" * answer.more))
 
 
-class Changes:
+class ChangePrinter:
     """Prints the rows that an answer loses and gains."""
 
     def __init__(self, form: str, exact: bool = False) -> None:
         self._form = form
         self._exact = exact
-        self._table: Table | None = None
+        self._table: AlignedTable | None = None
 
-    def show(self, lost: QueryResult, gained: QueryResult) -> None:
+    def print_change(self, lost: QueryResult, gained: QueryResult) -> None:
         """Print one change.  The first one has the heading."""
         first = self._table is None
         names = gained.columns
-        self._table = table = self._table or Table(gained)
+        self._table = table = self._table or AlignedTable(gained)
         changes = [*((False, row) for row in lost.rows), *((True, row) for row in gained.rows)]
         if self._form == "json":
             for added, row in changes:
@@ -94,27 +94,27 @@ class Changes:
         sys.stdout.flush()
 
 
-class Table:
+class AlignedTable:
     """Columns that are as wide as the cells of an answer.  Numbers stand on the right."""
 
     def __init__(self, answer: QueryResult) -> None:
-        self._names = [*map(_on_one_line, answer.columns)]
+        self._names = [*map(_single_line_cell, answer.columns)]
         self._widths = [*map(cell_len, self._names)]
         self._right = [False] * len(self._names)
         for place, cells in enumerate(zip(*answer.rows, strict=True)):
-            widths = (cell_len(_on_one_line(cell)) for cell in cells)
+            widths = (cell_len(_single_line_cell(cell)) for cell in cells)
             self._widths[place] = max(self._widths[place], min(max(widths), WIDEST))
             self._right[place] = {*map(type, cells)} <= {int, float, Decimal, type(None)}
 
     def lines(self, rows: Iterable[Sequence[Any]], heading: bool) -> Iterator[str]:
         """Yield a line for each row.  With `heading`, begin with the underlined column names."""
         if heading:
-            yield self._line(self._names)
-            yield self._line("-" * width for width in self._widths)
+            yield self._format_row(self._names)
+            yield self._format_row("-" * width for width in self._widths)
         for row in rows:
-            yield self._line(map(_on_one_line, row))
+            yield self._format_row(map(_single_line_cell, row))
 
-    def _line(self, cells: Iterable[str]) -> str:
+    def _format_row(self, cells: Iterable[str]) -> str:
         padded = []
         for cell, width, right in zip(cells, self._widths, self._right, strict=True):
             room = " " * (width - cell_len(cell))
@@ -124,17 +124,17 @@ class Table:
 
 def json_text(data: Any) -> str:
     """Return data as JSON text.  It may contain cells of an answer, such as Decimals."""
-    return json.dumps(data, ensure_ascii=False, default=_text)
+    return json.dumps(data, ensure_ascii=False, default=_cell_text)
 
 
-def _text(cell: Any) -> str:
+def _cell_text(cell: Any) -> str:
     if isinstance(cell, Decimal):
         return f"{cell:f}"
     return cell if isinstance(cell, str) else str(cell) if type(cell) is int else json_text(cell)
 
 
-def _on_one_line(cell: Any) -> str:
-    text = _text(cell)
+def _single_line_cell(cell: Any) -> str:
+    text = _cell_text(cell)
     return text if text.isprintable() else visible(text).replace("\n", "\\n").replace("\t", "\\t")
 
 
@@ -173,7 +173,7 @@ def _exact_writer(column: ir.Column) -> Callable[[Any], Any]:
 
 
 def _exact_cell(cell: Any) -> Any:
-    if isinstance(cell, Decimal) and is_ambiguous(text := _text(cell)):
+    if isinstance(cell, Decimal) and is_ambiguous(text := _cell_text(cell)):
         return f"{text}0"  # a reader might take 1.234 for 1234
     if isinstance(cell, dict) and [*cell] == ["bytes"]:
         return f"\\x{cell['bytes']}"
@@ -187,5 +187,5 @@ def _is_formula(cell: Any) -> bool:
 def _csv_cell(cell: Any) -> str:
     if cell is None or cell is _NULL:
         return "" if cell is None else "\\N"
-    text = _text(cell)
+    text = _cell_text(cell)
     return '"' + text.replace('"', '""') + '"' if _NEEDS_QUOTES.search(text) else text

@@ -7,11 +7,11 @@ import asyncio
 from collections.abc import Iterator
 from contextlib import AsyncExitStack, contextmanager
 
-from bloomish.cli.answers import Changes, show
-from bloomish.cli.call import called, matched
+from bloomish.cli.call import call_and_print, match_arguments
 from bloomish.cli.printing import print_warning
-from bloomish.cli.query import collections
-from bloomish.cli.sources import Place
+from bloomish.cli.query import list_collections
+from bloomish.cli.read_target import ReadTarget
+from bloomish.cli.result_formatting import ChangePrinter, print_answer
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import rule_text
 from bloomish.lattices.values import Values
@@ -35,17 +35,17 @@ LIMIT = 100
 
 
 @contextmanager
-def attached(place: Place) -> Iterator[Attached]:
+def open_attached_repl(place: ReadTarget) -> Iterator[AttachedRepl]:
     """Open a node or a store.  The event loop runs only while a command does."""
     with asyncio.Runner() as runner:
         stack = AsyncExitStack()
         try:
-            yield Attached(runner.run(stack.enter_async_context(place.open())), runner)
+            yield AttachedRepl(runner.run(stack.enter_async_context(place.open())), runner)
         finally:
             runner.run(stack.aclose())
 
 
-class Attached:
+class AttachedRepl:
     """A node or a store, and the commands that a user can type."""
 
     def __init__(self, source: Source, runner: asyncio.Runner) -> None:
@@ -55,21 +55,21 @@ class Attached:
         self.greeting = f"{source.program.name} at {source.node}"
         self.names = [name for name in source.collections if "." not in name]
 
-    def do(self, line: str) -> None:
+    def execute_line(self, line: str) -> None:
         """Carry out one line, or raise BloomishError."""
         try:
-            self._runner.run(self._do(line))
+            self._runner.run(self._execute_command(line))
         except KeyboardInterrupt:
             print()
 
-    async def _do(self, line: str) -> None:
+    async def _execute_command(self, line: str) -> None:
         source = self._source
         word, _, rest = line.partition(" ")
         match "" if word in source.collections else word:
             case "help":
                 print(HELP)
             case "collections":
-                show(collections(source), "text")
+                print_answer(list_collections(source), "text")
             case "rules":
                 heads = [source.collection(rest.strip())] if rest else source.collections.values()
                 names = {collection.name for collection in heads}
@@ -81,16 +81,16 @@ class Attached:
                     raise BloomishError("write `limit 1000` for up to a thousand rows")
                 self._limit = int(rest)
             case "follow":
-                changes = Changes("text")
+                changes = ChangePrinter("text")
                 async for lost, gained in PreparedQuery(source, rest, warn=print_warning).changes():
-                    changes.show(lost, gained)
+                    changes.print_change(lost, gained)
             case "tick" | "run" | "waiting" | "drop" if not rest or rest.isdecimal():
                 raise BloomishError(f"`{word}` is for a node of your own: `bloomish repl TARGET`")
             case _ if (call := self._as_call(line)) is not None:
-                await self._call(call)
+                await self._call_input(call)
             case _:
                 question = PreparedQuery(source, line, limit=self._limit, warn=print_warning)
-                show(await question.answer(), "text")
+                print_answer(await question.answer(), "text")
 
     def _as_call(self, line: str) -> ast.Call | None:
         """Return the line as a parsed call if it calls an input; otherwise None."""
@@ -103,17 +103,17 @@ class Attached:
         named = self._source.collections.get(ast.unparse(call.func))
         return call if named is not None and named.kind == "input" else None
 
-    async def _call(self, call: ast.Call) -> None:
+    async def _call_input(self, call: ast.Call) -> None:
         node = self._source.remote
         name = ast.unparse(call.func)
         if node is None:
             raise BloomishError("a stopped store takes no calls", cure="start the node")
         named = [(keyword.arg or "**", keyword.value) for keyword in call.keywords]
         values = {}
-        for column, given in matched(node, name, call.args, named):
+        for column, given in match_arguments(node, name, call.args, named):
             try:
                 value = None if given is None else constant(given, self._source.program)
                 values[column.name] = Values().lift(typed_json(value, column.type), column.type)
             except (ValueError, TypeError) as fault:
                 raise BloomishError(f"{name}: the argument `{column.name}`: {fault}") from None
-        await called(node, name, values)
+        await call_and_print(node, name, values)

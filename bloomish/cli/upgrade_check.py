@@ -24,11 +24,11 @@ def check_against(target: TargetSpec, old: str, form: str, accepted: Sequence[st
         verdicts = {"is_safe": found.is_safe, "way_back_is_open": not found.closed_way_back}
         click.echo(json.dumps(vars(found) | verdicts, indent=2))
     else:
-        click.echo("\n".join(_lines(found)))
+        click.echo("\n".join(_report_lines(found)))
     return 0 if found.is_safe else 1
 
 
-def _lines(found: Preview) -> Iterator[str]:
+def _report_lines(found: Preview) -> Iterator[str]:
     fix = "help: put back the old function, and give the new one another name"
     finish = "help: leave its `due` rows as they are, or make sure that none is due at the switch"
     retire = (

@@ -14,20 +14,20 @@ from bloomish.targets.load import load
 FORMATS = {"html": html.render, "dot": dot.render}
 
 
-def picture(
+def render_diagram(
     target: Checkable, form: str, replicas: int = 1, explore: bool = False
 ) -> tuple[str, Report]:
     """Return a picture as text, and the report that it shows."""
     target = load(target) if isinstance(target, str) else target
     if (parts := parts_of(target)) is None:
-        drawn = _drawn(target, replicas, explore)
+        drawn = _build_diagram(target, replicas, explore)
     else:
         empty = Picture(parts.name, (), (), (), parts.empty)
-        others = _drawn(parts.others, replicas, explore) if parts.others else empty
+        others = _build_diagram(parts.others, replicas, explore) if parts.others else empty
         drawn = add_to_picture(others, parts.explained())
     return FORMATS[form](drawn), drawn.report
 
 
-def _drawn(target: Checkable, replicas: int, explore: bool) -> Picture:
+def _build_diagram(target: Checkable, replicas: int, explore: bool) -> Picture:
     inference, report = analyse(target, replicas, explain=True)
     return build_picture(inference, without_refuted(report, target) if explore else report)

@@ -10,27 +10,27 @@ from bloomish.analysis.report.next_step_hints import CommandHints
 from bloomish.analysis.result import Report
 from bloomish.analysis.services.explanation import Explained
 from bloomish.analysis.target_loading import Checkable, load_for_analysis
-from bloomish.cli.asked import Asked
+from bloomish.cli.check_options import CheckOptions
 from bloomish.cli.printing import json_text
 from bloomish.runtime.simulation.explain.targets import Parts, parts_of
 from bloomish.runtime.simulation.explore.checking import quick_check
 
 
-def printed_report(program: Checkable, asked: Asked) -> tuple[str, int]:
+def render_check_report(program: Checkable, asked: CheckOptions) -> tuple[str, int]:
     """Return the text of a report, and the exit status."""
     if asked.form in ("html", "dot"):
-        from bloomish.cli.picture import picture
+        from bloomish.cli.diagrams import render_diagram
 
-        drawing, report = picture(program, asked.form, asked.replicas, asked.explore)
+        drawing, report = render_diagram(program, asked.form, asked.replicas, asked.explore)
         return drawing, exit_status(report, asked.strict)
     if (parts := parts_of(program)) is None:
-        report = _verdicts(program, asked)
+        report = _check_programs(program, asked)
         services = []
     else:
-        services = _services(parts, asked)
-        report = _verdicts(parts.others, asked) if parts.others else parts.empty
+        services = _explain_services(parts, asked)
+        report = _check_programs(parts.others, asked) if parts.others else parts.empty
     status = exit_status(service_report.with_verdicts(report, services), asked.strict)
-    return _text(report, services, asked), status
+    return _format_report(report, services, asked), status
 
 
 def exit_status(report: Report, strict: bool) -> int:
@@ -38,11 +38,11 @@ def exit_status(report: Report, strict: bool) -> int:
     return 1 if strict and report.warnings else report.status
 
 
-def _verdicts(program: Checkable, asked: Asked) -> Report:
+def _check_programs(program: Checkable, asked: CheckOptions) -> Report:
     """Return the report on roles that are no services, with the fixes that will be printed."""
     explain = asked.explain or asked.form == "sarif"
     report, _ = quick_check(program, asked.replicas, explain, asked.explore)
-    if asked.is_whole:
+    if asked.wants_full_report:
         return with_verified_fixes(report, load_for_analysis(program).data)
     if asked.why:
         ids = {
@@ -52,11 +52,11 @@ def _verdicts(program: Checkable, asked: Asked) -> Report:
     return report
 
 
-def _services(parts: Parts, asked: Asked) -> list[Explained]:
+def _explain_services(parts: Parts, asked: CheckOptions) -> list[Explained]:
     services = []
     for explainer in parts.explainers(asked.thorough):
         found = explainer.classes()
-        if asked.is_whole:
+        if asked.wants_full_report:
             found = explainer.whole()
         elif asked.why and (chosen := service_report.select_operations(found, asked.why)):
             found = explainer.whole({explanation.operation.name for explanation in chosen})
@@ -64,11 +64,11 @@ def _services(parts: Parts, asked: Asked) -> list[Explained]:
     return services
 
 
-def _text(report: Report, services: list[Explained], asked: Asked) -> str:
+def _format_report(report: Report, services: list[Explained], asked: CheckOptions) -> str:
     whole = service_report.with_verdicts(report, services)
     if asked.form == "text":
         commands = CommandHints(asked.target, asked.replicas, asked.coordination)
-        why = asked.why or (text.EVERYTHING if asked.is_whole else "")
+        why = asked.why or (text.EVERYTHING if asked.wants_full_report else "")
         return text.render_why(whole, why, commands) if why else text.render(whole, commands)
     if not services:
         return json.render(report) if asked.form == "json" else sarif.render(report)

@@ -37,12 +37,12 @@ TRAFFIC = ("ticks", "commits", "rows_in", "rows_out")
 """The counters that a protocol raises all the time, with or without rows of the user."""
 
 
-def _counted(number: int, plural: str) -> str:
+def _count_text(number: int, plural: str) -> str:
     """Return a text such as `3 rows lost`, or `1 row lost` if the number is 1."""
     return f"{number:,} {plural}" if number != 1 else "1 " + re.sub(r"s\b", "", plural, count=1)
 
 
-class Output:
+class RunPrinter:
     """Prints rows and messages of a run; counts violations and keeps the problems."""
 
     def __init__(self, declared: Roles, form: str) -> None:
@@ -72,23 +72,23 @@ class Output:
         self.fed_at: Counter[str] = Counter()
         self.shown_at: Counter[str] = Counter()
 
-    def count_fed(self, to: Selection, rows: int) -> None:
+    def count_inserted(self, to: Selection, rows: int) -> None:
         """Count inserted rows.  Unless each node gets all of them, the nodes take turns."""
         self.fed += rows
         share, rest = (rows, 0) if to.every_node else divmod(rows, len(to.nodes))
         for turn, node in enumerate(sorted(to.nodes, key=self.fed_at.__getitem__)):
             self.fed_at[node] += share + (turn < rest)
 
-    def message(self, text: str) -> None:
+    def print_message(self, text: str) -> None:
         """Print a line for people."""
         print(visible(text), file=sys.stderr, flush=True)
 
-    def problem(self, text: str) -> None:
+    def print_problem(self, text: str) -> None:
         """Print a problem, which makes the run end with status 1."""
         self.problems.append(text)
-        self.message(text)
+        self.print_message(text)
 
-    def row(self, node: str, collection: str, change: Change) -> None:
+    def print_row(self, node: str, collection: str, change: Change) -> None:
         """Print a row that a watched collection has gained or lost."""
         invariant = self._kinds[node, collection] == "invariant"
         if collection in self._sinks and not change.added:
@@ -111,7 +111,7 @@ class Output:
         note = "violated: " if invariant else ""
         print(visible(f"{node}  {sign}{note}{row_text(collection, change.row)}"))
 
-    def started(self, cluster: RunningCluster, seconds: float, keeps_data: bool) -> None:
+    def print_startup(self, cluster: RunningCluster, seconds: float, keeps_data: bool) -> None:
         """Print which nodes run, and what the user should know before trusting them."""
         names = " ".join(cluster.members)
         durable = any(
@@ -121,11 +121,11 @@ class Output:
         )
         if durable and not keeps_data:
             names += "; durable rows in memory only (--data DIR keeps them)"
-        self.message(
+        self.print_message(
             f"{counted(len(cluster.members), 'node')} ready after {seconds:.1f} s: {names}"
         )
 
-    def summary(
+    def print_summary(
         self,
         statuses: Mapping[str, Status],
         seconds: float,
@@ -135,10 +135,12 @@ class Output:
 
         `late` has the number of late rows of each input.
         """
-        self.problems += [f"{input}: {_counted(rows, 'rows late')}" for input, rows in late.items()]
+        self.problems += [
+            f"{input}: {_count_text(rows, 'rows late')}" for input, rows in late.items()
+        ]
         counters = {name: status["counters"] for name, status in statuses.items()}
         self.problems += [
-            f"{name}: {_counted(counts[counter], COUNTERS[counter])}"
+            f"{name}: {_count_text(counts[counter], COUNTERS[counter])}"
             for name, counts in counters.items()
             for counter in ("rows_refused", "rows_rejected")
             if counts[counter]
@@ -157,9 +159,11 @@ class Output:
             return
         totals = {key: sum(counts.get(key, 0) for counts in counters.values()) for key in COUNTERS}
         kept = (key for key in totals if totals[key] and not (self.has_protocol and key in TRAFFIC))
-        parts = [_counted(totals[key], COUNTERS[key]) for key in kept]
+        parts = [_count_text(totals[key], COUNTERS[key]) for key in kept]
         if self.has_protocol and (shown := self.shown_at.total()):
-            parts.insert(0, _counted(shown, "rows shown"))
+            parts.insert(0, _count_text(shown, "rows shown"))
         if late:
-            parts.insert(0, _counted(sum(late.values()), "rows late"))
-        self.message(", ".join([f"{seconds:.1f} s", _counted(self.fed, "rows fed"), *parts]))
+            parts.insert(0, _count_text(sum(late.values()), "rows late"))
+        self.print_message(
+            ", ".join([f"{seconds:.1f} s", _count_text(self.fed, "rows fed"), *parts])
+        )

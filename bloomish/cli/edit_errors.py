@@ -19,7 +19,7 @@ PATIENCE = click.option(
 )
 
 
-def why_not_done(fault: RequestFailed) -> str:
+def edit_failure_text(fault: RequestFailed) -> str:
     """Return why an edit got no answer from the log, or why it has failed."""
     text = str(fault).replace(f"{EDIT}: ", "")
     if isinstance(fault, OutcomeUnknown):

@@ -26,7 +26,7 @@ BACKGROUND = 0.5
 """Seconds between two looks at the terminal, while another job has it."""
 
 
-def inputs_of(declared: Roles) -> list[tuple[Role, ir.Collection]]:
+def user_inputs(declared: Roles) -> list[tuple[Role, ir.Collection]]:
     """Return the inputs that the user has declared.  A service takes calls instead."""
     return [
         (role, collection)
@@ -38,7 +38,7 @@ def inputs_of(declared: Roles) -> list[tuple[Role, ir.Collection]]:
     ]
 
 
-def hints(declared: Roles, is_typed: bool) -> Iterator[str]:
+def input_hint_lines(declared: Roles, is_typed: bool) -> Iterator[str]:
     """Yield the lines that say how rows get into a running program."""
     services = (role.program.service for role in declared.roles if role.program.service)
     calls = (operation for service in services for operation in service.operations)
@@ -48,15 +48,15 @@ def hints(declared: Roles, is_typed: bool) -> Iterator[str]:
         )
     ]:
         how = "make them over --api, or with --cluster FILE and `bloomish call`"
-        yield f"calls: {_some(names)}; {how}"
-    if not (inputs := inputs_of(declared)):
+        yield f"calls: {_abbreviated_list(names)}; {how}"
+    if not (inputs := user_inputs(declared)):
         yield from () if names else ["inputs: none, so there is nothing for --feed"]
         return
     role, first = inputs[0]
     is_shared = sum(collection.name == first.name for _, collection in inputs) > 1
     feed = f"{role.name}:{first.name}" if is_shared else first.name
-    forms = [*dict.fromkeys(_form(collection) for _, collection in inputs)]
-    yield f"inputs: {_some(forms)}; insert a file of rows with --feed {feed}=FILE"
+    forms = [*dict.fromkeys(_input_signature(collection) for _, collection in inputs)]
+    yield f"inputs: {_abbreviated_list(forms)}; insert a file of rows with --feed {feed}=FILE"
     if is_typed:
         yield (
             f"or type a row, with values as in Python: {first.name}(...), or "
@@ -65,24 +65,26 @@ def hints(declared: Roles, is_typed: bool) -> Iterator[str]:
         )
 
 
-def _some(texts: Sequence[str]) -> str:
+def _abbreviated_list(texts: Sequence[str]) -> str:
     more = f" and {len(texts) - NAMED} more" if len(texts) > NAMED else ""
     return ", ".join(texts[:NAMED]) + more
 
 
-def _form(collection: ir.Collection) -> str:
+def _input_signature(collection: ir.Collection) -> str:
     return f"{collection.name}({', '.join(column.name for column in collection.columns)})"
 
 
-def typed_row(line: str, declared: Roles) -> tuple[Sequence[str], str, Row]:
+def parse_input_line(line: str, declared: Roles) -> tuple[Sequence[str], str, Row]:
     """Return the nodes, the input and the row of a line.  Raise BloomishError if it is wrong.
 
     Without a node or a role before it, the row goes to the first node that has the input.
     """
-    known = ", ".join(dict.fromkeys(_form(collection) for _, collection in inputs_of(declared)))
+    known = ", ".join(
+        dict.fromkeys(_input_signature(collection) for _, collection in user_inputs(declared))
+    )
     found = _LINE.fullmatch(line.strip())
     if found is None or all(
-        collection.name != found["name"] for _, collection in inputs_of(declared)
+        collection.name != found["name"] for _, collection in user_inputs(declared)
     ):
         raise BloomishError("this is no row of an input", cure=f"write one of: {known}")
     to = select(":".join(filter(None, (found["who"], found["name"]))), declared, ["input"], "input")
@@ -92,16 +94,16 @@ def typed_row(line: str, declared: Roles) -> tuple[Sequence[str], str, Row]:
     )
     schema = CollectionSchema(collection, Values(role.program.lattices, role.externals.lattices))
     try:
-        row = schema.row(_values(found["values"], collection))
+        row = schema.row(_parse_values(found["values"], collection))
     except (Misfit, SyntaxError, ValueError, TypeError, ArithmeticError, RecursionError) as fault:
         what = fault.msg if isinstance(fault, SyntaxError) else fault
         raise BloomishError(
-            what, cure=f"write {_form(collection)} as in Python, with texts in quotes"
+            what, cure=f"write {_input_signature(collection)} as in Python, with texts in quotes"
         ) from None
     return to.nodes if to.every_node else to.nodes[:1], to.collection, row
 
 
-def _values(text: str, collection: ir.Collection) -> list[object]:
+def _parse_values(text: str, collection: ir.Collection) -> list[object]:
     """Return the values between two parentheses.  No code of the text is run."""
     call = ast.parse(f"row{text}", mode="eval").body
     if not (isinstance(call, ast.Call) and isinstance(call.func, ast.Name)):
@@ -116,7 +118,7 @@ def _values(text: str, collection: ir.Collection) -> list[object]:
     return [values[name] for name in names]
 
 
-def has_the_terminal() -> bool:
+def is_terminal_foreground() -> bool:
     """Return whether standard input is a terminal, and this process is in its foreground."""
     try:
         return sys.stdin.isatty() and os.tcgetpgrp(sys.stdin.fileno()) == os.getpgrp()
@@ -124,7 +126,7 @@ def has_the_terminal() -> bool:
         return False
 
 
-async def typed_lines() -> AsyncIterator[str]:
+async def read_terminal_lines() -> AsyncIterator[str]:
     """Yield the lines that the user types, until Ctrl-D."""
     loop = asyncio.get_running_loop()
     terminal = sys.stdin.fileno()
@@ -136,7 +138,7 @@ async def typed_lines() -> AsyncIterator[str]:
             await readable.wait()
         finally:
             loop.remove_reader(terminal)
-        if not has_the_terminal():  # a job that reads in the background is stopped
+        if not is_terminal_foreground():  # a job that reads in the background is stopped
             await asyncio.sleep(BACKGROUND)
         elif data := os.read(terminal, 1 << 16):
             *lines, rest = (rest + data).split(b"\n")

@@ -9,7 +9,9 @@ import click
 from bloomish.runtime.input.times import UNITS, zone_named
 
 
-def _zone(context: click.Context, option: click.Parameter, name: str | None) -> tzinfo | None:
+def _parse_time_zone(
+    context: click.Context, option: click.Parameter, name: str | None
+) -> tzinfo | None:
     try:
         return None if name is None else zone_named(name)
     except ValueError as fault:
@@ -19,7 +21,7 @@ def _zone(context: click.Context, option: click.Parameter, name: str | None) -> 
 TIME_ZONE = click.option(
     "--time-zone",
     metavar="ZONE",
-    callback=_zone,
+    callback=_parse_time_zone,
     help="The zone of times that name none: UTC, +01:00 or Europe/Berlin.",
 )
 TIME_UNIT = click.option(

@@ -11,7 +11,7 @@ from typing import TextIO, cast
 from bloomish.ir.visible import visible
 
 
-class _Filtered(io.TextIOWrapper):
+class _EscapingStream(io.TextIOWrapper):
     """Writes control characters, and characters that the terminal cannot show, as escapes."""
 
     def __init__(self, original: io.TextIOWrapper) -> None:
@@ -43,19 +43,19 @@ def filter_streams() -> None:
     for name in ("stdout", "stderr"):
         if type(stream := getattr(sys, name)) is io.TextIOWrapper:
             stream.reconfigure(errors="backslashreplace", write_through=True)
-            setattr(sys, name, _Filtered(stream))
+            setattr(sys, name, _EscapingStream(stream))
 
 
 def write_data(text: str) -> None:
     """Print text that programs read.  A file or a pipe gets it unchanged, and as UTF-8."""
-    stream = unfiltered(sys.stdout)
+    stream = unfiltered_stream(sys.stdout)
     if stream.isatty() or not isinstance(stream, io.TextIOWrapper):
         sys.stdout.write(text)
     else:
         stream.buffer.write(text.encode(errors="backslashreplace"))
 
 
-def unfiltered(stream: TextIO) -> TextIO:
+def unfiltered_stream(stream: TextIO) -> TextIO:
     """Return the stream without its filter, so that colours and cursor movements work.
 
     The caller must then pass users' text through `visible`.

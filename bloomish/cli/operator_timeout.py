@@ -9,7 +9,7 @@ from typing import Any
 import click
 
 
-def run_change(
+def run_change_with_timeout(
     change: Coroutine[Any, Any, None], patience: float, advice: str = "see `bloomish status`"
 ) -> int:
     """Run `change`, and return the exit status: 1 if it raises TimeoutError, else 0."""

@@ -8,9 +8,9 @@ import click
 
 from bloomish.analysis.report.next_step_hints import CommandHints
 from bloomish.analysis.report.text import render
-from bloomish.cli.asked import Asked
+from bloomish.cli.check_options import CheckOptions
+from bloomish.cli.check_reports import exit_status
 from bloomish.cli.printing import print_json, print_lines, write_page
-from bloomish.cli.reports import exit_status
 from bloomish.ir.text import row_text
 from bloomish.runtime.simulation.explore.backing import FLAGGED, Backed, backed
 from bloomish.runtime.simulation.explore.checking import check_with_races
@@ -19,16 +19,16 @@ from bloomish.runtime.simulation.explore.witness_page import race_page, witness_
 from bloomish.targets.load import Target
 
 
-def check_with_witness(loaded: Target, asked: Asked, states: int, page: Path | None) -> int:
+def check_with_witness(loaded: Target, asked: CheckOptions, states: int, page: Path | None) -> int:
     """Print the report and its executions.  Return 1 if a verdict is refuted or flagged."""
     report, races = check_with_races(loaded, asked.replicas, asked.explain)
     found = backed(report, races, loaded, states)
     if asked.form == "json":
-        print_json([_data(evidence) for evidence in found])
+        print_json([_search_result_data(evidence) for evidence in found])
     else:
         click.echo(render(report, CommandHints(asked.target, asked.replicas)), nl=False)
         for evidence in found:
-            _print(evidence)
+            _print_search_result(evidence)
     if page is not None:
         points = [
             (f"{evidence.point}  {evidence.text}", evidence.searched)
@@ -41,7 +41,7 @@ def check_with_witness(loaded: Target, asked: Asked, states: int, page: Path | N
     )
 
 
-def check_with_page(loaded: Target, asked: Asked, page: Path) -> int:
+def check_with_page(loaded: Target, asked: CheckOptions, page: Path) -> int:
     """Print the report, and draw its races."""
     report, races = check_with_races(loaded, asked.replicas, asked.explain)
     click.echo(render(report, CommandHints(asked.target, asked.replicas)), nl=False)
@@ -54,7 +54,7 @@ def check_with_page(loaded: Target, asked: Asked, page: Path) -> int:
     return exit_status(report, asked.strict)
 
 
-def _print(evidence: Backed) -> None:
+def _print_search_result(evidence: Backed) -> None:
     names = ", ".join(evidence.collections)
     searched = evidence.searched
     explored = f"{searched.states:,} states explored ({searched.bounds})"
@@ -74,10 +74,10 @@ def _print(evidence: Backed) -> None:
         click.echo(f"REFUTED: {names} ({evidence.text}) ends differently under two schedules")
     else:
         click.echo(f"{evidence.point}  witness: the same messages end differently in {names}")
-    print_lines(_schedules(searched.witness), "    ")
+    print_lines(_schedule_lines(searched.witness), "    ")
 
 
-def _schedules(found: Witness) -> list[str]:
+def _schedule_lines(found: Witness) -> list[str]:
     lines = []
     for name, schedule in (("first", found.first), ("second", found.second)):
         lines.append(f"{name}:")
@@ -93,7 +93,7 @@ def _schedules(found: Witness) -> list[str]:
     return lines
 
 
-def _data(evidence: Backed) -> dict[str, object]:
+def _search_result_data(evidence: Backed) -> dict[str, object]:
     searched = evidence.searched
     data: dict[str, object] = {
         "point": evidence.point,

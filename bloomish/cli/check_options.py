@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 
-class Asked(NamedTuple):
+class CheckOptions(NamedTuple):
     """The options on which a report depends."""
 
     target: str = ""
@@ -20,7 +20,7 @@ class Asked(NamedTuple):
     strict: bool = False
 
     @property
-    def is_whole(self) -> bool:
+    def wants_full_report(self) -> bool:
         """Whether the report has all causes in full, so that all fixes must be tried."""
         if self.form != "text" or self.why == "all":
             return True
