@@ -29,8 +29,8 @@ from bloomish.analysis.ghost_collections import without_ghosts
 from bloomish.analysis.streams.batch_form import as_batch
 from bloomish.checks.ephemeral_collections import output_views
 from bloomish.checks.monotone_recursion import tolerated_non_monotone_rules
-from bloomish.ir.binding import is_positive
-from bloomish.ir.waits import is_inserted
+from bloomish.ir.inserted_waits import is_inserted
+from bloomish.ir.variable_binding import is_positive
 
 __all__ = ["CollectionNode", "AnalysisGraph", "RuleNode", "BodyAtom", "reachable_from"]
 

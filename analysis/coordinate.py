@@ -56,8 +56,8 @@ from bloomish.analysis.coordination.stream_mechanisms import with_warnings
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.result import Report, Verdict
 from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
-from bloomish.ir.displayed import Displayed
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.notebook_display import Displayed
 from bloomish.ir.service import is_source
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.targets.spec import TargetSpec

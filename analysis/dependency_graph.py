@@ -14,7 +14,7 @@ from typing import TypeVar
 
 from bloomish import ir
 from bloomish.checks.rule_types import RuleChecker
-from bloomish.ir.walk import group_of
+from bloomish.ir.walk import group_by_columns
 
 Target = ir.Program | ir.Deployment
 Vertex = TypeVar("Vertex")
@@ -93,7 +93,7 @@ class RuleNode:
     @property
     def group_by_columns(self) -> tuple[int, ...]:
         """The indices of the head columns that name the group of the rule's aggregates."""
-        return group_of(self.rule.args)
+        return group_by_columns(self.rule.args)
 
     @property
     def conditions(self) -> tuple[ir.Condition, ...]:

@@ -12,7 +12,7 @@ from bloomish.analysis.cost_note import CostNote
 from bloomish.analysis.findings import DerivationStep
 from bloomish.analysis.services.explanation import Explained
 from bloomish.deprecated import former_name
-from bloomish.ir.displayed import Displayed, display
+from bloomish.ir.notebook_display import Displayed, display_module
 from bloomish.ir.text import collection_text, rule_text
 
 Word = OneOf[
@@ -368,7 +368,7 @@ class Report(Displayed):
 
         `cause` names a point of order, a line, a collection or an operation; or it is "cost".
         """
-        return str(display().why(self, cause))
+        return str(display_module().why(self, cause))
 
     def rivals(self, point: Point) -> tuple[Point, ...]:
         """Return the other unguarded points of the collections that `point` affects."""

@@ -10,7 +10,7 @@ from functools import cached_property
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
-from bloomish.ir.binding import assignments
+from bloomish.ir.variable_binding import assignments
 from bloomish.ir.walk import conjuncts, mentions, variables_of
 
 CLOCKS = (ir.Random, ir.Now, ir.TickNumber)

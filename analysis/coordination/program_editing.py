@@ -8,7 +8,7 @@ from dataclasses import replace
 from itertools import chain, count
 
 from bloomish import ir
-from bloomish.ir.embedding import Columns, embedded, merged, union
+from bloomish.ir.embedding import Columns, embedded_program, merge_programs, union_by_name
 from bloomish.ir.externals import Externals
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.elaborate import Compiled
@@ -28,7 +28,7 @@ def with_function(deployed: CompiledCluster, role: str, path: str) -> CompiledCl
     function = getattr(importlib.import_module(name), attribute)
     program = role_of(deployed, role).program
     python = deployed.externals[role]
-    functions = union(program.functions, (function._decl,), "function")
+    functions = union_by_name(program.functions, (function._decl,), "function")
     more = Externals({attribute: function.__wrapped__}, {})
     return with_role(
         deployed, role, replace(program, functions=functions), merge_externals(python, more)
@@ -71,7 +71,7 @@ def embed_module(
     return with_role(
         deployed,
         role,
-        merged(outer, inner.program),
+        merge_programs(outer, inner.program),
         merge_externals(deployed.externals[role], inner.externals),
     )
 
@@ -82,7 +82,7 @@ def instantiate_module(
     """Return a module with its names moved under `path`, and its roles and columns filled in."""
     compiled = load_protocol_module(source)
     used = ir.Module(path, source, tuple(roles.items()), tuple(columns.items()))
-    inner = embedded(compiled.program, used)
+    inner = embedded_program(compiled.program, used)
     rules = tuple(replace(rule, origin=origin) for rule in inner.rules)
     return Compiled(replace(inner, rules=rules), compiled.externals)
 
@@ -102,8 +102,8 @@ def add_to_role(
     program = role_of(deployed, role).program
     program = replace(
         program,
-        collections=union(tuple(collections), program.collections, "collection"),
-        rules=union(program.rules, tuple(rules), "rule"),
+        collections=union_by_name(tuple(collections), program.collections, "collection"),
+        rules=union_by_name(program.rules, tuple(rules), "rule"),
     )
     return with_role(deployed, role, program, deployed.externals[role])
 

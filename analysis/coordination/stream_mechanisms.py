@@ -52,8 +52,8 @@ from bloomish.analysis.streams.window_analysis import (
 from bloomish.analysis.streams.window_guards import GuardedWaitInserter
 from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
 from bloomish.checks.watermarks import declared_watermarks, is_time_type
+from bloomish.ir.inserted_waits import inserted_paths
 from bloomish.ir.text import expr_text, type_text
-from bloomish.ir.waits import inserted_paths
 from bloomish.notation.cluster import CompiledCluster
 
 Search = Callable[[AnalysedDeployment, PlanRequest], PlanAttempt]

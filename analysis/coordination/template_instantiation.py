@@ -28,8 +28,8 @@ from itertools import chain, count, islice
 from bloomish import ir
 from bloomish.analysis.coordination.program_editing import add_to_role, role_of
 from bloomish.ir import transform
-from bloomish.ir.embedding import Columns, free_names, specialised
-from bloomish.ir.rename import rule as renamed_rule
+from bloomish.ir.embedding import Columns, rename_clashing_columns, specialise_columns
+from bloomish.ir.rename import rename_rule as renamed_rule
 from bloomish.ir.walk import variables_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program
@@ -62,7 +62,7 @@ def instantiate_template(
     def text(part: ir.Expr) -> ir.Expr | None:
         if isinstance(part, ir.Const) and isinstance(part.value, str):
             new = expressions.get(part.value)
-            return None if new is None else transform.expr(new, variable)
+            return None if new is None else transform.transform_expr(new, variable)
         if isinstance(part, ir.Field) and part.place and skipped:
             return replace(part, place=part.place + skipped)
         return None
@@ -72,20 +72,20 @@ def instantiate_template(
 
     columns = columns or {}
     expressions = texts or {}
-    own = specialised(template.ir, dict.fromkeys(columns, ()))
-    unique = iter(free_names(chain.from_iterable(columns.values()), own))
+    own = specialise_columns(template.ir, dict.fromkeys(columns, ()))
+    unique = iter(rename_clashing_columns(chain.from_iterable(columns.values()), own))
     free = {column: tuple(islice(unique, len(new))) for column, new in columns.items()}
     variables = {
         old.name: ir.Var(new.name)
         for column in columns
         for old, new in zip(columns[column], free[column], strict=True)
     }
-    program = specialised(template.ir, free)
+    program = specialise_columns(template.ir, free)
     rules = []
     for rule in program.rules:
         rule = renamed_rule(rule, name)
-        args = tuple(transform.head_arg(arg, text) for arg in rule.args)
-        body = tuple(transform.literal(part, text) for part in rule.body)
+        args = tuple(transform.transform_head_arg(arg, text) for arg in rule.args)
+        body = tuple(transform.transform_literal(part, text) for part in rule.body)
         rules.append(replace(rule, args=args, body=body, span=ir.Span()))
     collections = [
         replace(
@@ -139,9 +139,11 @@ def substitute_variable(rule: ir.Rule, variable: str, value: ir.Expr) -> ir.Rule
     def change(part: ir.Expr) -> ir.Expr | None:
         return value if part == ir.Var(variable) else None
 
-    args = tuple(transform.head_arg(arg, change) for arg in rule.args)
+    args = tuple(transform.transform_head_arg(arg, change) for arg in rule.args)
     return replace(
-        rule, args=args, body=tuple(transform.literal(literal, change) for literal in rule.body)
+        rule,
+        args=args,
+        body=tuple(transform.transform_literal(literal, change) for literal in rule.body),
     )
 
 

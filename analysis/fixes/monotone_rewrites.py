@@ -11,7 +11,7 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
 from bloomish.analysis.result import Edit, Fix
-from bloomish.ir.text import Writer
+from bloomish.ir.text import TextWriter
 from bloomish.ir.walk import variables_of
 
 
@@ -31,7 +31,7 @@ def lattice_merge_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
         part for index, part in enumerate(unit.body) if index not in {use.index for use in own}
     )
     names = " and ".join(node.columns[number].name for number in node.lattices)
-    without = "".join(f", without `{Writer().literal(use.atom)}`" for use in own)
+    without = "".join(f", without `{TextWriter().literal(use.atom)}`" for use in own)
     yield Fix(
         "rewrite",
         f"merge with `<=`{without}: {names} of {node.collection.name} then merges all rows, in "
@@ -53,8 +53,8 @@ def threshold_test_fixes(unit: RuleNode) -> Iterator[Fix]:
             body = (*unit.body[:index], ir.Condition(test), *unit.body[index + 1 :])
             yield Fix(
                 "rewrite",
-                f"write `{Writer().expr(test)}` instead of `==`, if {also} is fine, too: once this "
-                "is true, it stays true",
+                f"write `{TextWriter().expr(test)}` instead of `==`, if {also} is fine, too: once "
+                "this is true, it stays true",
                 edits=(Edit(unit.role, replace(unit.rule, body=body)),),
             )
 
@@ -80,8 +80,8 @@ def tombstone_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     delete = replace(unit.rule, body=(own, atom))
     yield Fix(
         "rewrite",
-        f"keep deletions in a table, `{Writer().rule(keep)}`, and write `{Writer().rule(delete)}`; "
-        "give each row a fresh id if a deleted row may come back",
+        f"keep deletions in a table, `{TextWriter().rule(keep)}`, and write "
+        f"`{TextWriter().rule(delete)}`; give each row a fresh id if a deleted row may come back",
         edits=tuple(Edit(unit.role, part) for part in (gone, keep, delete)),
     )
 

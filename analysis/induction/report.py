@@ -18,7 +18,7 @@ from bloomish.analysis.induction.result import (
     Row,
     Tables,
 )
-from bloomish.ir.errors import counted, where
+from bloomish.ir.errors import location_text, pluralize
 from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text
 from bloomish.notation.claims import CompiledClaims
@@ -102,13 +102,13 @@ def assumption_sentences(claims: CompiledClaims) -> list[str]:
     """Return a sentence for each assumption on which the proofs rest."""
     program = claims.source.program
     own = [
-        f"no run has a row of `{collection.name}` ({where(collection.span)})"
+        f"no run has a row of `{collection.name}` ({location_text(collection.span)})"
         for collection in program.collections
         if collection.name in claims.assumptions
     ]
     own += [
-        f"no calls give a row of the contract `{collection.name}` ({where(collection.span)}); it "
-        "was tested"
+        f"no calls give a row of the contract `{collection.name}` "
+        f"({location_text(collection.span)}); it was tested"
         for collection in program.collections
         if collection.name in claims.guidance.contracts
     ]
@@ -178,7 +178,7 @@ def text_lines(
     if proof.status == 1:
         yield from ("", f"help: {ADVICE[0]}", *(f"      {line}" for line in ADVICE[1:]))
     proved = sum(answer.word == "proved" for answer in proof.answers)
-    total = counted(len(proof.answers), "invariant")
+    total = pluralize(len(proof.answers), "invariant")
     yield from ("", f"{target}: {proved} of {total} proved for any number of nodes")
     if proved:
         yield from ("assumed:", *(f"  {line}" for line in assumption_sentences(claims)))
@@ -187,7 +187,7 @@ def text_lines(
 
 
 def _rule_lines(span: ir.Span) -> Iterator[str]:
-    yield f"  {where(span)}"
+    yield f"  {location_text(span)}"
     yield from (f"      {line}" for line in span.text.splitlines())
 
 
@@ -195,7 +195,8 @@ def _unknown_lines(answer: InvariantResult) -> Iterator[str]:
     if answer.writers:
         yield "  These rules of the nodes change what it reads:"
         yield from (
-            f"    {where(writer)}: {writer.text.partition(chr(10))[0]}" for writer in answer.writers
+            f"    {location_text(writer)}: {writer.text.partition(chr(10))[0]}"
+            for writer in answer.writers
         )
     if answer.sketch is not None:
         yield from (f"  {line}" for line in SKETCH)
@@ -252,11 +253,11 @@ def _answer_data(claims: CompiledClaims, answer: InvariantResult) -> dict[str, A
     if answer.word != "proved":
         data |= {
             "why": why_not_proved(answer),
-            "rule": where(answer.rule),
+            "rule": location_text(answer.rule),
             "needs": list(answer.needs),
         }
         data |= {"untranslated": [str(gap) for gap in answer.gaps]}
-        data |= {"changed_by": [where(writer) for writer in answer.writers]}
+        data |= {"changed_by": [location_text(writer) for writer in answer.writers]}
     if answer.sketch is not None:
         data["sketch"] = vars(answer.sketch)
     if answer.counterexample is not None:

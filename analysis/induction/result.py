@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from bloomish import ir
-from bloomish.ir.errors import where
+from bloomish.ir.errors import location_text
 
 Row = tuple[Any, ...]
 Tables = Mapping[str, Sequence[Row]]
@@ -25,7 +25,7 @@ class TranslationGap:
     feature: str
 
     def __str__(self) -> str:
-        return f"{where(self.span)}: a rule for `{self.head}` has {self.feature}"
+        return f"{location_text(self.span)}: a rule for `{self.head}` has {self.feature}"
 
 
 @dataclass(frozen=True)

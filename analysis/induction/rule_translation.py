@@ -45,7 +45,7 @@ from bloomish.analysis.induction.values import (
     terms_in,
 )
 from bloomish.analysis.logic.formulas import TRUE, Sort, Term, and_, equal, implies, not_
-from bloomish.ir.binding import Names, assigned, order, ranged
+from bloomish.ir.variable_binding import Names, as_assignment, evaluation_order, generated_variables
 from bloomish.notation.elaborate import Compiled
 
 
@@ -89,8 +89,10 @@ def _atoms_first_sort_key(body: Sequence[ir.Literal], place: int, bound: Names) 
 
     The atom must bind `x`, because its row may hold 1.0 where the equality has 1.
     """
-    assignment = assigned(body[place], bound)
-    return assignment is None or not any(assignment[0] in ranged(literal) for literal in body)
+    assignment = as_assignment(body[place], bound)
+    return assignment is None or not any(
+        assignment[0] in generated_variables(literal) for literal in body
+    )
 
 
 class RuleTranslator:
@@ -139,7 +141,7 @@ class RuleTranslator:
         """Return the rows of the head.  `also` are further literals of the body."""
         try:
             body = (*self._rule.body, *also)
-            for place in order(body, partial(_atoms_first_sort_key, body)):
+            for place in evaluation_order(body, partial(_atoms_first_sort_key, body)):
                 self._translate_literal(body[place])
             if any(
                 isinstance(arg, ir.Aggregate) and arg.name != "index" for arg in self._rule.args
@@ -193,7 +195,7 @@ class RuleTranslator:
     # ------------------------------------------------------------------ the body
 
     def _translate_literal(self, literal: ir.Literal) -> None:
-        if (assignment := assigned(literal, self._bound.keys())) is not None:
+        if (assignment := as_assignment(literal, self._bound.keys())) is not None:
             name, expr = assignment
             try:
                 self._bound[name] = self._expressions.translate_value(expr, self._bound)

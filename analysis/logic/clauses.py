@@ -42,8 +42,13 @@ from bloomish.analysis.logic.values import (
 )
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_relations import ANY, BOOL, DECIMAL, FLOAT, INT
-from bloomish.ir.binding import assigned, firmness, is_positive, ranged
 from bloomish.ir.errors import ProgramError
+from bloomish.ir.variable_binding import (
+    as_assignment,
+    binding_priority,
+    generated_variables,
+    is_positive,
+)
 from bloomish.ir.walk import conjuncts, mentions, variables_of
 
 PICKING = ("min", "max", "argmin", "argmax", "choose")
@@ -420,10 +425,10 @@ class RuleEncoder:
     ) -> None:
         """Bind the variables of `each` and of `x == value`, in the order of the evaluators."""
         variables, holds, scope = match
-        ranging = frozenset().union(*map(ranged, rule.body))
+        ranging = frozenset().union(*map(generated_variables, rule.body))
         while True:
             waiting = [(i, literal) for i, literal in enumerate(rule.body) if i not in holds]
-            pairs = [(i, assigned(literal, scope.bound.keys())) for i, literal in waiting]
+            pairs = [(i, as_assignment(literal, scope.bound.keys())) for i, literal in waiting]
             ready = [(i, *pair) for i, pair in pairs if pair and pair[0] not in ranging]
             each = [
                 (i, literal)
@@ -432,7 +437,7 @@ class RuleEncoder:
                 and variables_of(literal.source) <= scope.bound.keys()
             ]
             if ready:
-                place, name, expr = max(ready, key=lambda binding: firmness(binding[2]))
+                place, name, expr = max(ready, key=lambda binding: binding_priority(binding[2]))
                 scope.bound[name] = scope.value(expr)
                 holds[place] = TRUE
             elif each:

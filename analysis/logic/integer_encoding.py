@@ -20,7 +20,7 @@ from bloomish.analysis.logic.formulas import (
 )
 from bloomish.analysis.logic.values import SymbolicValue, ValueEncoder, carrier, is_ordered
 from bloomish.checks.type_relations import ANY, BOOL, INT, STR
-from bloomish.ir.service import after_prefix
+from bloomish.ir.service import split_constant_prefix
 from bloomish.lattices.plain_methods import ENUMERATED
 from bloomish.lattices.structure import is_optional
 
@@ -119,7 +119,7 @@ class IntegerScope(MatchScope):
             if getattr(self._type_of(expr.of), "name", "") in ("str", "bytes", "List", "MapUnion"):
                 size = super().value(expr)
                 return size._replace(term=if_(compare("<", size.term, ZERO), ZERO, size.term))
-        if isinstance(expr, ir.Method) and (split := after_prefix(expr)):
+        if isinstance(expr, ir.Method) and (split := split_constant_prefix(expr)):
             prefix, rest = split
             if self._type_of(rest) == STR:
                 expr = ir.Binary("+", ir.Const(prefix), rest) if prefix else rest

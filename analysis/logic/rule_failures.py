@@ -22,8 +22,8 @@ from bloomish.analysis.logic.formulas import (
 from bloomish.analysis.logic.values import is_ordered
 from bloomish.checks.expression_types import COMPARISONS
 from bloomish.checks.type_relations import BOOL, FLOAT, INT
-from bloomish.ir.binding import assignments, ranged
-from bloomish.ir.walk import parts
+from bloomish.ir.variable_binding import assignments, generated_variables
+from bloomish.ir.walk import child_expressions
 from bloomish.lattices.plain_methods import plain_methods
 
 TOTAL = (*OPERATORS, "value", "when_true", "contains", "size", "is_empty", "at", "contains_key")
@@ -37,11 +37,14 @@ def failure_formula(encoder: RuleEncoder, rule: ir.Rule, moment: EvaluationConte
     variables, holds, scope = encoder.match(rule, moment)
     sources: dict[str, ir.Expr] = {}
     in_rows = {
-        name for literal in rule.body if isinstance(literal, ir.Atom) for name in ranged(literal)
+        name
+        for literal in rule.body
+        if isinstance(literal, ir.Atom)
+        for name in generated_variables(literal)
     }
     for place, literal in enumerate(rule.body):
         if isinstance(literal, ir.Each):
-            sources |= dict.fromkeys(ranged(literal) - in_rows, literal.source)
+            sources |= dict.fromkeys(generated_variables(literal) - in_rows, literal.source)
         elif isinstance(literal, ir.Condition) and holds[place].text == "true":
             for name, value in assignments(literal.test):
                 if name not in in_rows:
@@ -50,7 +53,7 @@ def failure_formula(encoder: RuleEncoder, rule: ir.Rule, moment: EvaluationConte
     def raises(node: ir.HeadArg | ir.Literal, path: frozenset[str] = frozenset()) -> Term:
         if isinstance(node, ir.Var) and node.name in sources.keys() - path:
             return raises(sources[node.name], path | {node.name})
-        inner = [raises(part, path) for part in parts(node)]
+        inner = [raises(part, path) for part in child_expressions(node)]
         if isinstance(node, ir.Binary) and node.op in ("and", "or"):
             first = scope.condition_formula(node.left)
             return or_(inner[0], and_(first if node.op == "and" else not_(first), inner[1]))
@@ -73,7 +76,7 @@ def _operation_raises_formula(scope: MatchScope, node: ir.HeadArg | ir.Literal) 
     """Return the formula that an operation raises although its operands have values."""
     if not isinstance(node, (ir.Binary, ir.Call, ir.Method, ir.Field)):
         return FALSE
-    operands = [scope.value(part) for part in parts(node)]
+    operands = [scope.value(part) for part in child_expressions(node)]
     types = {operand.type for operand in operands}
     name: object
     match node:
@@ -93,7 +96,11 @@ def _operation_raises_formula(scope: MatchScope, node: ir.HeadArg | ir.Literal) 
             # constant, only a divisor of zero can fail.
             if op in ("+", "-") and types <= {INT, FLOAT} and INT in types:
                 return FALSE
-            if op in ("+", "-") and types == {FLOAT} and any(map(_is_finite, parts(node))):
+            if (
+                op in ("+", "-")
+                and types == {FLOAT}
+                and any(map(_is_finite, child_expressions(node)))
+            ):
                 return FALSE
             name = op
         case ir.Method(method):

@@ -16,7 +16,7 @@ from bloomish.analysis.proofs.casts import is_identity_cast
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
 from bloomish.analysis.proofs.normal_form import REMOVING, Place
 from bloomish.checks.ephemeral_collections import is_volatile
-from bloomish.ir.binding import is_positive
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of
 
 

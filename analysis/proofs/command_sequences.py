@@ -155,7 +155,7 @@ def _shard_function_fingerprint(box: Place, choice: ir.Expr, key: Sequence[ir.Va
         (function.path, function.span.line, box.role.name * ("<locals>" in function.path))
         for function in called
     ]
-    return repr((transform.expr(choice, names.get), sources))
+    return repr((transform.transform_expr(choice, names.get), sources))
 
 
 def _rule_conditions(rule: ir.Rule) -> Iterator[ir.Expr]:

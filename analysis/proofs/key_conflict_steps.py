@@ -17,7 +17,7 @@ from bloomish.analysis.proofs.normal_form import NormalRole, Place, same_tick_de
 from bloomish.analysis.proofs.protocol_promises import is_shipped
 from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.checks.type_relations import INT
-from bloomish.ir.binding import is_positive
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions, walk
 
 

@@ -24,7 +24,7 @@ from bloomish.analysis.proofs.normal_form import (
 from bloomish.analysis.proofs.pattern_rewrites import are_distinct_variables, head_as_atom
 from bloomish.analysis.proofs.protocol_promises import BUSY
 from bloomish.checks.type_relations import INT
-from bloomish.ir.binding import is_positive
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of
 
 Body = tuple[ir.Literal, ...]

@@ -32,7 +32,7 @@ from bloomish.analysis.shipped_programs import is_library_file
 from bloomish.checks.empty_ticks import rules_needing_empty_tick
 from bloomish.checks.ephemeral_collections import SOURCES, ephemeral_collections, is_volatile
 from bloomish.checks.rule_types import RuleChecker
-from bloomish.ir.binding import is_positive
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.structure import has_any
 from bloomish.notation.layout import INSERTED

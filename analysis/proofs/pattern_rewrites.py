@@ -18,7 +18,7 @@ from bloomish.analysis.proofs.normal_form import NormalForm, NormalRole, Place
 from bloomish.analysis.proofs.protocol_promises import covers_rule
 from bloomish.checks.type_relations import INT
 from bloomish.ir import transform
-from bloomish.ir.binding import is_positive
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions, variables_of, walk
 
 
@@ -87,9 +87,11 @@ def _less_than_pairs(rule: ir.Rule) -> list[tuple[ir.Expr, ir.Expr]]:
 
 def _substitute(rule: ir.Rule, values: Mapping[ir.HeadArg, ir.Expr]) -> ir.Rule:
     """Return a rule with values in place of some variables."""
-    args = tuple(transform.head_arg(arg, values.get) for arg in rule.args)
+    args = tuple(transform.transform_head_arg(arg, values.get) for arg in rule.args)
     return replace(
-        rule, args=args, body=tuple(transform.literal(literal, values.get) for literal in rule.body)
+        rule,
+        args=args,
+        body=tuple(transform.transform_literal(literal, values.get) for literal in rule.body),
     )
 
 

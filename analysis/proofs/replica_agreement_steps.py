@@ -28,7 +28,7 @@ from bloomish.analysis.proofs.verdict_steps import Sources, ends_empty
 from bloomish.analysis.shipped_programs import is_library_file
 from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.checks.snapshot_coverage import log_dependents
-from bloomish.ir.walk import atoms_of, chooses, mentions, walk
+from bloomish.ir.walk import atoms_of, mentions, uses_choose, walk
 from bloomish.programs.log.interface import LOCAL_ORDER
 
 SKIPPED = "a replica that catches up by snapshot skips some of its events"
@@ -219,7 +219,7 @@ def _address_columns(places: Sequence[Place]) -> set[tuple[Place, int]] | None:
         columns = {column for column in own if column[0] is head}
         if columns != copies(head, rule) or (columns and (head.facts or head.arrives)):
             return None
-        if columns and chooses(rule):
+        if columns and uses_choose(rule):
             return None
         parts = [*walk(rule)]
         read = addresses(head, rule)

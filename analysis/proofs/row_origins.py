@@ -40,7 +40,7 @@ from bloomish.analysis.proofs.protocol_promises import Promise
 from bloomish.analysis.proofs.syntactic_monotonicity import broadcast_target_role
 from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.checks.type_relations import ADDRESS, INT, STR
-from bloomish.ir.binding import is_positive
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import mentions, walk
 from bloomish.lattices.structure import has_any
 

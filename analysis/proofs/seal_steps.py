@@ -26,7 +26,7 @@ from bloomish.analysis.proofs.protocol_promises import (
     is_shipped_seal,
 )
 from bloomish.checks.ephemeral_collections import is_volatile
-from bloomish.ir.binding import is_positive
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions
 
 OVERTAKEN = "the end of a part may overtake its rows, which the seal then refuses"

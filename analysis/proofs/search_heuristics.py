@@ -22,7 +22,7 @@ from bloomish.analysis.proofs.normal_form import (
     same_tick_dependencies,
     slice_of,
 )
-from bloomish.ir.binding import is_positive
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions, walk
 
 RULES = 40

@@ -44,7 +44,7 @@ from bloomish.analysis.proofs.tick_encoding import (
     no_arrivals,
 )
 from bloomish.checks.ephemeral_collections import is_volatile
-from bloomish.ir.binding import is_positive
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import mentions
 
 

@@ -94,7 +94,7 @@ def _match_table_scan(
     if not is_plain or not are_distinct_variables(rows.args) or {*when.args} != {ir.Wild()}:
         return None
     columns: dict[ir.Expr, ir.Expr] = {arg: ir.Var(str(i)) for i, arg in enumerate(rows.args)}
-    return rows.args, frozenset(transform.expr(test, columns.get) for test in tests)
+    return rows.args, frozenset(transform.transform_expr(test, columns.get) for test in tests)
 
 
 def _round_trips_columns(saving: ir.Rule, adding: ir.Rule, row: Sequence[ir.Expr]) -> bool:

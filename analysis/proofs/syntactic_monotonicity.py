@@ -19,9 +19,9 @@ from bloomish.analysis.proofs.protocol_promises import Promise
 from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.checks.expression_types import TypeMismatch
 from bloomish.checks.monotonicity import MonotonicityChecker, Uncertainty, lattice_positions
-from bloomish.ir.binding import UnboundVariables, is_positive
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.walk import atoms_of, chooses, group_of, mentions, walk
+from bloomish.ir.variable_binding import UnboundVariables, is_positive
+from bloomish.ir.walk import atoms_of, group_by_columns, mentions, uses_choose, walk
 
 
 class MonotoneRule(NamedTuple):
@@ -63,7 +63,7 @@ def _require_monotone_rule(role: NormalRole, rule: ir.Rule) -> MonotoneRule:
     if rule.op in REMOVING or is_volatile(rule) or places[rule.head].opaque:
         raise NotMonotone
     grouped = any(isinstance(arg, ir.Aggregate) for arg in rule.args)
-    group = [rule.args[i] for i in group_of(rule.args)] if grouped else None
+    group = [rule.args[i] for i in group_by_columns(rule.args)] if grouped else None
     atoms = (atom for atom in atoms_of(rule) if not places[atom.collection].constant)
     found = [(atom, _completeness_evidence(role, rule, atom, group)) for atom in atoms]
     changing = [atom for atom, sealed in found if sealed is None]
@@ -168,7 +168,7 @@ def _completeness_evidence(
         if not (place.is_view or copies) or any(rule.op != "<=" for rule in place.rules):
             return False
         for rule in place.rules:
-            known = {rule.args[i]: fixed[i] for i in group_of(rule.args) if i in fixed}
+            known = {rule.args[i]: fixed[i] for i in group_by_columns(rule.args) if i in fixed}
             for atom, below in zip(atoms_of(rule), role.read(rule), strict=True):
                 args = ((i, atom.args[i]) for i in below.plain)
                 inner = {
@@ -212,7 +212,7 @@ def broadcast_target_role(role: NormalRole, rule: ir.Rule) -> str:
     """
     to = rule.args[0]
     alone = isinstance(to, ir.Var) and [*walk(rule)].count(to) == 2
-    if not alone or chooses(rule) or mentions(rule, ir.Random):
+    if not alone or uses_choose(rule) or mentions(rule, ir.Random):
         return ""
     named = (
         role.places[literal.collection]

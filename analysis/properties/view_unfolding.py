@@ -119,8 +119,12 @@ class ViewUnfolder:
         literals = (*unit.body[: use.index], *body, *tests, *unit.body[use.index + 1 :])
         return self.with_head_and_body(
             unit,
-            tuple(transform.head_arg(arg, terms.substitute_part) for arg in unit.rule.args),
-            tuple(transform.literal(literal, terms.substitute_part) for literal in literals),
+            tuple(
+                transform.transform_head_arg(arg, terms.substitute_part) for arg in unit.rule.args
+            ),
+            tuple(
+                transform.transform_literal(literal, terms.substitute_part) for literal in literals
+            ),
         )
 
     def _without_negated_view(self, unit: RuleNode, use: BodyAtom) -> RuleNode:
@@ -158,8 +162,8 @@ class ViewUnfolder:
             return ir.Var(f"{part.name}~{number}") if isinstance(part, ir.Var) else None
 
         return (
-            tuple(transform.head_arg(arg, change) for arg in unit.rule.args),
-            tuple(transform.literal(literal, change) for literal in unit.body),
+            tuple(transform.transform_head_arg(arg, change) for arg in unit.rule.args),
+            tuple(transform.transform_literal(literal, change) for literal in unit.body),
         )
 
 
@@ -197,7 +201,7 @@ class Substitution:
 
     def apply(self, expr: ir.Expr) -> ir.Expr:
         """Return an expression with all known variables replaced."""
-        return transform.expr(expr, self.substitute_part)
+        return transform.transform_expr(expr, self.substitute_part)
 
     def unify(self, first: ir.Expr, second: ir.Expr) -> bool | None:
         """Make two expressions equal; None if only a test at run time can tell."""

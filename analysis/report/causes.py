@@ -10,7 +10,7 @@ from bloomish import ir
 from bloomish.analysis.findings import PointKind
 from bloomish.analysis.result import Counterexample, Harm, HarmKind, Point, Report, Verdict
 from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
-from bloomish.ir.errors import counted, where
+from bloomish.ir.errors import location_text, pluralize
 
 TITLES: dict[HarmKind, str] = {
     "broken invariant": "the invariant {} breaks",
@@ -81,7 +81,7 @@ class ReportedCause:
             words.append(f"{self.verdict.collection} differs between two runs")
         elif self.evidence and self.evidence.shares_an_id:
             words.append("only if two requests have one id")
-        place = where(self.span) or (self.point.rule if self.point else "")
+        place = location_text(self.span) or (self.point.rule if self.point else "")
         title = ": ".join(filter(None, (place, *words)))
         return f"{self.label or self.point.id}  {title}" if self.point else title
 
@@ -191,6 +191,6 @@ def summary_line(report: Report) -> str:
         (len(failing), "failing tick", ""),
         (len(open_), "point", " without a proof"),
     )
-    details = ", ".join(counted(number, noun) + rest for number, noun, rest in counts if number)
-    result = f"{counted(len(report.verdicts), 'verdict')}, {need} coordination"
+    details = ", ".join(pluralize(number, noun) + rest for number, noun, rest in counts if number)
+    result = f"{pluralize(len(report.verdicts), 'verdict')}, {need} coordination"
     return f"{result}{':' if flagged else ', but'} {details}" if details else result

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from bloomish.analysis.cost_note import CostNote
 from bloomish.analysis.report.text_formatting import is_line_of, screen_height, wrap_after_label
-from bloomish.ir.errors import counted, where
+from bloomish.ir.errors import location_text, pluralize
 
 COST = "cost"
 """The name with which `--why` selects all notes on cost."""
@@ -17,7 +17,7 @@ NONE = "no note on cost: `check` knows no rule here that reads many more rows th
 
 def note_lines(note: CostNote) -> list[str]:
     """Return a note with its place and its fix."""
-    place = f"{where(note.span)}: " * bool(note.span.file)
+    place = f"{location_text(note.span)}: " * bool(note.span.file)
     return [
         *wrap_after_label(place + note.text, "note  "),
         *wrap_after_label(note.fix, "      help: "),
@@ -32,7 +32,7 @@ def short_lines(notes: Sequence[CostNote], room: int) -> list[str]:
     for count in range(len(likely), -1, -1):
         lines = [line for note in likely[:count] for line in note_lines(note)]
         if left := len(notes) - count:
-            more = f"and {counted(left, 'more note')}" if count else counted(left, "note")
+            more = f"and {pluralize(left, 'more note')}" if count else pluralize(left, "note")
             lines.append(f"{more} on cost: see --why {COST}")
         if screen_height(lines) <= room:
             return lines

@@ -38,7 +38,7 @@ from bloomish.analysis.report.text_formatting import (
 )
 from bloomish.analysis.result import Derivation, Fix, Flag, Harm, Hop, Point, Report, Verdict
 from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
-from bloomish.ir.errors import where
+from bloomish.ir.errors import location_text
 
 HIDDEN = "no point of order is known to cause these runs; one point can hide another"
 
@@ -228,7 +228,7 @@ def _fix_lines(fixes: Sequence[Fix]) -> Iterator[str]:
 
 
 def _derivation_lines(derivation: Derivation) -> Iterator[str]:
-    place = where(derivation.span) or derivation.role
+    place = location_text(derivation.span) or derivation.role
     yield f"{derivation.rule}  {mode_label(derivation.mode)}  ({place})"
     for line in derivation.text.splitlines():
         yield f"    {line}"

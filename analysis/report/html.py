@@ -18,7 +18,7 @@ from bloomish.analysis.report.colours import MODE_COLOURS, MODE_MEANING, MODE_NA
 from bloomish.analysis.report.dataflow_diagram import Picture
 from bloomish.analysis.report.text_formatting import fix_text, gate, verdict_word_text
 from bloomish.analysis.result import Flag, Hop, Verdict
-from bloomish.ir.errors import where
+from bloomish.ir.errors import location_text
 
 MARKER = """<marker id="{}" viewBox="0 0 8 8" refX="7" refY="4" markerWidth="7" markerHeight="7"
 orient="auto-start-reverse"><path d="M0 0L8 4L0 8z" fill="{}"/></marker>"""
@@ -108,7 +108,7 @@ def _page_data(picture: Picture) -> dict[str, Any]:
                 "group": box.group,
                 "flagged": box.flagged,
                 "text": box.text,
-                "place": where(box.span),
+                "place": location_text(box.span),
                 "verdict": box.verdict,
                 "bad": box.verdict == "needs coordination",
                 "points": by_verdict.get(box.id, []),

@@ -14,7 +14,7 @@ from bloomish.analysis.coordination.plan import Guess, Insertion
 from bloomish.analysis.proofs.replica_agreement_steps import SKIPPED
 from bloomish.analysis.report.json import as_json
 from bloomish.analysis.result import Report
-from bloomish.ir.errors import counted, where
+from bloomish.ir.errors import location_text, pluralize
 
 WIDTH = 100
 ONLY_UNPROVED = (
@@ -96,7 +96,7 @@ def _plan_lines(coordinated: Coordinated) -> Iterator[str]:
         yield from _insertion_lines(insertion, coordinated.before)
         yield ""
     for refusal in plan.refusals:
-        yield f"refused  {where(refusal.span) or refusal.rule}: {refusal.rule}"
+        yield f"refused  {location_text(refusal.span) or refusal.rule}: {refusal.rule}"
         yield from _labelled_lines("why", refusal.why)
         yield ""
     if any(refusal.point for refusal in plan.refusals):
@@ -273,12 +273,12 @@ def _wrap_text(text: str, after: str) -> Iterator[str]:
 def _summary_line(coordinated: Coordinated) -> str:
     before = sum(verdict.word == "needs coordination" for verdict in coordinated.before.verdicts)
     after = sum(verdict.word == "needs coordination" for verdict in coordinated.after.verdicts)
-    needed = f"{counted(before, 'collection')} needed coordination"
+    needed = f"{pluralize(before, 'collection')} needed coordination"
     unproved = len(coordinated.not_proved)
     after -= len(coordinated.plan.not_proved) - unproved
     gaps = f" ({unproved} not proved)" if unproved else ""
     if coordinated.plan.warnings:
-        gaps += f", but with {counted(len(coordinated.plan.warnings), 'warning')}"
+        gaps += f", but with {pluralize(len(coordinated.plan.warnings), 'warning')}"
     if not (after or coordinated.runs):
         return f"{coordinated.plan.name}: {needed}, and the plan is refused"
     return f"{coordinated.plan.name}: {needed}, {after or 'none'} now{gaps}"

@@ -25,7 +25,7 @@ from bloomish.analysis.report.text_formatting import (
 from bloomish.analysis.result import Evidence, Fix, Flag, Point, Report, Verdict
 from bloomish.analysis.services.explanation import Explained, OperationExplanation
 from bloomish.analysis.services.footprints import Footprints
-from bloomish.ir.errors import counted, where
+from bloomish.ir.errors import location_text, pluralize
 from bloomish.ir.service import Written
 from bloomish.ir.text import collection_text, rule_text
 from bloomish.ir.walk import atoms_of, mentions
@@ -86,7 +86,7 @@ def short_lines(service: Explained, room: int) -> list[str]:
         if note not in service.warnings
     ]
     if len(notes) > NOTES:
-        notes[NOTES:] = [f"and {counted(len(notes) - NOTES, 'more note')}: see --why all"]
+        notes[NOTES:] = [f"and {pluralize(len(notes) - NOTES, 'more note')}: see --why all"]
     bottom = [*warning_lines(service.warnings), *notes]
     room += overflow(service.warnings)
     if len(top) > (most := max(2, room - screen_height(bottom) - 1)):
@@ -160,7 +160,7 @@ def _operation_lines(
     explanation: OperationExplanation, span: ir.Span, details: Sequence[tuple[str, str]]
 ) -> list[str]:
     """Return the details of an operation below its name, or no line without any."""
-    lines = ["", f"{explanation.operation.name}  {where(span)}".rstrip()] if details else []
+    lines = ["", f"{explanation.operation.name}  {location_text(span)}".rstrip()] if details else []
     for label, detail in details:
         lines += wrap_after_label(detail, f"    {label:<6}")
     return lines
@@ -195,7 +195,7 @@ def _summary_line(services: Sequence[Explained]) -> str:
     ]
     counts = {"free": 0, "escrow": 0, "ordered": 0} | Counter(words)
     shown = (f"{count} {word}" for word, count in counts.items() if count or word != "escrow")
-    return ", ".join((counted(len(words), "operation"), *shown))
+    return ", ".join((pluralize(len(words), "operation"), *shown))
 
 
 def as_data(service: Explained) -> dict[str, Any]:

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from bloomish import ir
 from bloomish.analysis.result import Counterexample, Fix, Hop, Invariance, Point, Report, Verdict
 from bloomish.ir.diagnostics import Diagnostic
-from bloomish.ir.errors import where
+from bloomish.ir.errors import location_text
 
 WIDTH = 100
 _ROW = re.compile(r"\w\([^()]{0,60}\)")
@@ -155,7 +155,7 @@ def fix_text(fix: Fix) -> str:
 
 def invariance_line(invariance: Invariance) -> str:
     """Return whether an invariant survives merging."""
-    place = where(invariance.span)
+    place = location_text(invariance.span)
     state = "survives merging" if invariance.confluent else "may be violated by merging"
     return f"invariant {invariance.collection}  {state}" + (f"  ({place})" if place else "")
 
@@ -163,5 +163,5 @@ def invariance_line(invariance: Invariance) -> str:
 def note_line(note: Point) -> str:
     """Return a rule that may lose a row, although no verdict depends on that."""
     channel = note.entry[-1].collection
-    place = where(note.span) or note.rule
+    place = location_text(note.span) or note.rule
     return f"note  {place}: a crash can lose a row of {channel}; `durable=True` keeps it"

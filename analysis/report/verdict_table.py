@@ -11,7 +11,7 @@ from bloomish.analysis.findings import PointKind
 from bloomish.analysis.report.text_formatting import WIDTH, labelled_lines, verdict_word_text
 from bloomish.analysis.result import ProofStep, Report, Verdict
 from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
-from bloomish.ir.errors import counted, where
+from bloomish.ir.errors import location_text, pluralize
 
 IDS = 4
 """The most points of order that a line of the short report names."""
@@ -46,7 +46,7 @@ def verdict_lines(report: Report, every: bool, explained: bool) -> Iterator[str]
         yield from evidence_lines(verdict) if explained else ()
     for name, inside in inner.items():
         found = "race" if any(verdict.counterexample for verdict in inside) else "not proved"
-        text = f"{found}: {counted(len(inside), 'inner collection')} of a shipped protocol"
+        text = f"{found}: {pluralize(len(inside), 'inner collection')} of a shipped protocol"
         yield f"{name:<{wide}}  {FLAGGED:<18}  {text}{_point_ids_text(inside, every)}"
     for name, inside in protocols.items():
         guards = ", ".join(
@@ -54,7 +54,7 @@ def verdict_lines(report: Report, every: bool, explained: bool) -> Iterator[str]
                 guard for verdict in inside for point in verdict.points for guard in point.guards
             )
         )
-        text = f"{counted(len(inside), 'collection')}, guarded by {guards or 'the log'}"
+        text = f"{pluralize(len(inside), 'collection')}, guarded by {guards or 'the log'}"
         text = textwrap.shorten(text, WIDTH - wide - 22, placeholder=" ...")
         yield f"{name:<{wide}}  {'protocol':<18}  {text}"
 
@@ -142,7 +142,7 @@ def evidence_lines(verdict: Verdict) -> Iterator[str]:
     for assumption in verdict.assumes:
         yield from labelled_lines(
             "assumes",
-            f"{assumption.text}  ({where(assumption.span)})"
+            f"{assumption.text}  ({location_text(assumption.span)})"
             if assumption.span.file
             else assumption.text,
         )
@@ -155,6 +155,6 @@ def evidence_lines(verdict: Verdict) -> Iterator[str]:
 def _proof_step_text(step: ProofStep) -> str:
     """Return the text of a proof step: its conclusion and its premises."""
     grounds = [*map(str, step.premises)]
-    grounds += [f"{counted(step.questions, 'question')} to the solver"] * bool(step.questions)
+    grounds += [f"{pluralize(step.questions, 'question')} to the solver"] * bool(step.questions)
     premises = f", from {', '.join(grounds)}" if grounds else ""
     return f"{step.fact} of {', '.join(step.collections)}: by `{step.name}`{premises}"

@@ -34,8 +34,8 @@ from bloomish.analysis.services.state_encoding import (
     SymbolicState,
     SymbolicTable,
 )
-from bloomish.ir.service import ANSWER, DUE, REFUSE, Write, part
-from bloomish.ir.updates import set_places
+from bloomish.ir.column_updates import set_column_indices
+from bloomish.ir.service import ANSWER, DUE, REFUSE, Write, part_name
 from bloomish.ir.walk import atoms_of
 
 
@@ -56,7 +56,7 @@ class SymbolicWrites:
         self.setting: dict[int, list[WriteRule]] = {}
         """Maps the index of a column to the rules that set this column."""
         for change in changes:
-            for place in set_places(change.rule):
+            for place in set_column_indices(change.rule):
                 self.setting.setdefault(place, []).append(change)
 
     def clauses(self, kind: Write) -> list[Clause]:
@@ -168,7 +168,7 @@ class SymbolicWrites:
             if change.kind == "drop":
                 continue
             writes, row = row_with_key(theory, self._clause(change), key)
-            for place in set_places(change.rule) or self.rest:
+            for place in set_column_indices(change.rule) or self.rest:
                 cells[place] = if_(writes, row[place], cells[place])
             has = or_(has, writes) if change.kind == "put" else has
         columns = {place: theory.define(key, cell) for place, cell in cells.items()}
@@ -363,14 +363,14 @@ class SymbolicOutcome:
         read = [atom.collection for rule in rules for atom in atoms_of(rule)]
         due = TRUE
         if machine.written.operations[name].kind == "timer":
-            read.append(part(name, DUE))
-            due = machine.relation(part(name, DUE), state).has(
+            read.append(part_name(name, DUE))
+            due = machine.relation(part_name(name, DUE), state).has(
                 *(value.term for value in self.call.args)
             )
         invariants = self.footprint.invariants
         return [
             due,
-            not_(machine.non_empty_formula(part(name, REFUSE), state)),
+            not_(machine.non_empty_formula(part_name(name, REFUSE), state)),
             not_(machine.failure_formula(rules, state)),
             not_(self._scratch_failure_formula(read, state)),
             *(
@@ -407,7 +407,7 @@ class SymbolicOutcome:
     def same_outcome_formula(self, other: SymbolicOutcome) -> Term:
         """Return the formula that the call has the same answer and writes in another state."""
         machine = self.machine
-        name = part(self.call.operation, ANSWER)
+        name = part_name(self.call.operation, ANSWER)
         alike = [
             term
             for table, mine in self.writes.items()

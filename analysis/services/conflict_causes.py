@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from bloomish import ir
 from bloomish.analysis.services.footprints import Footprints
 from bloomish.analysis.services.prover import PairQuestion
-from bloomish.ir.service import REFUSE, part
+from bloomish.ir.service import REFUSE, part_name
 from bloomish.ir.walk import atoms_of, walk
 
 SHOWN = 2
@@ -71,7 +71,7 @@ def cause_of(footprints: Footprints, question: PairQuestion, refusal: str | None
     ]
     shown = {rule.span: rule for rule in (*rules[:SHOWN], *writes[:SHOWN])}
     unknown = _uninterpreted_parts(
-        footprints, [*rules, *writes, *footprints.written.rules_below(read)]
+        footprints, [*rules, *writes, *footprints.written.transitive_view_rules(read)]
     )
     return ConflictCause(tuple(shown.values()), tuple(invariants), unknown)
 
@@ -81,7 +81,7 @@ def _may_explain_conflict(rule: ir.Rule, operation: str, refusal: str | None) ->
 
     `refusal` is as in `cause_of`.
     """
-    if rule.head != part(operation, REFUSE):
+    if rule.head != part_name(operation, REFUSE):
         return not refusal
     return refusal is None or ir.Const(refusal) in rule.args
 

@@ -18,10 +18,10 @@ from bloomish.analysis.services.stale_reads import (
     writes_table,
 )
 from bloomish.checks.service import missing_row_refusal
-from bloomish.ir.binding import is_positive
+from bloomish.ir.column_updates import updated_row_key
 from bloomish.ir.service import Written
 from bloomish.ir.text import expr_text
-from bloomish.ir.updates import key_of
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import walk
 
 SECONDS = 10.0
@@ -238,7 +238,7 @@ def with_column_updates(service: Written, name: str) -> tuple[ir.Program, str] |
 
 
 def _head_text(rule: ir.Rule) -> str:
-    key = key_of(rule)
+    key = updated_row_key(rule)
     values = zip(rule.sets, rule.args[len(key) :], strict=True)
     cells = (f"{name}={expr_text(value)}" for name, value in values if name)
     return f"{rule.head}({', '.join(map(expr_text, key))}).set({', '.join(cells)})"

@@ -15,8 +15,8 @@ from bloomish.analysis.services.stale_reads import stale_reads
 from bloomish.checks.blind_deletes import blind_delete_body
 from bloomish.checks.expression_types import COMPARISONS
 from bloomish.checks.stratification import strata
-from bloomish.ir.binding import is_positive
-from bloomish.ir.service import DUE, REFUSE, Write, Written, part
+from bloomish.ir.service import DUE, REFUSE, Write, Written, part_name
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, walk
 
 Polarities = frozenset[tuple[str, int]]
@@ -62,7 +62,7 @@ class Footprints:
     def __init__(self, written: Written, without: frozenset[str] = frozenset()) -> None:
         self.written = written
         self.invariants = [name for name in written.invariants if name not in without]
-        self.minted = written.minted()
+        self.minted = written.minted_key_columns()
         self.rules: dict[str, list[ir.Rule]] = {name: [] for name in written.collections}
         """The rules that derive each collection within a call."""
         for rule in written.program.rules:
@@ -76,7 +76,7 @@ class Footprints:
         }
         drops = (
             ir.Collection(
-                part(name, "drop"), "scratch", collection.columns[: written.key_size(name)]
+                part_name(name, "drop"), "scratch", collection.columns[: written.key_size(name)]
             )
             for name, collection in written.collections.items()
             if collection.kind == "table"
@@ -199,17 +199,19 @@ class Footprints:
                 signs |= self._both_polarities(
                     [change.table] if self.depends_on_stored_row(change) else []
                 )
-            elif rule.head == part(operation, REFUSE):
+            elif rule.head == part_name(operation, REFUSE):
                 signs |= self._rule_polarities(rule)
             else:
                 # A scratch normally counts only through the rules that read it. It counts by itself
                 # if computing it can fail the call.
-                unread = rule.head.startswith(part(operation, "")) or not self._is_plain(rule.head)
+                unread = rule.head.startswith(part_name(operation, "")) or not self._is_plain(
+                    rule.head
+                )
                 signs |= self._both_polarities([rule.head] if unread else [])
         stale = tuple(stale_reads(self.written, operation))
         signs = {(table, sign) for table, sign in signs if table not in stale}
         if self.written.operations[operation].kind == "timer":
-            signs |= self._both_polarities([part(operation, DUE)])
+            signs |= self._both_polarities([part_name(operation, DUE)])
         invariants = [name for name in self.invariants if not self.below(name).isdisjoint(changes)]
         for invariant in invariants:
             for rule in self.rules[invariant]:
@@ -235,7 +237,7 @@ class Footprints:
         )
         if blind is not None:
             key = rule.args[: self.written.key_size(table)]
-            rule = replace(rule, head=part(table, "drop"), args=key, body=blind)
+            rule = replace(rule, head=part_name(table, "drop"), args=key, body=blind)
         return WriteRule(rule, table, kind, blind is not None, minted)
 
     def rules_of(self, operation: str) -> list[ir.Rule]:

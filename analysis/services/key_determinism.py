@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from bloomish import ir
-from bloomish.ir.binding import assigned, is_positive, ranged, ranges
 from bloomish.ir.service import Written
+from bloomish.ir.variable_binding import as_assignment, generated_variables, is_positive, ranges
 from bloomish.ir.walk import variables_of
 from bloomish.lattices.plain_methods import ENUMERATED
 
@@ -34,7 +34,9 @@ def count_unkeyed_joins(written: Written, rule: ir.Rule) -> int:
     count = 0
     while waiting:
         count += 1
-        known, waiting = key_closure(written, rule, known | ranged(waiting[0]), waiting[1:])
+        known, waiting = key_closure(
+            written, rule, known | generated_variables(waiting[0]), waiting[1:]
+        )
     return count
 
 
@@ -57,14 +59,14 @@ def key_closure(
         before = len(known), len(waiting)
         for literal in rule.body:
             # `x == y` also holds for 1 and 1.0, so it determines only a variable that it binds.
-            pair = assigned(literal, known)
-            if pair and not any(pair[0] in ranged(other) for other in rule.body):
+            pair = as_assignment(literal, known)
+            if pair and not any(pair[0] in generated_variables(other) for other in rule.body):
                 known.add(pair[0])
             if literal in waiting and all(
                 arg != ir.Wild() and variables_of(arg) <= known
                 for arg in _determining_expressions(written, rule, literal)
             ):
-                known |= ranged(literal)
+                known |= generated_variables(literal)
                 waiting.remove(literal)
         if before == (len(known), len(waiting)):
             return known, waiting

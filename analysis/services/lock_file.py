@@ -20,7 +20,7 @@ from bloomish.analysis.logic.solver import solver_version
 from bloomish.checks.blind_deletes import filters_its_keys
 from bloomish.files import WriteFailed, replace_file
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.service import ANSWER, Written, part
+from bloomish.ir.service import ANSWER, Written, part_name
 from bloomish.ir.text import collection_text, rule_text, value_text
 from bloomish.notation.elaborate import Compiled
 
@@ -110,7 +110,7 @@ def _was_misjudged(service: Written) -> bool:
     its table to filter out invalid keys, which older provers took for a blind drop.
     """
     for name, operation in service.operations.items():
-        answer = part(name, ANSWER)
+        answer = part_name(name, ANSWER)
         if operation.kind != "query" and answer in service.collections and service.merges(answer):
             return True
     drops = (rule for rule in service.program.rules if rule.op == "<-")

@@ -36,7 +36,7 @@ from bloomish.analysis.services.stale_reads import stale_writes
 from bloomish.analysis.services.state_encoding import ServiceEncoder, SymbolicState
 from bloomish.analysis.services.timestamp_columns import TimestampColumns
 from bloomish.checks.rule_types import RuleChecker
-from bloomish.ir.service import REFUSE, Written, part
+from bloomish.ir.service import REFUSE, Written, part_name
 from bloomish.ir.walk import atoms_of
 
 QUICK = 60_000
@@ -230,7 +230,7 @@ class Prover:
         """Return whether one call changes a table that a `refuse` rule of the other call reads."""
         footprints = self.footprints
         condition, f, g = question
-        rules = footprints.rules.get(part(f, REFUSE), ()) if condition == "stable" else ()
+        rules = footprints.rules.get(part_name(f, REFUSE), ()) if condition == "stable" else ()
         read = footprints.tables(atom.collection for rule in rules for atom in atoms_of(rule))
         return not read.difference(footprints.of(f).stale).isdisjoint(footprints.of(g).changes)
 
@@ -315,7 +315,7 @@ class Prover:
         return True
 
     def _has_totals(self, invariant: str) -> bool:
-        rules = self.written.rules_below([invariant])
+        rules = self.written.transitive_view_rules([invariant])
         aggregates = (arg for rule in rules for arg in rule.args if isinstance(arg, ir.Aggregate))
         return any(aggregate.name in ("count", "sum", "avg") for aggregate in aggregates)
 

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Set
 from bloomish import ir
 from bloomish.checks.caller_identity import CALLER
 from bloomish.ir.diagnostics import Diagnostic
-from bloomish.ir.service import ANSWER, REFUSE, Written, part
+from bloomish.ir.service import ANSWER, REFUSE, Written, part_name
 from bloomish.ir.walk import atoms_of, conjuncts, variables_of
 
 
@@ -34,7 +34,9 @@ def stale_reads(service: Written, operation: str) -> dict[str, float]:
     read = _base_tables(service, rules, rules)
     if declared.kind == "operation":
         results = (
-            rule for rule in rules if service.write_of(rule) or rule.head == part(operation, ANSWER)
+            rule
+            for rule in rules
+            if service.write_of(rule) or rule.head == part_name(operation, ANSWER)
         )
         read -= _base_tables(service, rules, results)
     return {table: seconds for table, seconds in service.service.stale if table in read}
@@ -88,9 +90,13 @@ def _permission_tables(service: Written, query: str) -> set[str]:
     room of a message holds no permissions.
     """
     own = service.rules_of(query)
-    refusals = [rule for rule in own if rule.head == part(query, REFUSE)]
+    refusals = [rule for rule in own if rule.head == part_name(query, REFUSE)]
     read = collections_read(own, refusals)
-    rules = [*refusals, *(rule for rule in own if rule.head in read), *service.rules_below(read)]
+    rules = [
+        *refusals,
+        *(rule for rule in own if rule.head in read),
+        *service.transitive_view_rules(read),
+    ]
     columns: set[tuple[str, int]] = set()
     while (
         more := {column for rule in rules for column in _caller_columns(service, rule, columns)}
@@ -129,7 +135,7 @@ def _caller_columns(
 
 def _base_tables(service: Written, own: list[ir.Rule], rules: Iterable[ir.Rule]) -> set[str]:
     """Return the tables that some rules of an operation depend on.  `own` are all of its rules."""
-    return set[str]().union(*map(service.tables_below, collections_read(own, rules)))
+    return set[str]().union(*map(service.base_tables, collections_read(own, rules)))
 
 
 def collections_read(own: list[ir.Rule], rules: Iterable[ir.Rule]) -> list[str]:

@@ -45,7 +45,7 @@ from bloomish.analysis.services.key_determinism import has_one_row_per_key
 from bloomish.analysis.services.key_encoding import KeyEncoder
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_relations import STR
-from bloomish.ir.service import ANSWER, HASHED, ID, part
+from bloomish.ir.service import ANSWER, HASHED, ID, part_name
 from bloomish.ir.walk import atoms_of, mentions
 
 FACTS = 50
@@ -344,7 +344,7 @@ class ServiceEncoder:
         name = collection.name
         call = state.call
         if collection.kind == "input":
-            if call is None or name not in (call.operation, part(call.operation, ID)):
+            if call is None or name not in (call.operation, part_name(call.operation, ID)):
                 return EMPTY
             row = call.args if name == call.operation else [SymbolicValue(call.id, STR)]
             relation = self.encoder.union(collection, [Clause((), TRUE, row)])
@@ -495,7 +495,9 @@ class ServiceEncoder:
                 except UnsupportedRule:
                     key = "fails", self._rule_version(rule, state)
                     found.append(self.theory.unknown(key, (), "Bool"))
-            if rule.op == "<=" and not rule.head.endswith(part("", ANSWER)):  # an answer has no key
+            if rule.op == "<=" and not rule.head.endswith(
+                part_name("", ANSWER)
+            ):  # an answer has no key
                 heads[rule.head] = self.written.collections[rule.head]
         for name, head in heads.items():
             size = self.written.key_size(name)

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from bloomish import ir
-from bloomish.ir.binding import assignments, is_positive
 from bloomish.ir.diagnostics import Diagnostic
-from bloomish.ir.service import DUE, ID, Written, is_scheduled, part
+from bloomish.ir.service import DUE, ID, Written, is_scheduled, part_name
+from bloomish.ir.variable_binding import assignments, is_positive
 from bloomish.ir.walk import conjuncts, mentions, variables_of, walk
 
 Causes = dict[tuple[str, int], tuple[str, str]]
@@ -25,12 +25,12 @@ def unstable_key_warnings(service: Written, operation: ir.Operation) -> Iterator
     if not operation.function:
         return
     causes = _unstable_columns(service)
-    due = part(operation.name, DUE)
+    due = part_name(operation.name, DUE)
     for place, column in enumerate(service.collections[due].columns):
         if (due, place) in causes:
             what, maker = causes[due, place]
             own = ", ".join(
-                due_column.name for due_column in service.collections[part(maker, DUE)].columns
+                due_column.name for due_column in service.collections[part_name(maker, DUE)].columns
             )
             yield Diagnostic(
                 "unstable-task-key",
@@ -44,7 +44,7 @@ def unstable_key_warnings(service: Written, operation: ir.Operation) -> Iterator
 def _unstable_columns(service: Written) -> Causes:
     scheduled = [name for name, operation in service.operations.items() if is_scheduled(operation)]
     owners = {rule.name: name for name in scheduled for rule in service.rules_of(name)}
-    causes: Causes = {(part(name, ID), 0): ("the id", name) for name in scheduled}
+    causes: Causes = {(part_name(name, ID), 0): ("the id", name) for name in scheduled}
     size = -1
     while size < len(causes):
         size = len(causes)
@@ -59,7 +59,7 @@ def _unstable_columns(service: Written) -> Causes:
                     causes.setdefault((head, place), cause)
         for name in scheduled:  # a call has the columns of its `due` row
             for (collection, place), cause in [*causes.items()]:
-                if collection == part(name, DUE):
+                if collection == part_name(name, DUE):
                     causes.setdefault((name, place), cause)
     return causes
 

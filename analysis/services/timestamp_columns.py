@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.services.footprints import Footprints, WriteRule
-from bloomish.ir.updates import stated_body
+from bloomish.ir.column_updates import body_without_lookup
 from bloomish.ir.walk import atoms_of, mentions, walk
 
 Fault = tuple[ir.Rule, str, str]
@@ -86,7 +86,9 @@ class TimestampColumns:
                 yield self._make_fault(rule, change.table, min(self.places[change.table]), why)
             # A `set` fetches the columns that it does not write.  That does not count as reading a
             # stamp.
-            for atom in atoms_of(replace(rule, body=stated_body(rule)) if rule.sets else rule):
+            for atom in atoms_of(
+                replace(rule, body=body_without_lookup(rule)) if rule.sets else rule
+            ):
                 table = atom.collection
                 for place in sorted(self.places.get(table, ())):
                     if _is_used(rule, arg := atom.args[place]):

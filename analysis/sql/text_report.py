@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from bloomish.analysis.sql.clause_blame import DEPENDS, FIXES
 from bloomish.analysis.sql.verdicts import SqlReport, SqlVerdict
 from bloomish.ir import Span
-from bloomish.ir.visible import visible
+from bloomish.ir.control_characters import escape_control_characters
 from bloomish.readers.sql.clauses import Clause
 
 MOST_REASONS = 3
@@ -22,7 +22,8 @@ def sql_text(report: SqlReport, explain: bool = False) -> str:
     `explain` shows all clauses, and not only the worst ones.
     """
     return "".join(
-        visible(line).replace("\n", "\\n") + "\n" for line in _report_lines(report, explain)
+        escape_control_characters(line).replace("\n", "\\n") + "\n"
+        for line in _report_lines(report, explain)
     )
 
 

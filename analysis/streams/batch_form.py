@@ -47,11 +47,18 @@ from bloomish.analysis.streams.window_guards import (
     original_views,
     without_guards,
 )
-from bloomish.ir.binding import UnboundVariables
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
-from bloomish.ir.waits import MODULES, ORDER, ORIGIN, flat, inserted_paths, path_in
-from bloomish.ir.walk import atoms_of, group_of, mentions
+from bloomish.ir.inserted_waits import (
+    MODULES,
+    ORDER,
+    ORIGIN,
+    flatten_name,
+    inserted_paths,
+    outermost_path,
+)
+from bloomish.ir.variable_binding import UnboundVariables
+from bloomish.ir.walk import atoms_of, group_by_columns, mentions
 from bloomish.notation.cluster import CompiledCluster
 
 OPEN = "open"
@@ -144,7 +151,7 @@ def without_waits(program: ir.Program) -> ir.Program:
     program = without_queue(program) if ORDER in paths else program
 
     def is_own(name: str) -> bool:
-        return path_in(name) not in paths
+        return outermost_path(name) not in paths
 
     inserted = {rule.head: rule for rule in program.rules if not is_own(rule.head)}
     renamed = original_views(program) | {
@@ -205,7 +212,7 @@ def _with_results(program: ir.Program, wait: WindowedRule, flow: StreamGraph) ->
     if mentions(rule, ir.Aggregate) and not any(
         getattr(arg, "name", "") == "index" for arg in rule.args
     ):
-        keys = [place in group_of(rule.args) for place in range(len(keys))]
+        keys = [place in group_by_columns(rule.args) for place in range(len(keys))]
     columns = tuple(
         ir.Column(column.name, column.type, key)
         for column, key in zip(head.columns, keys, strict=True)
@@ -267,7 +274,7 @@ def _with_ordered_results(
         if name not in queue.timers
     )
     held = [
-        stored(f"{ORDER}.held_{flat(entry.name)}", entry, without_key(entry.columns))
+        stored(f"{ORDER}.held_{flatten_name(entry.name)}", entry, without_key(entry.columns))
         for entry in entries
     ]
     behind = [unit for unit in flow.rules if unit in queue.rules]
@@ -276,8 +283,8 @@ def _with_ordered_results(
         head = flow.local_declaration(queue.role, name)
         if head.kind == "scratch" or name in queue.timers:
             continue
-        final = result(f"{ORDER}.{FINAL}_{flat(head.name)}", head)
-        kept = f"{ORDER}.kept_{flat(head.name)}"
+        final = result(f"{ORDER}.{FINAL}_{flatten_name(head.name)}", head)
+        kept = f"{ORDER}.kept_{flatten_name(head.name)}"
         if head.name in replaced:
             flag = replace(head, columns=(ir.Column("yes", BOOL),))
             gone = stored(f"{kept}_gone", result(f"{final.name}_gone", flag), flag.columns)

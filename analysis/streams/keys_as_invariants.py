@@ -24,7 +24,7 @@ from bloomish.analysis.streams.wait_insertion import (
     without_key,
 )
 from bloomish.analysis.streams.window_guards import GuardedWaitInserter
-from bloomish.ir.waits import flat
+from bloomish.ir.inserted_waits import flatten_name
 from bloomish.notation.cluster import CompiledCluster
 
 
@@ -105,7 +105,9 @@ def _add_key_invariant(splice: WaitInserter, name: CollectionName) -> None:
         for cell, column in zip(row, declared.columns, strict=True)
         if column.key
     )
-    counted, broken = (f"{flat(name.name)}_{suffix}" for suffix in ("rows_per_key", "key_conflict"))
+    counted, broken = (
+        f"{flatten_name(name.name)}_{suffix}" for suffix in ("rows_per_key", "key_conflict")
+    )
     splice.scratch(name.role, counted, *columns, ir.Column("rows", INT))
     splice.declare(name.role, ir.Collection(broken, "invariant", columns))
     splice.add_rule(name.role, counted, [*key, ir.Aggregate("count")], atom(name.name, *row))

@@ -28,7 +28,7 @@ from bloomish.analysis.streams.wait_insertion import (
 )
 from bloomish.analysis.streams.window_analysis import WindowAnalysis
 from bloomish.analysis.streams.window_guards import GuardedWaitInserter
-from bloomish.ir.waits import flat
+from bloomish.ir.inserted_waits import flatten_name
 from bloomish.notation.cluster import CompiledCluster
 
 ORIGIN = "coordination: earliest time"
@@ -75,7 +75,9 @@ def _rewrite_minimum(splice: GuardedWaitInserter, unit: RuleNode, time: ir.Expr)
     role = unit.role
     rule = unit.rule
     head = splice.flow.declared[splice.flow.head(unit)]
-    every, later, picked = (f"{flat(rule.name)}_{suffix}" for suffix in ("all", "later", "picked"))
+    every, later, picked = (
+        f"{flatten_name(rule.name)}_{suffix}" for suffix in ("all", "later", "picked")
+    )
     if any(splice.has_collection(role, name) for name in (every, later, picked)):
         return
     span = replace(rule.span, text="")

@@ -44,7 +44,7 @@ from bloomish.analysis.streams.window_analysis import (
 )
 from bloomish.analysis.streams.window_guards import GuardedWaitInserter
 from bloomish.checks.ephemeral_collections import is_volatile
-from bloomish.ir.waits import PREFIX
+from bloomish.ir.inserted_waits import PREFIX
 from bloomish.notation.cluster import CompiledCluster
 
 PATH = f"{PREFIX}rounds"

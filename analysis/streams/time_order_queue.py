@@ -43,7 +43,7 @@ from bloomish.analysis.streams.window_analysis import (
     TimeOrderQueue,
     WindowAnalysis,
 )
-from bloomish.ir.waits import NEXT, ORDER, flat
+from bloomish.ir.inserted_waits import NEXT, ORDER, flatten_name
 from bloomish.ir.walk import atoms_of
 
 LATER = f"{ORDER}.later_"
@@ -118,12 +118,12 @@ def insert_queue(splice: WaitInserter, queue: TimeOrderQueue) -> None:
     heads = dict[str, str]()
     for rank, name in enumerate(queue.entries):
         declared = flow.local_declaration(role, name)
-        source = TIMELY + flat(declared.name) if name.role else declared.name
-        reads[source] = delivered = NEXT + flat(declared.name)
+        source = TIMELY + flatten_name(declared.name) if name.role else declared.name
+        reads[source] = delivered = NEXT + flatten_name(declared.name)
         row = column_variables(declared)
         first = 0 if name.role else 1
         if name in queue.timers:
-            source = heads[declared.name] = LATER + flat(declared.name)
+            source = heads[declared.name] = LATER + flatten_name(declared.name)
             splice.scratch(role, source, *without_key(declared.columns))
             splice.add_rule(role, declared.name, row, NEVER, atom(source, *row), op="<~")
         label = ir.Const(declared.name)
@@ -142,7 +142,7 @@ def insert_queue(splice: WaitInserter, queue: TimeOrderQueue) -> None:
         unit.rule.head: flow.declared[flow.head(unit)] for unit in flow.rules if unit in queue.rules
     }
     finals = {name: collection for name, collection in finals.items() if collection.final}
-    heads |= {name: SHOWN + flat(name) for name in finals}
+    heads |= {name: SHOWN + flatten_name(name) for name in finals}
     behind = {unit.rule.name for unit in queue.rules}
     changed = {}
     for rule in role_of(splice.deployed, role).program.rules:
@@ -203,7 +203,7 @@ def entry_key_columns(flow: StreamGraph, queue: TimeOrderQueue) -> Mapping[str, 
 
 def without_queue(program: ir.Program) -> ir.Program:
     """Return a program whose rules read and derive the user's collections again."""
-    own = {flat(collection.name): collection for collection in program.collections}
+    own = {flatten_name(collection.name): collection for collection in program.collections}
 
     def named(prefix: str) -> dict[str, ir.Collection]:
         names = (

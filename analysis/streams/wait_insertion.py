@@ -42,18 +42,18 @@ from bloomish.analysis.streams.window_analysis import (
     WindowedRule,
 )
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.scalars import EPOCH
-from bloomish.ir.waits import (
+from bloomish.ir.inserted_waits import (
     CHOICES,
     LATE,
     MODULES,
     ORIGIN,
     PREFIX,
-    flat,
+    flatten_name,
     is_inserted,
-    path_in,
-    reclaiming,
+    outermost_path,
+    reclaim_module_path,
 )
+from bloomish.ir.scalars import EPOCH
 from bloomish.notation.cluster import CompiledCluster
 
 TIMELY = f"{LATE}.timely_"
@@ -100,7 +100,7 @@ class DeploymentWithWaits:
 
 def wait_path(wait: WindowedRule) -> str:
     """Return the path of the collections of a waiting rule."""
-    return PREFIX + flat(wait.stated.rule.name)
+    return PREFIX + flatten_name(wait.stated.rule.name)
 
 
 def cast(value: ir.Expr, type_: ir.Type) -> ir.Expr:
@@ -163,7 +163,8 @@ class WaitInserter(ABC):
     def _reserve_path(self, role: str, path: str) -> None:
         """Raise BloomishError if the user's program has a module under an inserted path."""
         if path and any(
-            path_in(collection.name) == path for collection in self.flow.programs[role].collections
+            outermost_path(collection.name) == path
+            for collection in self.flow.programs[role].collections
         ):
             raise BloomishError(
                 f"the role {role} has a module `{path}`, and its stream needs that name",
@@ -187,7 +188,7 @@ class WaitInserter(ABC):
         )
 
     def declare(self, role: str, collection: ir.Collection) -> None:
-        self._reserve_path(role, path_in(collection.name))
+        self._reserve_path(role, outermost_path(collection.name))
         self.deployed = insert_rules(self.deployed, role, [collection], (), ORIGIN)
 
     def scratch(self, role: str, name: str, *columns: ir.Column) -> None:
@@ -243,7 +244,7 @@ class WaitInserter(ABC):
                 body.append(replace(source, args=(*source.args[:-1], times[source])))
             function = rise.apply_to(cast(times[source], type_), names)
             body += (
-                self.constant_choice_literal(role, path_in(head), literal)
+                self.constant_choice_literal(role, outermost_path(head), literal)
                 for literal in function.choices
             )
             values.append(function.value)
@@ -269,7 +270,7 @@ class WaitInserter(ABC):
         types = [declared.columns[place].type for place in used]
         if any(table_facts.rows for table_facts in facts) or not NEUTRAL.keys() >= {*types}:
             return literal
-        name = f"{path}.{CHOICES}{flat(declared.name)}_{'_'.join(map(str, used))}"
+        name = f"{path}.{CHOICES}{flatten_name(declared.name)}_{'_'.join(map(str, used))}"
         if not self.has_collection(role, name):
             row = column_variables(declared)
             own = [row[place] for place in used]
@@ -302,8 +303,8 @@ class WaitInserter(ABC):
         role = input.role
         declared = self.flow.declared[input]
         row = column_variables(declared)
-        timely = TIMELY + flat(input.name)
-        refused = f"{LATE}.{flat(input.name)}"
+        timely = TIMELY + flatten_name(input.name)
+        refused = f"{LATE}.{flatten_name(input.name)}"
         given = atom(input.name, *column_variables(declared))
         program = role_of(self.deployed, role).program
         own = (rule for rule in program.rules if not is_inserted(program, rule.head))
@@ -350,7 +351,7 @@ class WaitInserter(ABC):
         """
         role = table.role
         declared = self.flow.declared[table]
-        path = reclaiming(table.name)
+        path = reclaim_module_path(table.name)
         row = column_variables(declared)
         names = choice_names()
         times = {path.column.place: row[path.column.place] for _, path in ways}
@@ -406,7 +407,7 @@ class WaitInserter(ABC):
         `times` maps the timed columns to their variables.
         """
         flow = self.flow
-        name = f"{reclaiming(table.name)}.constant"
+        name = f"{reclaim_module_path(table.name)}.constant"
         standing = [
             maker
             for maker in flow.makers[table]

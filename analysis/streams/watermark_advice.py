@@ -11,7 +11,7 @@ from bloomish.analysis.streams.stream_graph import StreamGraph
 from bloomish.analysis.streams.watermarks import watermarked_columns, with_watermarks
 from bloomish.checks.watermarks import declared_watermarks
 from bloomish.ir.externals import Externals
-from bloomish.ir.waits import inserted_paths
+from bloomish.ir.inserted_waits import inserted_paths
 from bloomish.notation.cluster import CompiledCluster
 
 WAITS = (

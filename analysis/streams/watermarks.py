@@ -39,7 +39,7 @@ from bloomish.analysis.streams.window_analysis import (
 )
 from bloomish.analysis.streams.window_guards import GuardedWaitInserter
 from bloomish.checks.watermarks import declared_watermarks
-from bloomish.ir.waits import ORDER, PREFIX, flat
+from bloomish.ir.inserted_waits import ORDER, PREFIX, flatten_name
 from bloomish.notation.cluster import CompiledCluster
 
 CIRCLE = "its rows come back to it over a channel, so no watermark can pass"
@@ -238,9 +238,9 @@ class _WatermarkInserter:
     def _bound_module_path(self, column: ColumnRef) -> str:
         """Return the path of the module that knows the bound of an input or a channel."""
         if column in self._marked:
-            return f"{PREFIX}input_{flat(self._marked[column].of.name)}"
+            return f"{PREFIX}input_{flatten_name(self._marked[column].of.name)}"
         name = self._flow.declared[column.of].columns[column.place].name
-        return f"{PREFIX}marks_{flat(column.of.name)}_{name}"
+        return f"{PREFIX}marks_{flatten_name(column.of.name)}_{name}"
 
     def _bound_atom(self, of: ColumnRef | WindowedRule | TimeOrderQueue) -> ir.Atom:
         """Return the atom whose last column has the bound of a column, a window or a queue."""

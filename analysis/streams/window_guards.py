@@ -50,9 +50,9 @@ from bloomish.analysis.streams.window_analysis import (
     TimedRead,
     WindowedRule,
 )
-from bloomish.ir.binding import assignments, is_positive, ranged
-from bloomish.ir.text import Writer
-from bloomish.ir.waits import flat, is_inserted
+from bloomish.ir.inserted_waits import flatten_name, is_inserted
+from bloomish.ir.text import TextWriter
+from bloomish.ir.variable_binding import assignments, generated_variables, is_positive
 from bloomish.ir.walk import atoms_of, variables_of
 
 COPY = "view_"
@@ -136,7 +136,7 @@ class _WindowGuardBuilder:
 
     def _record_window_reads(self) -> None:
         """Record which rows each window needs, so that a store can refuse another version."""
-        writer = Writer()
+        writer = TextWriter()
         rows = set()
         kept = [(rise, name, True) for name, rise in self._kept.items()]
         bases = [
@@ -153,7 +153,7 @@ class _WindowGuardBuilder:
 
     def _declare_copy(self, key: object, view: CollectionName) -> str:
         declared = self._flow.declared[view]
-        stem = f"{self._path}.{COPY}{flat(view.name)}"
+        stem = f"{self._path}.{COPY}{flatten_name(view.name)}"
         names = (stem if number == 1 else f"{stem}_copy{number}" for number in count(1))
         name = self._copies[key] = next(
             column_name for column_name in names if column_name not in self._copies.values()
@@ -389,10 +389,10 @@ def _time_binding_literals(trace: TimeDerivation, body: Sequence[ir.Literal]) ->
     def binding(name: str, above: frozenset[str]) -> list[ir.Literal] | None:
         ways: list[tuple[ir.Literal, frozenset[str]]] = []
         for binder in ordered:
-            if is_positive(binder) and name in ranged(binder):
+            if is_positive(binder) and name in generated_variables(binder):
                 return [binder]
-            if isinstance(binder, ir.Each) and name in ranged(binder):
-                ways.append((binder, variables_of(binder) - ranged(binder)))
+            if isinstance(binder, ir.Each) and name in generated_variables(binder):
+                ways.append((binder, variables_of(binder) - generated_variables(binder)))
             elif isinstance(binder, ir.Condition):
                 ways += (
                     (binder, variables_of(expr))
@@ -446,7 +446,7 @@ def without_guards(program: ir.Program, rule: ir.Rule, views: dict[str, str]) ->
 def original_views(program: ir.Program) -> dict[str, str]:
     """Map each copy of a view, and each table with the complete rows of one, to that view."""
     views = {
-        flat(collection.name): collection.name
+        flatten_name(collection.name): collection.name
         for collection in program.collections
         if collection.kind == "scratch"
     }

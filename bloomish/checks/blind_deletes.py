@@ -11,9 +11,9 @@ from bloomish import ir
 from bloomish.checks.range_restriction import is_safe, order_body
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_narrowing import check_rule_narrowing
-from bloomish.ir.binding import is_positive
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.service import Written
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import walk
 
 

@@ -14,10 +14,10 @@ from itertools import product, repeat
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.binding import assignments, is_positive
 from bloomish.ir.scalars import BY_NAME, scalar_of
-from bloomish.ir.service import CALL_ID, ID, SECRET, Written, part
-from bloomish.ir.walk import atoms_of, group_of
+from bloomish.ir.service import CALL_ID, ID, SECRET, Written, part_name
+from bloomish.ir.variable_binding import assignments, is_positive
+from bloomish.ir.walk import atoms_of, group_by_columns
 from bloomish.lattices.plain_methods import ENUMERATED
 from bloomish.lattices.structure import expand
 
@@ -100,7 +100,10 @@ class _AccessTracer:
         self._own: dict[str, tuple[Origins, ...]] = {
             rule.head: ((),) * len(rule.args) for rule in derived
         }
-        self._own |= {name: self._given, part(name, ID): ((CallValue(CALL, ir.Plain("str")),),)}
+        self._own |= {
+            name: self._given,
+            part_name(name, ID): ((CallValue(CALL, ir.Plain("str")),),),
+        }
         self._seen: set[tuple[str, tuple[Origins, ...]]] = set()
         self._followed: set[tuple[str, tuple[Origins, ...], bool]] = set()
         while any([self._propagate_to_head(rule) for rule in derived]):  # noqa: C419
@@ -113,7 +116,7 @@ class _AccessTracer:
         """
         before = self._own[rule.head]
         new = self._column_origins(rule.head, rule.args, self._variable_origins(rule, {}))
-        if rule.head == part(self._name, SECRET):  # no expression of the call alone gives it
+        if rule.head == part_name(self._name, SECRET):  # no expression of the call alone gives it
             new = (None,)
         self._own[rule.head] = tuple(map(_union, before, new))
         return self._own[rule.head] != before
@@ -172,7 +175,7 @@ class _AccessTracer:
 
     def checked_rows(self) -> Iterator[RowAccess]:
         service = self._service
-        minted = self._service.minted()
+        minted = self._service.minted_key_columns()
         for rule in self._rules:
             if (written := service.write_of(rule)) is None:
                 continue
@@ -189,7 +192,7 @@ class _AccessTracer:
             for place in range(size):
                 prefixes = minted.get((table, place), {})
                 if any(self._name in minting for minting in prefixes.values()):
-                    id_ = self._own[part(self._name, ID)] if "" in prefixes else (None,)
+                    id_ = self._own[part_name(self._name, ID)] if "" in prefixes else (None,)
                     yield RowAccess(rule, table, (*unknown[:place], *id_, *unknown[place + 1 :]))
 
     def _accesses_on_change(
@@ -240,7 +243,7 @@ class _AccessTracer:
     @cached_property
     def _invariant_rules(self) -> list[ir.Rule]:
         """The rules of the invariants, and of the views that they read."""
-        return list(self._service.rules_below(self._service.invariants))
+        return list(self._service.transitive_view_rules(self._service.invariants))
 
     def _read_accesses(self, rule: ir.Rule, known: Mapping[str, Origins]) -> Iterator[RowAccess]:
         for atom in atoms_of(rule):
@@ -257,7 +260,7 @@ class _AccessTracer:
         columns = self._service.collections[name].columns
         for rule in self._service.views.get(name, ()):
             given: dict[str, Origins] = {}
-            for place in group_of(rule.args):
+            for place in group_by_columns(rule.args):
                 if not isinstance(columns[place].type, ir.Lattice):
                     _bind(rule.args[place], wanted[place], given)
             yield from self._read_accesses(rule, self._variable_origins(rule, given))
@@ -266,7 +269,7 @@ class _AccessTracer:
 def _partitioning_columns(rule: ir.Rule, columns: Sequence[ir.Column]) -> list[int]:
     """Return the head columns that split a rule's rows into independently computable parts."""
     keyed = any(column.key or isinstance(column.type, ir.Lattice) for column in columns)
-    return [place for place in group_of(rule.args) if columns[place].key or not keyed]
+    return [place for place in group_by_columns(rule.args) if columns[place].key or not keyed]
 
 
 def _union(first: Origins, second: Origins) -> Origins:

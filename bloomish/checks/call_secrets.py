@@ -9,14 +9,14 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.ir.service import HASHED, ID, SECRET, part
+from bloomish.ir.service import HASHED, ID, SECRET, part_name
 from bloomish.ir.walk import atoms_of
 
 
 def with_secrets(program: ir.Program, service: ir.Service) -> ir.Program:
     """Return a service in which a rule derives each secret that other rules read."""
     read = {atom.collection for rule in program.rules for atom in atoms_of(rule)}
-    owners = {part(operation.name, SECRET): operation.name for operation in service.operations}
+    owners = {part_name(operation.name, SECRET): operation.name for operation in service.operations}
     collections = tuple(
         replace(collection, kind="scratch") if collection.name in owners else collection
         for collection in program.collections
@@ -30,6 +30,6 @@ def with_secrets(program: ir.Program, service: ir.Service) -> ir.Program:
         )
         for collection in collections
         if collection.name in owners
-        for source in [ir.Atom(part(owners[collection.name], ID), (id_,))]
+        for source in [ir.Atom(part_name(owners[collection.name], ID), (id_,))]
     )
     return replace(program, collections=collections, rules=(*rules, *program.rules))

@@ -16,7 +16,7 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.checks.service import operations_by_call_collection
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.service import ANSWER, DUE, ID, REFUSE, part
+from bloomish.ir.service import ANSWER, DUE, ID, REFUSE, part_name
 from bloomish.ir.walk import atoms_of, walk
 
 NO_CALLER = "no caller"
@@ -42,7 +42,7 @@ def tie_caller_rules_to_calls(program: ir.Program, service: ir.Service) -> ir.Pr
     direct = {
         collection_name: name
         for name in names
-        for collection_name in (name, *(part(name, suffix) for suffix in (ID, REFUSE, ANSWER)))
+        for collection_name in (name, *(part_name(name, suffix) for suffix in (ID, REFUSE, ANSWER)))
     }
     of_calls = operations_by_call_collection(program, service)
     personal = _caller_dependent_collections(program, {*direct, *of_calls})
@@ -142,7 +142,9 @@ def _with_parameter(program: ir.Program, operation: ir.Operation, span: ir.Span)
 
     nobody = ir.Atom(name, (*(ir.Wild() for _ in declared.columns), ir.Const("")))
     reason = (ir.Const(NO_CALLER),)
-    refusal = ir.Rule(f"{name}.caller", part(name, REFUSE), reason, "<=", (nobody,), "caller", span)
+    refusal = ir.Rule(
+        f"{name}.caller", part_name(name, REFUSE), reason, "<=", (nobody,), "caller", span
+    )
     changed = replace(operation, rules=(refusal.name, *operation.rules), has_caller=True)
     operations = tuple(
         changed if other.name == name else other for other in program.service.operations

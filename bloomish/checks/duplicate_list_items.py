@@ -7,11 +7,11 @@ from collections.abc import Iterable, Iterator
 from bloomish import ir
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_relations import plain_type
-from bloomish.ir.binding import is_positive
 from bloomish.ir.diagnostics import Diagnostic
-from bloomish.ir.errors import where
-from bloomish.ir.service import ADD, part
+from bloomish.ir.errors import location_text
+from bloomish.ir.service import ADD, part_name
 from bloomish.ir.text import expr_text, literal_text
+from bloomish.ir.variable_binding import is_positive
 from bloomish.lattices.plain_methods import ENUMERATED
 from bloomish.lattices.structure import item_of
 
@@ -19,7 +19,7 @@ from bloomish.lattices.structure import item_of
 def merged_items(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterable[Diagnostic]:
     """Return a warning for each of these rules that totals a list without its positions."""
     counters = program.service.counters if program.service else ()
-    adds = {part(counter.name, ADD) for counter in counters}
+    adds = {part_name(counter.name, ADD) for counter in counters}
     found: dict[tuple[str, int], Diagnostic] = {}
     for rule in rules:
         if total := "`add`" if rule.head in adds else _counting_aggregate(rule):
@@ -65,7 +65,7 @@ def _warning(total: str, rule: ir.Rule, each: ir.Each) -> Diagnostic:
     item = expr_text(each.items[0]) if len(each.items) == 1 else "pair"
     cure = f"to match every item, write `each({item}, {source}, position=_)`"
     if each not in rule.body:
-        what += f", because of `{written}` at {where(each.span)}"
+        what += f", because of `{written}` at {location_text(each.span)}"
         cure = (
             f"write `each({item}, {source}, position=i)` there, and give the scratch a "
             "column for `i`; to merge equal items, write `position=_`"

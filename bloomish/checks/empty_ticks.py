@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import SOURCES, ephemeral_collections
-from bloomish.ir.binding import is_positive
+from bloomish.ir.variable_binding import is_positive
 
 
 def rules_needing_empty_tick(program: ir.Program) -> dict[str, frozenset[str] | None]:

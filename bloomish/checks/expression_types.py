@@ -29,7 +29,7 @@ from bloomish.checks.type_relations import (
     plain_type,
     type_of_constant,
 )
-from bloomish.ir.errors import ProgramError, counted
+from bloomish.ir.errors import ProgramError, pluralize
 from bloomish.ir.scalars import AMOUNTS, ARITHMETIC
 from bloomish.ir.schema import Schema, schema_of
 from bloomish.ir.text import expr_text, type_text, value_text
@@ -271,7 +271,8 @@ class ExpressionChecker:
         if len(args) != len(decl.params):
             raise TypeMismatch(
                 "FUN04",
-                f"`{name}` has {counted(len(decl.params), 'parameter')}, but {len(args)} are given",
+                f"`{name}` has {pluralize(len(decl.params), 'parameter')}, but {len(args)} are "
+                "given",
             )
         for number, (arg, param) in enumerate(zip(args, decl.params, strict=True), 1):
             problem = self.mismatched_type_text(arg, param, variables)
@@ -304,7 +305,7 @@ class ExpressionChecker:
             if len(wanted) != len(args):
                 raise TypeMismatch(
                     "LAT03",
-                    f"`{text}.{expr.name}()` takes {counted(len(wanted), 'argument')}, but "
+                    f"`{text}.{expr.name}()` takes {pluralize(len(wanted), 'argument')}, but "
                     f"{len(args)} {'is' if len(args) == 1 else 'are'} given",
                     f"their types are ({', '.join(map(type_text, wanted))})",
                 )
@@ -342,7 +343,7 @@ class ExpressionChecker:
         if given < len(wanted) - method.optional or (given > len(wanted) and not method.more):
             raise TypeMismatch(
                 "LAT03",
-                f"{call} takes {counted(len(wanted), 'argument')}, not {given}",
+                f"{call} takes {pluralize(len(wanted), 'argument')}, not {given}",
                 f"their types are ({', '.join(map(type_text, wanted))})",
             )
         for arg, type_ in zip(expr.args, wanted, strict=False):
@@ -515,8 +516,8 @@ class ExpressionChecker:
             fix = f"each(k, v, {text})" if len(items) == 2 else f"each(x, {text})"
             raise TypeMismatch(
                 "TYP08",
-                f"`{text}` is {type_text(type_)}, so `each` needs {counted(len(items), 'variable')}"
-                f", not {len(each.items)}",
+                f"`{text}` is {type_text(type_)}, so `each` needs "
+                f"{pluralize(len(items), 'variable')}, not {len(each.items)}",
                 f"write `{fix}`",
             )
         return items

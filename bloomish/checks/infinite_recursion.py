@@ -11,8 +11,8 @@ from itertools import islice
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.ir.binding import assigned, is_positive
-from bloomish.ir.errors import where
+from bloomish.ir.errors import location_text
+from bloomish.ir.variable_binding import as_assignment, is_positive
 from bloomish.ir.walk import conjuncts, mentions, variables_of
 
 _PATHS = 200
@@ -61,7 +61,7 @@ def endless_rules(program: ir.Program) -> tuple[ir.Rule, ...]:
 def endless_warnings(program: ir.Program) -> Iterator[str]:
     """Yield a warning for each endless rule."""
     for rule in endless_rules(program):
-        place = where(rule.span)
+        place = location_text(rule.span)
         yield (
             f"{place + ': ' if place else ''}{rule.name} derives further rows without end, so "
             "every tick in which it derives a row fails\n"
@@ -115,7 +115,7 @@ def _matches_own_output(rule: ir.Rule) -> bool:
     values = _variable_bindings(atom, [_ShiftedColumn(place, 0) for place in range(len(atom.args))])
     others = [literal for literal in rule.body if literal is not atom]
     for literal in list(others):
-        pair = assigned(literal, values.keys())
+        pair = as_assignment(literal, values.keys())
         if pair is not None and (value := _shifted_value(pair[1], values)) is not None:
             values[pair[0]] = value
             others.remove(literal)

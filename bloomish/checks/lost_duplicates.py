@@ -9,17 +9,17 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from bloomish import ir
-from bloomish.ir.binding import is_positive
 from bloomish.ir.diagnostics import Diagnostic
-from bloomish.ir.errors import where
-from bloomish.ir.service import ADD, part
+from bloomish.ir.errors import location_text
+from bloomish.ir.service import ADD, part_name
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import variables_of
 
 
 def merged_rows(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterable[Diagnostic]:
     """Return a warning for each of these rules that adds up a scratch whose rule drops a column."""
     counters = program.service.counters if program.service else ()
-    adds = {part(counter.name, ADD) for counter in counters}
+    adds = {part_name(counter.name, ADD) for counter in counters}
     found: dict[tuple[str, int], Diagnostic] = {}
     for rule in rules:
         sums = [
@@ -34,8 +34,8 @@ def merged_rows(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterable[Diagn
                     "merged-rows",
                     rule.span,
                     f"{'`sum_`' if sums else '`add`'} sees equal rows of the scratch "
-                    f"`{merging.head}` only once, because the rule at {where(merging.span)} drops "
-                    f"{dropped}",
+                    f"`{merging.head}` only once, because the rule at "
+                    f"{location_text(merging.span)} drops {dropped}",
                     f"give `{merging.head}` a column for {dropped}, so that each match has a "
                     "row of its own",
                 )

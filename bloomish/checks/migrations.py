@@ -11,9 +11,9 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.checks.caller_identity import CALLER
 from bloomish.checks.service import with_deterministic_choose
-from bloomish.ir.binding import is_positive
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.migrations import old_tables, stored_name, written_table
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions
 
 _NOT_STORED = (

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator
 from bloomish import ir
 from bloomish.checks.infinite_recursion import only_atom
 from bloomish.ir.diagnostics import Diagnostic
-from bloomish.ir.service import REFUSE, part
+from bloomish.ir.service import REFUSE, part_name
 
 
 def missing_conditions(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterator[Diagnostic]:
@@ -20,7 +20,7 @@ def missing_conditions(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterato
     for rule in rules:
         if (atom := only_atom(rule)) is None:
             continue
-        if rule.head == part(atom.collection, REFUSE):
+        if rule.head == part_name(atom.collection, REFUSE):
             what = f"this rule refuses every call of `{atom.collection}`"
         elif kinds[rule.head] == "invariant" and kinds[atom.collection] == "table":
             what = (

@@ -5,9 +5,9 @@ from __future__ import annotations
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import ephemeral_collections, is_ephemeral
 from bloomish.deprecated import warn
-from bloomish.ir.binding import is_positive
-from bloomish.ir.errors import where
+from bloomish.ir.errors import location_text
 from bloomish.ir.schema import Schema
+from bloomish.ir.variable_binding import is_positive
 
 
 def warn_of_mixed_outputs(schema: Schema) -> None:
@@ -44,7 +44,8 @@ def _warn_of_mixed_rule(rule: ir.Rule, other: ir.Rule, event: str, has_events: b
     this, that = kinds if has_events else reversed(kinds)
     store = f", or store the rows of `{event}` in a table and read that" if event else ""
     warn(
-        f"An output that mixes events with state (`{rule.head}`: {where(rule.span) or rule.name} "
-        f"{this}, {where(other.span) or other.name} {that})",
+        f"An output that mixes events with state (`{rule.head}`: "
+        f"{location_text(rule.span) or rule.name} {this}, "
+        f"{location_text(other.span) or other.name} {that})",
         f"declare one output for events and another for state{store}",
     )

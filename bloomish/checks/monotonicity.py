@@ -21,10 +21,15 @@ from bloomish.checks.expression_types import TypeMismatch
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.stratification import is_monotone_aggregate
 from bloomish.checks.type_relations import ADDRESS, ANY, BOOL, NUMBERS, STR
-from bloomish.ir.binding import assigned, is_positive, order, ranged
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.schema import Schema
 from bloomish.ir.text import expr_text
+from bloomish.ir.variable_binding import (
+    as_assignment,
+    evaluation_order,
+    generated_variables,
+    is_positive,
+)
 from bloomish.ir.walk import conjuncts, variables_of, walk
 from bloomish.lattices.direction import DOWN, FIXED, UNKNOWN, UP, Direction, either, opposite
 from bloomish.lattices.methods import TRUTH, NoSuchMethod, method_of
@@ -160,13 +165,13 @@ class MonotonicityChecker:
     def _propagate_cells(self) -> set[int]:
         """Follow the cells through `==` and `each`.  Return the literals that bind a variable."""
         body = self._rule.body
-        ranging = {name for literal in body for name in ranged(literal)}
-        taken = {name for atom in filter(is_positive, body) for name in ranged(atom)}
+        ranging = {name for literal in body for name in generated_variables(literal)}
+        taken = {name for atom in filter(is_positive, body) for name in generated_variables(atom)}
         bound: set[str] = set()
         binding = set()
-        for number in order(body):
+        for number in evaluation_order(body):
             literal = body[number]
-            if (pair := assigned(literal, bound)) and pair[0] not in ranging:
+            if (pair := as_assignment(literal, bound)) and pair[0] not in ranging:
                 binding.add(number)
                 if (motion := self._trend_of(pair[1])).cells:
                     self._moving[pair[0]] = motion
@@ -180,7 +185,7 @@ class MonotonicityChecker:
                     self._moving[last.name] = source._replace(
                         way=_growth_direction(value), lattice=value
                     )
-                taken |= ranged(literal)
+                taken |= generated_variables(literal)
             bound |= variables_of(literal)
         return binding
 

@@ -19,13 +19,13 @@ from bloomish.checks.call_footprints import (
     exact_equality_type,
     table_accesses,
 )
-from bloomish.ir.binding import assignments
 from bloomish.ir.errors import Message, ProgramError
-from bloomish.ir.meaning import former_names
-from bloomish.ir.service import DUE, Written, is_scheduled, part, services_of
-from bloomish.ir.signatures import Parameters
+from bloomish.ir.operation_signatures import Parameters
+from bloomish.ir.service import DUE, Written, is_scheduled, part_name, source_services
 from bloomish.ir.text import type_text
-from bloomish.ir.walk import atoms_of, group_of
+from bloomish.ir.type_compatibility import former_names
+from bloomish.ir.variable_binding import assignments
+from bloomish.ir.walk import atoms_of, group_by_columns
 
 UNSPLIT = CallValue(ir.Const(()), ir.TupleOf(()))
 """The key of all tables that are not split."""
@@ -88,8 +88,8 @@ class Partitioning:
                 self._check_local(rule, f"the invariant `{name}`", set())
         for name, operation in service.operations.items():
             if is_scheduled(operation):
-                self._check_view(part(name, DUE), f"`{name}.due`", set())
-                self.due[name] = self._partition_key_path(part(name, DUE)) or ()
+                self._check_view(part_name(name, DUE), f"`{name}.due`", set())
+                self.due[name] = self._partition_key_path(part_name(name, DUE)) or ()
         self.reach = {name: self._keys_of_call(name) for name in service.operations}
 
     def _check_type(self, span: ir.Span) -> None:
@@ -168,7 +168,7 @@ class Partitioning:
         return (
             kind == "add"
             or conflicts
-            or any(table == minted_table for minted_table, _ in service.minted())
+            or any(table == minted_table for minted_table, _ in service.minted_key_columns())
         )
 
     def _invariant_rules_over(self, written: set[str]) -> Iterator[tuple[ir.Rule, list[str]]]:
@@ -179,7 +179,7 @@ class Partitioning:
                 below = {
                     table
                     for atom in atoms_of(rule)
-                    for table in service.tables_below(atom.collection)
+                    for table in service.base_tables(atom.collection)
                 }
                 if below & written:
                     yield rule, sorted(below)
@@ -241,7 +241,7 @@ class Partitioning:
         """Yield the paths at which the head of a rule has this partition key."""
         if key == UNSPLIT.value:
             yield ()
-        for place in group_of(rule.args):
+        for place in group_by_columns(rule.args):
             type_ = self._service.collections[rule.head].columns[place].type
             for path in _paths_in(type_, (place,)):
                 if key is not None and _key_at(rule, rule.args, path) == key:
@@ -319,7 +319,7 @@ def rerouted_retries(old: ir.Program, new: ir.Program) -> Iterator[str]:
 
     Only the lowest group of a call's keys remembers its answer.
     """
-    services = services_of(old, new) or ()
+    services = source_services(old, new) or ()
     partitions = [service.service.partition for service in services]
     if not services or not all(partition and partition.groups > 1 for partition in partitions):
         return
@@ -332,7 +332,10 @@ def rerouted_retries(old: ir.Program, new: ir.Program) -> Iterator[str]:
         present = Parameters.of(after, name)
         # Both lists have the old names of the arguments.  The caller comes last.
         names = [*(column.name for column in earlier.columns), ""]
-        later = [*former_names(earlier.columns, present.columns), present.caller_among(earlier)]
+        later = [
+            *former_names(earlier.columns, present.columns),
+            present.parameter_replaced_by_caller(earlier),
+        ]
         if _deciding_keys(was[name], names) != _deciding_keys(now[name], later):
             yield Message(
                 f"{name} reads or writes other partition keys, so a repeated call would go to "

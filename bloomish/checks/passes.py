@@ -12,7 +12,7 @@ from bloomish.checks.range_restriction import order_body
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.size_limits import check_rule_size, check_width
 from bloomish.checks.stratification import strata
-from bloomish.ir.errors import ProgramError, counted, with_article
+from bloomish.ir.errors import ProgramError, pluralize, with_article
 from bloomish.ir.schema import Schema
 from bloomish.ir.text import expr_text
 from bloomish.lattices.values import Values
@@ -103,7 +103,7 @@ def _check_atom(schema: Schema, span: ir.Span, name: str, count: int) -> None:
     if len(collection.columns) != count:
         raise ProgramError(
             span,
-            f"`{name}` has {counted(len(collection.columns), 'column')}, but {count} "
+            f"`{name}` has {pluralize(len(collection.columns), 'column')}, but {count} "
             f"{'is' if count == 1 else 'are'} given",
             f"write `{name}({', '.join(column.name for column in collection.columns)})`",
             code="COL01",

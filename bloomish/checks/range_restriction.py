@@ -1,6 +1,6 @@
 """Range restriction: every variable is bound before it is used.
 
-`bloomish.ir.binding` says what binds a variable; the error messages are here.
+`bloomish.ir.variable_binding` says what binds a variable; the error messages are here.
 """
 
 from __future__ import annotations
@@ -9,9 +9,14 @@ from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
 
 from bloomish import ir
-from bloomish.ir.binding import UnboundVariables, bindings, is_positive, order
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.text import expr_text, literal_text
+from bloomish.ir.variable_binding import (
+    UnboundVariables,
+    binding_patterns,
+    evaluation_order,
+    is_positive,
+)
 from bloomish.ir.walk import variables_of
 
 
@@ -31,7 +36,7 @@ def order_body(rule: ir.Rule) -> tuple[ir.Literal, ...]:
     does not bind.
     """
     try:
-        ordered = tuple(rule.body[place] for place in order(rule.body))
+        ordered = tuple(rule.body[place] for place in evaluation_order(rule.body))
     except UnboundVariables as stuck:
         raise _unbound_literal_error(rule, stuck.waiting, stuck.bound) from None
     bound = frozenset().union(*map(variables_of, rule.body))
@@ -76,7 +81,9 @@ def _unbound_literal_error(
                     code="NEG01",
                 )
     lacking = [
-        lit for lit in waiting if not any(binding.needs <= bound for binding in bindings(lit))
+        lit
+        for lit in waiting
+        if not any(binding.needs <= bound for binding in binding_patterns(lit))
     ]
     if not lacking:
         return ProgramError(

@@ -9,7 +9,7 @@ from __future__ import annotations
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import SOURCES, is_volatile
 from bloomish.checks.snapshot_coverage import log_dependents
-from bloomish.ir.once import once_per_program
+from bloomish.ir.memoization import once_per_program
 
 
 @once_per_program

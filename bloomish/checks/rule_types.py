@@ -20,9 +20,9 @@ from bloomish.checks.type_relations import (
     meet,
     plain_type,
 )
-from bloomish.ir.binding import assigned, is_positive, order
 from bloomish.ir.schema import Schema
 from bloomish.ir.text import expr_text, type_text, value_text
+from bloomish.ir.variable_binding import as_assignment, evaluation_order, is_positive
 from bloomish.lattices.structure import expand
 
 AssignType = Callable[[str, ir.Type, str], None]
@@ -81,9 +81,9 @@ class RuleChecker(ExpressionChecker):
         """Give types to the variables that `each` and `==` bind."""
         if all(isinstance(literal, ir.Atom) for literal in rule.body):
             return
-        for place in order(rule.body):
+        for place in evaluation_order(rule.body):
             literal = rule.body[place]
-            pair = assigned(literal, types.keys())
+            pair = as_assignment(literal, types.keys())
             if pair is not None:
                 name, value = pair
                 give(name, self.type_of(value, types), f"`{name} == {expr_text(value)}`")

@@ -10,8 +10,8 @@ from collections.abc import Container, Iterator, Mapping
 
 from bloomish import ir
 from bloomish.checks.type_relations import ANY, BOOL, plain_type
-from bloomish.ir.binding import is_positive
-from bloomish.ir.walk import Node, parts, variables_of, walk
+from bloomish.ir.variable_binding import is_positive
+from bloomish.ir.walk import Node, child_expressions, variables_of, walk
 from bloomish.lattices.structure import is_optional, item_of
 
 _Sources = Mapping[ir.HeadArg, set[ir.Type]]
@@ -97,7 +97,7 @@ def _boolean_expressions(rule: ir.Rule) -> Iterator[ir.Expr]:
     for node in walk(rule):
         match node:
             case ir.Unary("not") | ir.Binary("and" | "or"):
-                yield from parts(node)
+                yield from child_expressions(node)
             case ir.When(test):
                 yield test
 

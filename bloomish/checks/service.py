@@ -8,10 +8,10 @@ from functools import partial
 
 from bloomish import ir
 from bloomish.ir import rename
-from bloomish.ir.binding import is_positive
+from bloomish.ir.column_updates import body_without_lookup, row_lookup_atom, updated_row_key
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.service import ADD, ANSWER, DUE, FAILED, ID, REFUSE, SERVING, part
-from bloomish.ir.updates import fetch_of, key_of, stated_body
+from bloomish.ir.service import ADD, ANSWER, DUE, FAILED, ID, REFUSE, SERVING, part_name
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions
 
 _INSTEAD = {
@@ -58,9 +58,9 @@ def checked_service(program: ir.Program, service: ir.Service) -> ir.Program:
         for operation in service.operations
     )
     for operation in operations:
-        if operation.attempts and part(operation.name, FAILED) not in owners.values():
+        if operation.attempts and part_name(operation.name, FAILED) not in owners.values():
             raise _unhandled_failure_error(
-                check.collections[part(operation.name, FAILED)], operation.name
+                check.collections[part_name(operation.name, FAILED)], operation.name
             )
     rules = tuple(
         check.with_call_atom(with_deterministic_choose(rule), owners.get(rule.name))
@@ -75,12 +75,14 @@ def operations_by_call_collection(program: ir.Program, service: ir.Service) -> d
     found = {
         name: {operation_name}
         for operation_name in names
-        for name in (operation_name, part(operation_name, ID))
+        for name in (operation_name, part_name(operation_name, ID))
     }
     parts = {
-        part(operation_name, name) for operation_name in names for name in (REFUSE, ANSWER, DUE)
+        part_name(operation_name, name)
+        for operation_name in names
+        for name in (REFUSE, ANSWER, DUE)
     }
-    parts |= {part(counter.name, ADD) for counter in service.counters}
+    parts |= {part_name(counter.name, ADD) for counter in service.counters}
     scratches = {
         collection.name for collection in program.collections if collection.kind == "scratch"
     } - parts
@@ -115,7 +117,10 @@ def _duplicate_shared_scratches(program: ir.Program, service: ir.Service) -> ir.
     direct = {
         name: operation.name
         for operation in service.operations
-        for name in (operation.name, *(part(operation.name, last) for last in (ID, REFUSE, ANSWER)))
+        for name in (
+            operation.name,
+            *(part_name(operation.name, last) for last in (ID, REFUSE, ANSWER)),
+        )
     }
 
     def own(operation: str, name: str) -> str:
@@ -132,7 +137,7 @@ def _duplicate_shared_scratches(program: ir.Program, service: ir.Service) -> ir.
             for name in read:
                 if owner not in found.get(name, (owner,)):
                     raise _two_operations_error(rule, *sorted((owner, found[name][0])))
-            copy = rename.rule(rule, partial(own, owner))
+            copy = rename.rename_rule(rule, partial(own, owner))
             yield replace(copy, name=f"{rule.name}_of_{owner}" if len(owners) != 1 else rule.name)
 
     collections = (
@@ -151,13 +156,15 @@ def _duplicate_shared_scratches(program: ir.Program, service: ir.Service) -> ir.
 
 def missing_row_refusal(rule: ir.Rule, owner: str) -> ir.Rule:
     """Return the rule that refuses a call if the row that it sets is missing."""
-    body = stated_body(rule)
-    key = key_of(rule)
-    row = (*fetch_of(rule).args[: len(key)], *(ir.Wild() for _ in rule.sets))
+    body = body_without_lookup(rule)
+    key = updated_row_key(rule)
+    row = (*row_lookup_atom(rule).args[: len(key)], *(ir.Wild() for _ in rule.sets))
     missing = ir.Atom(rule.head, row, negated=True, span=rule.span)
     name = f"{rule.name}_missing"
     reason = ir.Const(f"no such row in {rule.head}")
-    return ir.Rule(name, part(owner, REFUSE), (reason,), "<=", (*body, missing), "set", rule.span)
+    return ir.Rule(
+        name, part_name(owner, REFUSE), (reason,), "<=", (*body, missing), "set", rule.span
+    )
 
 
 def with_deterministic_choose(rule: ir.Rule) -> ir.Rule:
@@ -177,16 +184,16 @@ class _ServiceChecker:
         self.calls = {
             name: operation_name
             for operation_name in self.kinds
-            for name in (operation_name, part(operation_name, ID))
+            for name in (operation_name, part_name(operation_name, ID))
         }
         self.results = {
-            part(operation_name, name): operation_name
+            part_name(operation_name, name): operation_name
             for operation_name in self.kinds
             for name in (REFUSE, ANSWER)
         }
-        self.dues = {part(operation_name, DUE) for operation_name in self.kinds}
+        self.dues = {part_name(operation_name, DUE) for operation_name in self.kinds}
         self.counters = {counter.name: counter for counter in service.counters}
-        self.adds = {part(name, ADD) for name in self.counters}
+        self.adds = {part_name(name, ADD) for name in self.counters}
 
     def check_declarations(self) -> None:
         for collection in self.program.collections:

@@ -6,9 +6,9 @@ from typing import NoReturn
 
 from bloomish import ir
 from bloomish.ir import limits
-from bloomish.ir.binding import is_positive
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.walk import LEAVES, parts
+from bloomish.ir.variable_binding import is_positive
+from bloomish.ir.walk import LEAVES, child_expressions
 
 
 def check_rule_size(rule: ir.Rule) -> None:
@@ -18,12 +18,15 @@ def check_rule_size(rule: ir.Rule) -> None:
         _raise_limit_error(rule.span, what, "split it into several rules")
     level: list[ir.HeadArg] = [
         *rule.args,
-        *(part for literal in rule.body for part in parts(literal)),
+        *(part for literal in rule.body for part in child_expressions(literal)),
     ]
     for _ in range(limits.EXPRESSION + 1):
         # The same part may occur many times in an expression, so visit it once per level.
         inner = {
-            id(part): part for arg in level if not isinstance(arg, LEAVES) for part in parts(arg)
+            id(part): part
+            for arg in level
+            if not isinstance(arg, LEAVES)
+            for part in child_expressions(arg)
         }
         if not (level := list(inner.values())):
             return

@@ -18,8 +18,8 @@ from dataclasses import dataclass, replace
 
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import SOURCES, ephemeral_collections, is_volatile
-from bloomish.ir.once import once_per_program
-from bloomish.ir.walk import atoms_of, chooses, walk
+from bloomish.ir.memoization import once_per_program
+from bloomish.ir.walk import atoms_of, uses_choose, walk
 
 ORDERED = ".ordered_"
 """Follows the path of a log in the name of a view with the log's commands for this node."""
@@ -280,7 +280,7 @@ def _depends_on_node_address(rule: ir.Rule, addresses: Mapping[str, set[int]]) -
     parts = [*walk(rule)]
     if not all(isinstance(arg, ir.Var | ir.Here) for arg in read):
         return True
-    if chooses(rule) and not {ir.Here(), *read}.isdisjoint(rule.args):
+    if uses_choose(rule) and not {ir.Here(), *read}.isdisjoint(rule.args):
         return True
     copied = [*read, *rule.args]
     return any(parts.count(name) > copied.count(name) for name in (ir.Here(), *read))

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from bloomish import ir
-from bloomish.ir.errors import ProgramError, where
+from bloomish.ir.errors import ProgramError, location_text
 from bloomish.ir.schema import Schema, schema_of
 from bloomish.ir.text import rule_text
 
@@ -131,7 +131,7 @@ def _unstratifiable_error(
     notes = []
     for step, reads, why in [(rule, edge.source, edge.why), *path]:
         how = f" through {why}" if why else ""
-        place = where(step.span)
+        place = location_text(step.span)
         notes.append(f"{step.head} needs {reads}{how}: {step.name}{f' at {place}' * bool(place)}")
         if path:
             notes += [f"    {line}" for line in (step.span.text or rule_text(step)).splitlines()]

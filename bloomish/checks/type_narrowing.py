@@ -12,10 +12,10 @@ from bloomish import ir
 from bloomish.checks.expression_types import COMPARISONS, TypeMismatch
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_relations import BOOL, choices_of, items_of, plain_type
-from bloomish.ir.binding import assignments, is_positive
 from bloomish.ir.schema import Schema
 from bloomish.ir.text import expr_text, type_text
-from bloomish.ir.walk import conjuncts, parts
+from bloomish.ir.variable_binding import assignments, is_positive
+from bloomish.ir.walk import child_expressions, conjuncts
 from bloomish.lattices.plain_methods import plain_methods
 from bloomish.lattices.structure import is_optional, item_of, takes_none
 
@@ -162,7 +162,7 @@ class _NarrowingChecker:
                 if method := plain_methods(plain_type(self.type_of(receiver))).get(name):
                     for arg, param in zip(args, method.parameters, strict=False):
                         self.check_assignable(arg, param, known, f"a parameter of `{name}`")
-        for part in parts(node):
+        for part in child_expressions(node):
             self.calls(part, known)
 
     def type_of(self, expr: ir.Expr) -> ir.Type:
@@ -222,7 +222,7 @@ class _NarrowingChecker:
                 )
                 return any(x == _NONE or self.may_be_none(x, known.union(y)) for x, y in sides)
             case ir.Binary() | ir.Unary() if self.type_of(expr) != BOOL:
-                return any(self.may_be_none(part, known) for part in parts(expr))
+                return any(self.may_be_none(part, known) for part in child_expressions(expr))
             case ir.Method(_, of) | ir.Field(of) if self.may_be_none(of, known):
                 return isinstance(expr, ir.Field) or self.type_of(expr) != BOOL
         return is_optional(self.type_of(expr))

@@ -14,7 +14,7 @@ from bloomish import ir
 from bloomish.checks.caller_identity import CALLER
 from bloomish.checks.service import operations_by_call_collection
 from bloomish.ir.diagnostics import Diagnostic
-from bloomish.ir.service import ANSWER, REFUSE, SECRET, part
+from bloomish.ir.service import ANSWER, REFUSE, SECRET, part_name
 from bloomish.ir.walk import atoms_of, variables_of
 
 
@@ -27,11 +27,11 @@ def unread_calls(
         name: owning[0] for name, owning in operations_by_call_collection(program, service).items()
     }
     for operation in service.operations:
-        parts = (part(operation.name, name) for name in (ANSWER, REFUSE, SECRET))
+        parts = (part_name(operation.name, name) for name in (ANSWER, REFUSE, SECRET))
         owners |= dict.fromkeys(parts, operation.name)
     with_arguments = _with_arguments(program, service)
     answers_of_queries = {
-        part(operation.name, ANSWER)
+        part_name(operation.name, ANSWER)
         for operation in service.operations
         if operation.kind == "query"
     }

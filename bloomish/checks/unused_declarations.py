@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from bloomish import ir
 from bloomish.ir.diagnostics import Diagnostic
-from bloomish.ir.service import ANSWER, DUE, REFUSE, Written, is_scheduled, part
+from bloomish.ir.service import ANSWER, DUE, REFUSE, Written, is_scheduled, part_name
 from bloomish.ir.walk import atoms_of, walk
 
 
@@ -48,9 +48,9 @@ def _lack(
     name = operation.name
     subject = f"the {operation.kind} `{name}`"
     call = _with_columns(service.collections[name], operation.has_caller)
-    answer = service.collections.get(part(name, ANSWER))
-    if is_scheduled(operation) and part(name, DUE) not in derived:
-        due = _with_columns(service.collections[part(name, DUE)])
+    answer = service.collections.get(part_name(name, ANSWER))
+    if is_scheduled(operation) and part_name(name, DUE) not in derived:
+        due = _with_columns(service.collections[part_name(name, DUE)])
         return f"no rule makes {subject} due, so it never runs", f"write `{due} <= ...`"
     if operation.kind == "task":
         return None
@@ -64,7 +64,7 @@ def _lack(
             f"no rule reads {subject}, so a call does nothing",
             f"say what it does in a rule, and not in a method: `rows(...) <+ {call}`",
         )
-    if operation.kind != "query" and all(rule.head == part(name, REFUSE) for rule in rules):
+    if operation.kind != "query" and all(rule.head == part_name(name, REFUSE) for rule in rules):
         return (
             f"the rules of {subject} only refuse, so a call changes nothing",
             f"say what it does: `rows(...) <+ {call}`; if it only tests, declare it as a `query`",

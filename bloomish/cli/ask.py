@@ -14,7 +14,7 @@ from bloomish.analysis.questions.catalog import RELATIONS, Catalog
 from bloomish.analysis.report.service_report import with_verdicts
 from bloomish.cli.options import TARGET, SecondsType
 from bloomish.cli.printing import print_lines
-from bloomish.ir.text import aligned
+from bloomish.ir.text import aligned_table_lines
 from bloomish.runtime.simulation.explain.targets import parts_of
 from bloomish.targets.load import load
 
@@ -68,11 +68,11 @@ def _answer_table_lines(answers: Answers) -> list[str]:
     """Return the answers as columns under the names of the variables; `yes` without variables."""
     if not answers.variables:
         return ["yes"]
-    return aligned([answers.variables, *([*map(str, row)] for row in answers.rows)])
+    return aligned_table_lines([answers.variables, *([*map(str, row)] for row in answers.rows)])
 
 
 def _relation_help_lines() -> list[str]:
-    return aligned(
+    return aligned_table_lines(
         [
             (f"{relation.name}({', '.join(relation.columns)})", relation.meaning)
             for relation in RELATIONS.values()

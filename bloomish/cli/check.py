@@ -18,7 +18,7 @@ from bloomish.cli.options import TARGET, IntegerType, coordination_options
 from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import showing_progress
 from bloomish.ir.diagnostics import ProgramWarning, ignore_comments
-from bloomish.ir.errors import BloomishError, where
+from bloomish.ir.errors import BloomishError, location_text
 from bloomish.ir.json import to_json
 from bloomish.ir.limits import tick_values
 from bloomish.ir.service import is_source
@@ -270,7 +270,7 @@ def _coordinate_and_report(program: Checkable, target: TargetSpec, replicas: int
 
     coordinated = coordinate(program, target.mechanism, nodes=replicas, shards=target.shards)
     for refusal in coordinated.plan.refusals:
-        place = f"{where(refusal.span)}: " if where(refusal.span) else ""
+        place = f"{location_text(refusal.span)}: " if location_text(refusal.span) else ""
         click.echo(f"bloomish: {place}{refusal.rule}: nothing inserted: {refusal.why}", err=True)
     return coordinated.deployed.deployment
 

@@ -12,7 +12,7 @@ from rich.table import Table
 
 from bloomish.cli.run_output import RunPrinter
 from bloomish.cli.terminal_escaping import unfiltered_stream
-from bloomish.ir.visible import visible
+from bloomish.ir.control_characters import escape_control_characters
 from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
 
@@ -60,7 +60,7 @@ def _counter_table(
     for name, member in cluster.members.items():
         status = statuses.get(name)
         if status is None:
-            table.add_row(visible(name), member.state)
+            table.add_row(escape_control_characters(name), member.state)
             continue
         counters = status["counters"]
         queued = sum(frames for frames, _ in status["queues"].values())
@@ -72,5 +72,7 @@ def _counter_table(
             counters["rows_rejected"],
             counters["rows_lost"],
         )
-        table.add_row(visible(name), member.state, *(f"{cell:,}" for cell in cells))
+        table.add_row(
+            escape_control_characters(name), member.state, *(f"{cell:,}" for cell in cells)
+        )
     return table

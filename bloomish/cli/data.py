@@ -14,8 +14,8 @@ from bloomish.analysis.load import CannotBeCoordinated
 from bloomish.cli.printing import print_warning
 from bloomish.cli.terminal_escaping import write_data
 from bloomish.files import destination
-from bloomish.ir.errors import BloomishError, counted
-from bloomish.ir.visible import visible
+from bloomish.ir.control_characters import escape_control_characters
+from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.readers.text import input_lines
 from bloomish.runtime.input.records import json_records
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -87,7 +87,12 @@ def data(
                 file = ClusterFile.read(cluster_file)
                 running = node_program(file, store.stem, store.parent)[1].program
             with _readable(store, missing, accept_loss) as source:
-                _write_lines(map(visible, signed(export_rows(source, TABLES, running), source)))
+                _write_lines(
+                    map(
+                        escape_control_characters,
+                        signed(export_rows(source, TABLES, running), source),
+                    )
+                )
             return 0
         if cluster_file is None:
             raise BloomishError("`import` needs the program", cure="add `--cluster cluster.toml`")
@@ -107,7 +112,7 @@ def data(
         raise BloomishError(f"{store}: its node is running", cure="stop the node first") from fault
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
-    click.echo(f"{store}: {counted(count, 'row')}", err=True)
+    click.echo(f"{store}: {pluralize(count, 'row')}", err=True)
     return 0
 
 

@@ -9,7 +9,7 @@ import click
 
 from bloomish.cli.operator_timeout import run_change_with_timeout
 from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
-from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.service import SERVING
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
@@ -66,7 +66,7 @@ async def _drop_hidden_tables(file: ClusterFile, wanted: Sequence[str]) -> None:
             await _drop_hidden_rows(file, name, hidden_part["table"])
             click.echo(
                 f"{role_name(name)}: dropped {hidden_part['what']}, with "
-                f"{counted(hidden_part['rows'], 'row')}"
+                f"{pluralize(hidden_part['rows'], 'row')}"
             )
 
 

@@ -22,7 +22,7 @@ from bloomish.cli.options import (
 )
 from bloomish.cli.printing import print_json, print_lines, worst_status
 from bloomish.cli.progress import showing_progress
-from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.simulation.coverage import Coverage
 from bloomish.runtime.simulation.coverage_report import busy_lines, coverage_data, coverage_lines
 from bloomish.runtime.simulation.explore.space import ExplorationLimits
@@ -210,7 +210,7 @@ def _workload_inserts(
 
 def _print_report(report: dict[str, Any], tried: Coverage) -> None:
     rate = report["states"] / report["seconds"] if report["seconds"] else 0.0
-    ends = counted(report["outcomes"], "outcome")
+    ends = pluralize(report["outcomes"], "outcome")
     click.echo(
         f"{report['target']}: {report['states']:,} states, {report['steps']:,} steps in "
         f"{report['seconds']:.2f} s ({rate:,.0f} states/s), {ends}"
@@ -276,7 +276,7 @@ def _explore_services(target: Target, rows: int, seed: int, states: int, form: s
 
 def _print_service_report(report: dict[str, Any], tried: Coverage) -> None:
     click.echo(
-        f"{report['service']}: {counted(len(report['calls']), 'call')} in every order, "
+        f"{report['service']}: {pluralize(len(report['calls']), 'call')} in every order, "
         f"{report['states']:,} states, {report['pairs']:,} pairs of calls"
     )
     print_lines(report["calls"], "  called: ")

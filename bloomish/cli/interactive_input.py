@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator, Iterator, Sequence
 
 from bloomish import ir
 from bloomish.analysis.shipped_programs import is_protocol_internal
-from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
@@ -114,7 +114,7 @@ def _parse_values(text: str, collection: ir.Collection) -> list[object]:
     defaults = {column.name: column.default[0] for column in collection.columns if column.default}
     values = defaults | given | named
     if len(call.args) > len(names) or values.keys() != {*names} or given.keys() & named.keys():
-        raise ValueError(f"{collection.name} has {counted(len(names), 'column')}")
+        raise ValueError(f"{collection.name} has {pluralize(len(names), 'column')}")
     return [values[name] for name in names]
 
 

@@ -16,7 +16,7 @@ from bloomish.cli.edit_errors import PATIENCE, edit_failure_text
 from bloomish.cli.progress import ProgressLine
 from bloomish.cli.read_target import CLUSTER, NODE, PROGRAM, ReadTarget
 from bloomish.cli.time_options import TIME_UNIT, TIME_ZONE
-from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.service import GROUPS
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.evaluate.garbage import collector_paused
@@ -124,10 +124,10 @@ def _run_load(
     skipped = f", and skipped {work.skipped:,} whose keys were there" * bool(work.skipped)
     if problem:
         click.echo(f"bloomish: {problem}", err=True)
-        click.echo(f"loaded {work.loaded:,} of {counted(work.total, 'row')}{skipped}")
+        click.echo(f"loaded {work.loaded:,} of {pluralize(work.total, 'row')}{skipped}")
         return status
     tables = ", ".join(dict.fromkeys(file.table for file in files))
-    click.echo(f"loaded {counted(work.loaded, 'row')} into {tables}{skipped}")
+    click.echo(f"loaded {pluralize(work.loaded, 'row')} into {tables}{skipped}")
     return 0
 
 

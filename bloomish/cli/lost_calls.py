@@ -13,10 +13,10 @@ import click
 
 from bloomish.cli.options import FORMAT
 from bloomish.cli.read_target import CLUSTER
-from bloomish.ir.errors import counted
+from bloomish.ir.control_characters import escape_control_characters
+from bloomish.ir.errors import pluralize
 from bloomish.ir.service import LOST_CALLS, LOST_STAMPS, OVERTAKEN_CALLS, PENDING_CALLS
 from bloomish.ir.text import value_text
-from bloomish.ir.visible import visible
 from bloomish.runtime.client.client import NodeUnavailable
 from bloomish.runtime.input.row_text import row_json
 from bloomish.runtime.inspect.query.stored import read_store
@@ -108,10 +108,10 @@ async def _of_replica(
         if forgets and calls:
             sys.stdout.flush()  # if the output fails, nothing is forgotten
             await lost.forget(node, calls)
-            click.echo(f"{name} has forgotten {counted(len(calls), 'lost call')}", err=True)
+            click.echo(f"{name} has forgotten {pluralize(len(calls), 'lost call')}", err=True)
         if forgets and pending:
             click.echo(
-                f"{name} keeps {counted(len(pending), 'call')} until it hears from the members",
+                f"{name} keeps {pluralize(len(pending), 'call')} until it hears from the members",
                 err=True,
             )
 
@@ -124,11 +124,15 @@ def _print(node: str, calls: Sequence[lost.LostCall], columns: Columns, as_json:
             entry = {"node": node, "id": call.id, "time": time, "reason": call.reason}
             click.echo(json.dumps(entry | {"writes": [*map(_write_json, writes)]}))
             continue
-        click.echo(visible(f"{node}  {call.id}  {time or 'at an unknown time'}  {call.reason}"))
+        click.echo(
+            escape_control_characters(
+                f"{node}  {call.id}  {time or 'at an unknown time'}  {call.reason}"
+            )
+        )
         for table, kind, row in writes:
             cells = ", ".join(f"{column}={value_text(value)}" for column, value in row.items())
-            click.echo(visible(f"  {kind} {table}({cells})"))
-    click.echo(f"{node} has answered {counted(len(calls), 'call')} that the log lacks", err=True)
+            click.echo(escape_control_characters(f"  {kind} {table}({cells})"))
+    click.echo(f"{node} has answered {pluralize(len(calls), 'call')} that the log lacks", err=True)
 
 
 def _write_json(write: lost.NamedWrite) -> dict[str, object]:

@@ -11,7 +11,7 @@ from types import TracebackType
 
 from bloomish.analysis.progress import reporting_progress_to
 from bloomish.cli.terminal_escaping import unfiltered_stream
-from bloomish.ir.visible import visible
+from bloomish.ir.control_characters import escape_control_characters
 from bloomish.runtime.evaluate.evaluators import chosen
 
 _SECONDS = 0.2
@@ -50,7 +50,11 @@ class ProgressLine:
         self._next = time.monotonic() + self._seconds
         if self._evaluator is not None and chosen(self._evaluator) == "reference":
             text += ", on the slow reference evaluator"
-        line = f"{_CLEAR}{visible(text)}" if self._is_terminal else f"{visible(text)}\n"
+        line = (
+            f"{_CLEAR}{escape_control_characters(text)}"
+            if self._is_terminal
+            else f"{escape_control_characters(text)}\n"
+        )
         unfiltered_stream(sys.stderr).write(line)
         sys.stderr.flush()
 

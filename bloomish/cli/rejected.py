@@ -8,8 +8,8 @@ import json
 import click
 
 from bloomish.cli.options import CLUSTER_FILE, FORMAT
+from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.text import row_text
-from bloomish.ir.visible import visible
 from bloomish.runtime.client.client import NodeUnavailable
 from bloomish.runtime.input.row_text import row_json
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -65,7 +65,7 @@ async def _print_rejected_rows(file: ClusterFile, as_json: bool) -> int:
             else:
                 reason = " ".join(rejected_row.reason.split())
                 click.echo(
-                    visible(
+                    escape_control_characters(
                         f"{name}  {row_text(rejected_row.collection, rejected_row.row)}  {reason}"
                     )
                 )

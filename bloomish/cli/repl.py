@@ -20,8 +20,8 @@ import click
 from bloomish import ir
 from bloomish.cli.options import EVALUATOR, SEED
 from bloomish.cli.read_target import ReadTarget, read_target_options
-from bloomish.ir.errors import BloomishError, counted, with_article
-from bloomish.ir.text import Writer, row_text, type_text
+from bloomish.ir.errors import BloomishError, pluralize, with_article
+from bloomish.ir.text import TextWriter, row_text, type_text
 from bloomish.readers.text import input_lines
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, RowRefused, Tick, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
@@ -236,7 +236,7 @@ class ReplSession:
         rows = self.evaluator.contents(name)
         for row in rows:
             print(f"  {row_text(name, row)}")
-        print(f"  {counted(len(rows), 'row')}")
+        print(f"  {pluralize(len(rows), 'row')}")
 
     def _print_pending_rows(self, rest: str) -> None:
         for name, row in self.evaluator.arrivals():
@@ -287,14 +287,14 @@ class ReplSession:
                 for column in collection.columns
             )
             rows = len(self.evaluator.contents(collection.name))
-            print(f"  {collection.kind:10} {collection.name}({columns})  {counted(rows, 'row')}")
+            print(f"  {collection.kind:10} {collection.name}({columns})  {pluralize(rows, 'row')}")
 
     def _print_rules(self, name: str) -> None:
         if name:
             self._find_collection(name)
         for rule in self._program.rules:
             if not name or rule.head == name:
-                print(f"  {Writer().rule(rule)}")
+                print(f"  {TextWriter().rule(rule)}")
 
 
 def _parse_row_values(text: str) -> Row:

@@ -19,8 +19,8 @@ from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import ProgressLine
 from bloomish.cli.time_options import TIME_UNIT, TIME_ZONE
 from bloomish.files import destination
-from bloomish.ir.errors import BloomishError, counted
-from bloomish.ir.visible import visible
+from bloomish.ir.control_characters import escape_control_characters
+from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.input.times import Times
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.backup import Replicas
@@ -287,11 +287,18 @@ def _print_restore_points(path: Path) -> int:
     for old, new in pairwise(index.copies):
         if old.cluster != new.cluster:
             text = f"a restore begins a new history, as the cluster {new.cluster}"
-            lines.append((new.time, True, "", visible(text)))
+            lines.append((new.time, True, "", escape_control_characters(text)))
     for event in listed_events(index):
         text = " ".join(event.text.split())
         text = text if len(text) <= LONGEST else f"{text[:LONGEST]}..."
-        lines.append((event.time, False, str(event.number), visible(f"{event.kind} {text}")))
+        lines.append(
+            (
+                event.time,
+                False,
+                str(event.number),
+                escape_control_characters(f"{event.kind} {text}"),
+            )
+        )
     click.echo(f"{'time':<24}  event  what")
     for time, up, number, text in sorted(lines):
         click.echo(f"{time_text(time, up)}  {number:>5}  {text}")
@@ -303,5 +310,5 @@ def _print_restore_points(path: Path) -> int:
     if not folder.index.copies:
         click.echo("problem: there is no full copy yet")
     elif not problems:
-        click.echo(f"checked: {counted(len(index.listed()), 'file')}")
+        click.echo(f"checked: {pluralize(len(index.listed()), 'file')}")
     return 1 if problems or not index.copies else 0

@@ -15,8 +15,8 @@ from rich.cells import cell_len
 
 from bloomish import ir
 from bloomish.cli.terminal_escaping import write_data
-from bloomish.ir.errors import counted
-from bloomish.ir.visible import visible
+from bloomish.ir.control_characters import escape_control_characters
+from bloomish.ir.errors import pluralize
 from bloomish.runtime.input.cells import holds_json, is_ambiguous, may_be_empty
 from bloomish.runtime.input.postgresql_cells import postgresql_text
 from bloomish.runtime.inspect.query.questions import QueryResult
@@ -51,7 +51,7 @@ def print_answer(answer: QueryResult, form: str, exact: bool = False) -> None:
     """Print an answer.  With `exact`, CSV has every value unchanged."""
     if form == "json":
         for place, row in enumerate(answer.rows):
-            text = visible(json_text(dict(zip(answer.columns, row, strict=True))))
+            text = escape_control_characters(json_text(dict(zip(answer.columns, row, strict=True))))
             write_data(f"{',' if place else '['}\n  {text}")
         write_data("\n]\n" if answer.rows else "[]\n")
     elif form == "csv":
@@ -62,7 +62,7 @@ def print_answer(answer: QueryResult, form: str, exact: bool = False) -> None:
         lines = AlignedTable(answer).lines(answer.rows, heading=True)
         while some := [*islice(lines, 1000)]:
             print("\n".join(some))
-        print(counted(len(answer.rows), "row") + (", and more beyond the limit" * answer.more))
+        print(pluralize(len(answer.rows), "row") + (", and more beyond the limit" * answer.more))
 
 
 class ChangePrinter:
@@ -135,7 +135,11 @@ def _cell_text(cell: Any) -> str:
 
 def _single_line_cell(cell: Any) -> str:
     text = _cell_text(cell)
-    return text if text.isprintable() else visible(text).replace("\n", "\\n").replace("\t", "\\t")
+    return (
+        text
+        if text.isprintable()
+        else escape_control_characters(text).replace("\n", "\\n").replace("\t", "\\t")
+    )
 
 
 def _write_csv(answer: QueryResult, exact: bool, heading: bool = True) -> None:

@@ -9,9 +9,9 @@ from collections import Counter
 from collections.abc import Mapping
 
 from bloomish.analysis.shipped_programs import is_protocol_internal
-from bloomish.ir.errors import counted
+from bloomish.ir.control_characters import escape_control_characters
+from bloomish.ir.errors import pluralize
 from bloomish.ir.text import row_text
-from bloomish.ir.visible import visible
 from bloomish.runtime.client.client import Change
 from bloomish.runtime.input.row_text import row_json
 from bloomish.runtime.network.node_status import Status
@@ -81,7 +81,7 @@ class RunPrinter:
 
     def print_message(self, text: str) -> None:
         """Print a line for people."""
-        print(visible(text), file=sys.stderr, flush=True)
+        print(escape_control_characters(text), file=sys.stderr, flush=True)
 
     def print_problem(self, text: str) -> None:
         """Print a problem, which makes the run end with status 1."""
@@ -109,7 +109,7 @@ class RunPrinter:
             return
         sign = "" if change.added else "no longer "
         note = "violated: " if invariant else ""
-        print(visible(f"{node}  {sign}{note}{row_text(collection, change.row)}"))
+        print(escape_control_characters(f"{node}  {sign}{note}{row_text(collection, change.row)}"))
 
     def print_startup(self, cluster: RunningCluster, seconds: float, keeps_data: bool) -> None:
         """Print which nodes run, and what the user should know before trusting them."""
@@ -122,7 +122,7 @@ class RunPrinter:
         if durable and not keeps_data:
             names += "; durable rows in memory only (--data DIR keeps them)"
         self.print_message(
-            f"{counted(len(cluster.members), 'node')} ready after {seconds:.1f} s: {names}"
+            f"{pluralize(len(cluster.members), 'node')} ready after {seconds:.1f} s: {names}"
         )
 
     def print_summary(

@@ -26,7 +26,7 @@ from bloomish.cli.options import (
 from bloomish.cli.printing import print_json, print_lines, write_trace
 from bloomish.cli.progress import showing_progress
 from bloomish.deprecated import json_keys
-from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.simulation.coordinated.load import load_judged
 from bloomish.runtime.simulation.coverage import Coverage
 from bloomish.runtime.simulation.coverage_report import busy_lines, coverage_data, coverage_lines
@@ -212,7 +212,7 @@ def _print_report(report: dict[str, Any], tried: Coverage) -> None:
     seeds = report["seeds"]
     which = f"seed {seeds[0]}" if len(seeds) == 1 else f"{len(seeds)} seeds"
     rate = report["ticks"] / report["seconds"] if report["seconds"] else 0.0
-    nodes = counted(len(report["nodes"]), "node")
+    nodes = pluralize(len(report["nodes"]), "node")
     click.echo(
         f"{report['target']}: {nodes}, {which}, {report['ticks']:,} ticks, "
         f"{report['messages']:,} messages ({report['lost']:,} lost), "
@@ -220,7 +220,7 @@ def _print_report(report: dict[str, Any], tried: Coverage) -> None:
         f"({rate:,.0f} ticks/s)"
     )
     if report["rejected"]:
-        rows = counted(report["rejected"], "row")
+        rows = pluralize(report["rejected"], "row")
         click.echo(f"  {rows} rejected because their ticks failed, for example:")
         click.echo(indent(report["why_rejected"], "    "))
     for view, why in report["suspended"].items():
@@ -228,11 +228,11 @@ def _print_report(report: dict[str, Any], tried: Coverage) -> None:
         click.echo(indent(why, "    "))
     print_lines([f"warning: {warning}" for warning in report["warnings"]], "  ")
     if report["not_quiet"]:
-        runs = counted(len(report["not_quiet"]), "run")
+        runs = pluralize(len(report["not_quiet"]), "run")
         click.echo(f"  {runs} not at rest after the last tick")
         print_lines(busy_lines(report["busy_rules"]))
     if report["undecided"]:
-        runs = counted(len(report["undecided"]), "run")
+        runs = pluralize(len(report["undecided"]), "run")
         click.echo(f"  NOT DECIDED: in {runs}, the search for a linearization reached its limit")
         click.echo("  help: try fewer --rows")
     if report["not_as_told"]:

@@ -13,8 +13,8 @@ import click
 
 from bloomish.cli.options import CLUSTER_FILE, IntegerType, SecondsType
 from bloomish.cli.time_options import TIME_UNIT, TIME_ZONE
-from bloomish.ir.errors import BloomishError, counted
-from bloomish.ir.visible import visible
+from bloomish.ir.control_characters import escape_control_characters
+from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.input.times import Times
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.pipes.admission import Reading
@@ -27,7 +27,7 @@ NOT_INSERTED = ("late", "implausible", "unreadable", "rejected", DROPPED)
 
 def print_notice(text: str) -> None:
     """Print a line for people.  It may have the text of a record."""
-    click.echo(visible(text), err=True)
+    click.echo(escape_control_characters(text), err=True)
 
 
 @contextmanager
@@ -37,7 +37,7 @@ def counts_printed_on_exit(noun: str, first: str, *others: str) -> Iterator[Coun
 
     def tell() -> None:
         more = (f"{counts[kind]:,} {kind}" for kind in others if counts[kind])
-        click.echo(", ".join([f"{counted(counts[first], noun)} {first}", *more]))
+        click.echo(", ".join([f"{pluralize(counts[first], noun)} {first}", *more]))
 
     def terminate(number: int, _: object) -> None:
         signal.signal(number, signal.SIG_DFL)

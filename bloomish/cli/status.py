@@ -16,8 +16,8 @@ from rich.table import Table
 from bloomish.cli.options import CLUSTER_FILE, FORMAT, SecondsType
 from bloomish.cli.terminal_escaping import unfiltered_stream
 from bloomish.cli.web_options import CONSOLE, wait_for_signal, web_server
-from bloomish.ir.errors import counted
-from bloomish.ir.visible import visible
+from bloomish.ir.control_characters import escape_control_characters
+from bloomish.ir.errors import pluralize
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.network.node_status import Statuses
@@ -122,7 +122,7 @@ def status(
         *_timer_and_task_lines(statuses),
         *_backup_lines(statuses),
     ):
-        print(visible(held))
+        print(escape_control_characters(held))
     for warning in found.warnings:
         print(f"warning: {warning}")
     print("healthy" if not problems else "\n".join(["", "problems:", *problems]))
@@ -148,7 +148,7 @@ def _escrow_rights_lines(statuses: Statuses) -> Iterator[str]:
     for held in escrow_rights(statuses):
         keys = held["largest"]
         if more := held["keys"] - len(keys):
-            keys.append(f"and {counted(more, 'more key')}: {held['amount']} in all")
+            keys.append(f"and {pluralize(more, 'more key')}: {held['amount']} in all")
         yield f"rights: {held['replica']} holds {', '.join(keys)}"
 
 
@@ -158,7 +158,7 @@ def _primary_lines(statuses: Statuses) -> Iterator[str]:
     for node, name in primaries(statuses).items():
         line = f"{node}: the primary is {name}, in reign {members[node][name]['reign']:,}"
         rejected = hosted[node]["rejected_rows"]
-        yield line + f"; {counted(rejected, 'rejected row')}" * bool(rejected)
+        yield line + f"; {pluralize(rejected, 'rejected row')}" * bool(rejected)
 
 
 def _frontier_lines(statuses: Statuses) -> Iterator[str]:
@@ -186,8 +186,8 @@ def _cross_group_commit_lines(statuses: Statuses) -> Iterator[str]:
         commits = service.get("commits")
         if commits and any(commits.values()):
             yield (
-                f"commits: {role_name(name)} has {counted(commits['locked'], 'locked key')} "
-                f"and {counted(commits['queued'], 'queued call')}"
+                f"commits: {role_name(name)} has {pluralize(commits['locked'], 'locked key')} "
+                f"and {pluralize(commits['queued'], 'queued call')}"
                 + (f", and waits for {', '.join(commits['owed'])}" if commits["owed"] else "")
             )
 
@@ -217,7 +217,7 @@ def _node_table(statuses: Statuses) -> Table:
     hosts = primaries(statuses).values()
     for name, node_status in statuses.items():
         if isinstance(node_status, str):
-            table.add_row(visible(name), state_of(node_status))
+            table.add_row(escape_control_characters(name), state_of(node_status))
             continue
         logs = node_status["logs"]
         free = node_status["disk_free_bytes"]
@@ -225,7 +225,7 @@ def _node_table(statuses: Statuses) -> Table:
         if name in hosts:
             state = "primary" if state == "up" else f"primary, {state}"
         table.add_row(
-            visible(name),
+            escape_control_characters(name),
             state,
             ", ".join(f"{log['slot']:,}" for log in logs),
             ", ".join(f"{log['behind']:,}" for log in logs),

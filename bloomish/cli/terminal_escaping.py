@@ -8,7 +8,7 @@ import os
 import sys
 from typing import TextIO, cast
 
-from bloomish.ir.visible import visible
+from bloomish.ir.control_characters import escape_control_characters
 
 
 class _EscapingStream(io.TextIOWrapper):
@@ -28,7 +28,7 @@ class _EscapingStream(io.TextIOWrapper):
         self._wants_ascii = ascii_only and bool(os.environ.get("PYTHONIOENCODING"))
 
     def write(self, text: str, /) -> int:
-        shown = visible(text)
+        shown = escape_control_characters(text)
         if self._wants_ascii:
             shown = shown.encode("ascii", "backslashreplace").decode()
         super().write(shown)
@@ -58,6 +58,6 @@ def write_data(text: str) -> None:
 def unfiltered_stream(stream: TextIO) -> TextIO:
     """Return the stream without its filter, so that colours and cursor movements work.
 
-    The caller must then pass users' text through `visible`.
+    The caller must then pass users' text through `escape_control_characters`.
     """
     return cast(TextIO, getattr(stream, "original", stream))

@@ -7,7 +7,7 @@ from pathlib import Path
 import click
 
 from bloomish.cli.printing import write_page
-from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.inspect.why.clicks import add_derivations
 from bloomish.runtime.simulation.recorded import is_of_library, read_trace, recorded_run
 from bloomish.runtime.trace.layout import layout
@@ -61,6 +61,6 @@ def trace(file: Path, output: Path | None, program: str | None) -> None:
     except ValueError as failure:
         raise BloomishError(f"{file}: not a trace: {failure}") from None
     click.echo(
-        f"{target}: {counted(len(picture.nodes), 'node')}, {len(picture.ticks):,} ticks, "
+        f"{target}: {pluralize(len(picture.nodes), 'node')}, {len(picture.ticks):,} ticks, "
         f"{len(picture.arrows):,} messages"
     )

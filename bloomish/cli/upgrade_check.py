@@ -8,7 +8,7 @@ from textwrap import indent
 
 import click
 
-from bloomish.ir.errors import counted
+from bloomish.ir.errors import pluralize
 from bloomish.runtime.operate.preview import Preview, preview
 from bloomish.targets.spec import TargetSpec
 
@@ -52,7 +52,7 @@ def _report_lines(found: Preview) -> Iterator[str]:
         "work that a provider may do twice": [*found.tasks, finish] * bool(found.tasks),
         "accepted": found.accepted,
         "invariants that the rows violate": [
-            f"{name}: {counted(count, 'row')}" for name, count in found.violations.items()
+            f"{name}: {pluralize(count, 'row')}" for name, count in found.violations.items()
         ],
     }
     for title, lines in sections.items():

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from typing import Any, Self
 
 from bloomish.ir import Program, Span
-from bloomish.ir.errors import Message, where
+from bloomish.ir.errors import Message, location_text
 
 IGNORE_COMMENT = re.compile(r"#\s*bloomish:\s*ignore\[([^\]]*)\]")
 """The comment that says that a statement is meant as it is.  It lists codes, with commas."""
@@ -29,7 +29,7 @@ class Diagnostic(Message):
     span: Span
 
     def __new__(cls, code: str, span: Span, what: str, cure: str) -> Self:
-        place = where(span)
+        place = location_text(span)
         diagnostic = super().__new__(cls, f"{place}: {what}" if place else what, cure)
         diagnostic.code = code
         diagnostic.span = span

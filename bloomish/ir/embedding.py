@@ -17,8 +17,8 @@ from typing import Protocol, TypeVar
 from bloomish import ir
 from bloomish.ir import transform
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.rename import embedded as renamed
-from bloomish.ir.rename import rule as renamed_rule
+from bloomish.ir.rename import prefix_names as renamed
+from bloomish.ir.rename import rename_rule as renamed_rule
 
 
 class _HasName(Protocol):
@@ -31,10 +31,10 @@ Columns = Mapping[str, tuple[ir.Column, ...]]
 """Maps the name of a module's column to the columns that replace it."""
 
 
-def embedded(program: ir.Program, module: ir.Module) -> ir.Program:
+def embedded_program(program: ir.Program, module: ir.Module) -> ir.Program:
     """Return the collections and rules that a program gets by embedding this one."""
     roles = dict(module.roles)
-    inner = renamed(specialised(program, dict(module.columns)), module.path)
+    inner = renamed(specialise_columns(program, dict(module.columns)), module.path)
     return replace(
         inner,
         collections=tuple(
@@ -48,7 +48,7 @@ def embedded(program: ir.Program, module: ir.Module) -> ir.Program:
     )
 
 
-def specialised(program: ir.Program, columns: Columns) -> ir.Program:
+def specialise_columns(program: ir.Program, columns: Columns) -> ir.Program:
     """Return the program with the given columns in place of its columns of the same names."""
     if not columns:
         return program
@@ -59,14 +59,14 @@ def specialised(program: ir.Program, columns: Columns) -> ir.Program:
     return replace(
         program,
         collections=tuple(
-            replace(collection, columns=tuple(_columns(collection.columns, columns)))
+            replace(collection, columns=tuple(_replace_columns(collection.columns, columns)))
             for collection in program.collections
         ),
-        rules=tuple(_Specialised(rule, shapes, columns).rule for rule in program.rules),
+        rules=tuple(_RuleSpecialiser(rule, shapes, columns).rule for rule in program.rules),
     )
 
 
-def _columns(own: Iterable[ir.Column], columns: Columns) -> Iterator[ir.Column]:
+def _replace_columns(own: Iterable[ir.Column], columns: Columns) -> Iterator[ir.Column]:
     for column in own:
         if column.name in columns:
             yield from (replace(new, key=column.key) for new in columns[column.name])
@@ -74,7 +74,7 @@ def _columns(own: Iterable[ir.Column], columns: Columns) -> Iterator[ir.Column]:
             yield column
 
 
-class _Specialised:
+class _RuleSpecialiser:
     """A rule in which some columns are replaced by others.
 
     A variable or `_` in a replaced column becomes one variable or `_` for each new column. An
@@ -96,20 +96,24 @@ class _Specialised:
                     self.variables[arg.name] = new[column]
                 if column in new and isinstance(arg, ir.Field):
                     self.fields[arg.of] = (arg.place, len(new[column]) - 1)
-        body = tuple(map(self._literal, rule.body))
-        self.rule = replace(rule, args=tuple(self._args(rule.head, rule.args)), body=body)
+        body = tuple(map(self._specialise_literal, rule.body))
+        self.rule = replace(
+            rule, args=tuple(self._specialise_arguments(rule.head, rule.args)), body=body
+        )
 
-    def _literal(self, part: ir.Literal) -> ir.Literal:
+    def _specialise_literal(self, part: ir.Literal) -> ir.Literal:
         if not isinstance(part, ir.Atom):
-            return transform.literal(part, self._expr)
-        args = self._args(part.collection, part.args)
+            return transform.transform_literal(part, self._specialise_expression)
+        args = self._specialise_arguments(part.collection, part.args)
         return replace(part, args=tuple(arg for arg in args if not isinstance(arg, ir.Aggregate)))
 
-    def _args(self, collection: str, args: Sequence[ir.HeadArg]) -> Iterator[ir.HeadArg]:
+    def _specialise_arguments(
+        self, collection: str, args: Sequence[ir.HeadArg]
+    ) -> Iterator[ir.HeadArg]:
         for arg, column in zip(args, self.shapes[collection], strict=True):
             new = self.new.get(column)
             if new is None:
-                yield transform.head_arg(arg, self._expr)
+                yield transform.transform_head_arg(arg, self._specialise_expression)
             elif isinstance(arg, ir.Var):
                 yield from (ir.Var(new_column.name) for new_column in new)
             elif isinstance(arg, ir.Field):
@@ -120,24 +124,26 @@ class _Specialised:
             else:
                 yield from (arg for _ in new)
 
-    def _expr(self, expr: ir.Expr) -> ir.Expr | None:
+    def _specialise_expression(self, expr: ir.Expr) -> ir.Expr | None:
         """Return what replaces an expression outside of the replaced columns."""
         match expr:
             case ir.TupleExpr(items):
-                return ir.TupleExpr(tuple(new for item in items for new in self._items(item)))
+                return ir.TupleExpr(tuple(new for item in items for new in self._expand_item(item)))
             case ir.Field(of, place, type_) if of in self.fields:
                 first, further = self.fields[of]
                 return ir.Field(of, place + further if place > first else place, type_)
         return None
 
-    def _items(self, item: ir.Expr) -> Iterator[ir.Expr]:
+    def _expand_item(self, item: ir.Expr) -> Iterator[ir.Expr]:
         if isinstance(item, ir.Var) and item.name in self.variables:
             yield from (ir.Var(column.name) for column in self.variables[item.name])
         else:
-            yield transform.expr(item, self._expr)
+            yield transform.transform_expr(item, self._specialise_expression)
 
 
-def free_names(columns: Iterable[ir.Column], program: ir.Program) -> tuple[ir.Column, ...]:
+def rename_clashing_columns(
+    columns: Iterable[ir.Column], program: ir.Program
+) -> tuple[ir.Column, ...]:
     """Return the columns, renamed where the module has a column or variable of that name."""
     taken = {column.name for collection in program.collections for column in collection.columns}
     for rule in program.rules:
@@ -157,21 +163,21 @@ def free_names(columns: Iterable[ir.Column], program: ir.Program) -> tuple[ir.Co
 # ------------------------------------------------------------------ several under one path
 
 
-def merged(outer: ir.Program, inner: ir.Program) -> ir.Program:
+def merge_programs(outer: ir.Program, inner: ir.Program) -> ir.Program:
     """Return one program with the declarations and rules of both; raise where they clash.
 
     The embedded program comes first in every list, as `use` does it. Modules under one path may
     share a class of channels, so equal declarations are kept once. If both programs have different
     collections of one name, that of the inner program is renamed.
     """
-    inner = _apart(outer, inner)
+    inner = _rename_clashes(outer, inner)
     return replace(
         outer,
-        collections=union(inner.collections, outer.collections, "collection"),
-        rules=union(inner.rules, outer.rules, "rule"),
+        collections=union_by_name(inner.collections, outer.collections, "collection"),
+        rules=union_by_name(inner.rules, outer.rules, "rule"),
         facts=(*(facts for facts in inner.facts if facts not in outer.facts), *outer.facts),
-        lattices=union(outer.lattices, inner.lattices, "lattice"),
-        functions=union(outer.functions, inner.functions, "function"),
+        lattices=union_by_name(outer.lattices, inner.lattices, "lattice"),
+        functions=union_by_name(outer.functions, inner.functions, "function"),
         guards=(*(guard for guard in inner.guards if guard not in outer.guards), *outer.guards),
         assumptions=(*inner.assumptions, *outer.assumptions),
         intents=(*inner.intents, *outer.intents),
@@ -179,7 +185,7 @@ def merged(outer: ir.Program, inner: ir.Program) -> ir.Program:
     )
 
 
-def _apart(outer: ir.Program, inner: ir.Program) -> ir.Program:
+def _rename_clashes(outer: ir.Program, inner: ir.Program) -> ir.Program:
     """Return `inner` with new names for the collections and rules that clash with `outer`."""
     known = {collection.name: collection for collection in outer.collections}
     other = {
@@ -217,7 +223,9 @@ def _apart(outer: ir.Program, inner: ir.Program) -> ir.Program:
     )
 
 
-def union(mine: tuple[Named, ...], others: tuple[Named, ...], what: str) -> tuple[Named, ...]:
+def union_by_name(
+    mine: tuple[Named, ...], others: tuple[Named, ...], what: str
+) -> tuple[Named, ...]:
     """Join two lists, with equal items once; raise if different items have one name."""
     known = {declaration.name: declaration for declaration in mine}
     for other in others:

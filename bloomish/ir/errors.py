@@ -109,7 +109,7 @@ class ProgramError(BloomishError):
         return self.span.text
 
     def __str__(self) -> str:
-        place = where(self.span)
+        place = location_text(self.span)
         lines = [": ".join(filter(None, (place, f"{self.code} {self.what}".lstrip())))]
         lines += [f"    {line}" if line else "" for line in self.span.text.splitlines()]
         lines += [f"  {note}" for note in self.notes]
@@ -120,14 +120,14 @@ class ProgramError(BloomishError):
         return "\n\n".join(("\n".join(lines), *map(str, self.more)))
 
 
-def in_bytes(size: int) -> str:
+def byte_size_text(size: int) -> str:
     """Return a size in the unit that fits it, such as `1.5 MB`."""
     from rich.filesize import decimal  # a node starts without rich
 
     return decimal(size)
 
 
-def counted(number: int, noun: str) -> str:
+def pluralize(number: int, noun: str) -> str:
     """Return a number and its noun: `1 column`, `2 columns`, `2 crashes`."""
     plural = f"{noun}es" if noun.endswith("sh") else f"{noun}s"
     return f"{number:,} {noun if number == 1 else plural}"
@@ -138,7 +138,7 @@ def with_article(noun: str) -> str:
     return f"an {noun}" if noun[0] in "aeiou" else f"a {noun}"
 
 
-def where(span: Span) -> str:
+def location_text(span: Span) -> str:
     """Return `file:line`, relative to the working directory if the file is inside it."""
     if not span.file:
         return ""

@@ -18,12 +18,12 @@ from functools import lru_cache
 from typing import Any
 
 from bloomish import ir
+from bloomish.ir.early_termination import stopping_atom_index
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.once import once_per_program
+from bloomish.ir.memoization import once_per_program
 from bloomish.ir.order import order_key
 from bloomish.ir.scalars import from_tagged, to_tagged
 from bloomish.ir.sets import set_of
-from bloomish.ir.stops import stopping_place
 
 FORMAT = 1
 
@@ -54,21 +54,21 @@ def to_json(value: Any, *, spans: bool = True, indent: int | None = None) -> str
 
 
 @once_per_program
-def stored_text(program: ir.Program) -> str:
+def serialize_program(program: ir.Program) -> str:
     """Return a program as a store keeps it."""
     return to_json(program, spans=False)
 
 
 @lru_cache(4)  # cached: a start asks several times for each version in its store
-def stored_program(text: str) -> Any:
-    """Return what `stored_text` wrote; raise BloomishError for any other text."""
+def parse_stored_program(text: str) -> Any:
+    """Return what `serialize_program` wrote; raise BloomishError for any other text."""
     return from_json(text)
 
 
 def from_json(text: str) -> Any:
     """Return the node that `to_json` wrote; raise BloomishError for any other text."""
     try:
-        read = json.loads(text, parse_constant=_no_constant)
+        read = json.loads(text, parse_constant=_reject_json_constant)
     except json.JSONDecodeError as error:
         raise BloomishError(f"not JSON: {error}") from None
     except RecursionError:
@@ -81,7 +81,7 @@ def from_json(text: str) -> Any:
     return _decode(read)
 
 
-def _no_constant(name: str) -> Any:
+def _reject_json_constant(name: str) -> Any:
     raise BloomishError(f"not an IR: {name} is not a value")
 
 
@@ -103,7 +103,7 @@ def _encode(value: Any, spans: bool) -> Any:
         elif name == "default" and kind is ir.Column:
             encoded[name] = [encode_value(cell) for cell in part]
         elif name == "stop_after":
-            order = encoded["body"][stopping_place(value)]["order"]
+            order = encoded["body"][stopping_atom_index(value)]["order"]
             order |= {"first": part.rows} | ({"start": part.start} if part.start else {})
         else:
             encoded[name] = _encode(part, spans)
@@ -160,7 +160,7 @@ def _decode(data: Any) -> Any:
     fields = _FIELDS[cls.__name__]
     decoded: dict[str, Any] = {}
     if cls is ir.Rule:
-        decoded["stop_after"] = _take_stop(data)
+        decoded["stop_after"] = _pop_legacy_stop_after(data)
     for key, part in data.items():
         if key == "is":
             continue
@@ -169,9 +169,9 @@ def _decode(data: Any) -> Any:
         if cls is ir.Const:
             decoded[key] = decode_value(part)
         elif cls is ir.Facts and key == "rows":
-            decoded[key] = _rows(part)
+            decoded[key] = _decode_rows(part)
         elif cls is ir.Column and key == "default":
-            (decoded[key],) = _rows([part])
+            (decoded[key],) = _decode_rows([part])
         else:
             decoded[key] = _decode(part)
     try:
@@ -180,7 +180,7 @@ def _decode(data: Any) -> Any:
         raise BloomishError(f"not an IR: {name}: {error}") from None
 
 
-def _take_stop(rule: dict[str, Any]) -> ir.StopAfter | None:
+def _pop_legacy_stop_after(rule: dict[str, Any]) -> ir.StopAfter | None:
     """Remove "first" and "start" from the ordered atom of a rule, and return what they say."""
     body = rule.get("body")
     if not isinstance(body, list):
@@ -192,7 +192,7 @@ def _take_stop(rule: dict[str, Any]) -> ir.StopAfter | None:
     return None
 
 
-def _rows(part: Any) -> tuple[tuple[object, ...], ...]:
+def _decode_rows(part: Any) -> tuple[tuple[object, ...], ...]:
     if not isinstance(part, list) or not all(isinstance(row, list) for row in part):
         raise BloomishError("not an IR: rows are lists of values")
     return tuple(tuple(map(decode_value, row)) for row in part)

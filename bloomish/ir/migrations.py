@@ -7,7 +7,7 @@ from hashlib import blake2b
 
 from bloomish import ir
 from bloomish.ir.json import to_json
-from bloomish.ir.service import ADD, SERVING, part
+from bloomish.ir.service import ADD, SERVING, part_name
 from bloomish.ir.walk import atoms_of
 
 FINISHED = f"{SERVING}.finished_migration"
@@ -56,7 +56,7 @@ def old_tables(migration: ir.Migration) -> list[ir.Collection]:
     ]
 
 
-def mark_of(migration: ir.Migration) -> str:
+def migration_digest(migration: ir.Migration) -> str:
     """Return a hash of the old tables' names and of the rules that depend on them."""
     names = [table.name for table in old_tables(migration)]
     scratches = {
@@ -72,7 +72,7 @@ def mark_of(migration: ir.Migration) -> str:
     return blake2b(repr(sorted((*names, *texts))).encode(), digest_size=8).hexdigest()
 
 
-def rules_mark(program: ir.Program) -> str:
+def service_rules_digest(program: ir.Program) -> str:
     """Return a hash of what the user wrote in a service, without its migrations; else "".
 
     Stores keep it, so each release must give the same hash for the same source.  It therefore
@@ -115,5 +115,5 @@ def stored_name(table: str) -> str:
 def written_table(service: ir.Service, head: str) -> str:
     """Return the collection that a head fills: `paid` for `paid.add`."""
     return next(
-        (counter.name for counter in service.counters if head == part(counter.name, ADD)), head
+        (counter.name for counter in service.counters if head == part_name(counter.name, ADD)), head
     )

@@ -12,7 +12,7 @@ from bloomish.ir.walk import mentions
 Rename = Callable[[str], str]
 
 
-def embedded(program: ir.Program, path: str) -> ir.Program:
+def prefix_names(program: ir.Program, path: str) -> ir.Program:
     """Return the program with `path.` before every name of a collection, rule or channel."""
 
     def name(old: str) -> str:
@@ -28,7 +28,7 @@ def embedded(program: ir.Program, path: str) -> ir.Program:
             )
             for collection in program.collections
         ),
-        rules=tuple(rule(old_rule, name) for old_rule in program.rules),
+        rules=tuple(rename_rule(old_rule, name) for old_rule in program.rules),
         facts=tuple(replace(facts, collection=name(facts.collection)) for facts in program.facts),
         guards=tuple(
             replace(
@@ -52,11 +52,13 @@ def embedded(program: ir.Program, path: str) -> ir.Program:
     )
 
 
-def rule(old: ir.Rule, name: Rename) -> ir.Rule:
+def rename_rule(old: ir.Rule, name: Rename) -> ir.Rule:
     """Return a rule with new names for itself and its collections."""
     if mentions(old, ir.Size):
-        args = tuple(transform.head_arg(arg, _sizes(name)) for arg in old.args)
-        body = tuple(transform.literal(literal, _sizes(name)) for literal in old.body)
+        args = tuple(transform.transform_head_arg(arg, _roster_renamer(name)) for arg in old.args)
+        body = tuple(
+            transform.transform_literal(literal, _roster_renamer(name)) for literal in old.body
+        )
         old = replace(old, args=args, body=body)
     if old.stop_after is not None:
         old = replace(old, stop_after=replace(old.stop_after, head=name(old.stop_after.head)))
@@ -73,7 +75,7 @@ def rule(old: ir.Rule, name: Rename) -> ir.Rule:
     )
 
 
-def _sizes(name: Rename) -> transform.Change:
+def _roster_renamer(name: Rename) -> transform.Change:
     """Return the change that renames rosters in `size`, the only names in an expression."""
 
     def change(part: ir.Expr) -> ir.Expr | None:

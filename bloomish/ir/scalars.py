@@ -87,7 +87,7 @@ _CENT = Decimal("0.01")
 _DECIMAL_TEXT = r"^[-+]?([0-9]+\.?[0-9]*|\.[0-9]+)([eE][-+]?[0-9]+)?$"
 
 
-def _decimal(value: Decimal) -> Decimal:
+def _normalize_decimal(value: Decimal) -> Decimal:
     if not value.is_finite():
         raise ValueError("NaN and Infinity are not values")
     if not value:
@@ -141,7 +141,7 @@ def _datetime_source(value: datetime) -> str:
     return f"datetime({', '.join(map(str, parts))}, tzinfo=UTC)"
 
 
-def _duration(value: timedelta) -> str:
+def _format_duration(value: timedelta) -> str:
     """Return a duration as in ISO 8601: `P3DT4H`."""
     size = abs(value)
     seconds = f"{size.seconds % 60}.{size.microseconds:06}".rstrip("0").rstrip(".")
@@ -175,12 +175,12 @@ TABLE = (
         Decimal,
         code=2,
         to_number=Decimal,
-        of_number=_decimal,
+        of_number=_normalize_decimal,
         text="{:f}".format,
         parse=_parse_decimal,
         schema={"type": ["string", "number"], "pattern": _DECIMAL_TEXT},
         source='Decimal("{:f}")'.format,
-        example=lambda number: _decimal(EXACT.multiply(number, Decimal("2.50"))),
+        example=lambda number: _normalize_decimal(EXACT.multiply(number, Decimal("2.50"))),
     ),
     Scalar(
         date,
@@ -213,7 +213,7 @@ TABLE = (
         code=5,
         to_number=lambda value: value // _MICROSECOND,
         of_number=lambda microseconds: _MICROSECOND * microseconds,
-        text=_duration,
+        text=_format_duration,
         parse=_parse_duration,
         schema={"type": ["string", "number"], "pattern": _DURATION},
         source=lambda value: repr(value).removeprefix("datetime."),
@@ -267,7 +267,7 @@ AMOUNTS = frozenset(name for name in BY_NAME if ARITHMETIC.get((name, "+", name)
 """The types that have sums and negative values."""
 
 
-def beside(value: Any, steps: int) -> Any:
+def offset_value(value: Any, steps: int) -> Any:
     """Return the value that lies `steps` steps after `value`, or `value` if there is none.
 
     The step of a Decimal is 0.01.
@@ -275,7 +275,7 @@ def beside(value: Any, steps: int) -> Any:
     scalar = BY_CLASS[type(value)]
     try:
         if scalar.cls is Decimal:
-            return _decimal(_CENT.fma(steps, value, EXACT))
+            return _normalize_decimal(_CENT.fma(steps, value, EXACT))
         return scalar.of_number(scalar.to_number(value) + steps)
     except (ValueError, OverflowError):
         return value
@@ -346,7 +346,7 @@ def total(name: str, values: Sequence[Any]) -> Any:
     numbers = map(scalar.to_number, values)
     try:
         if scalar.cls is Decimal:
-            whole = _decimal(_ROUNDED.plus(reduce(EXACT.add, numbers)))
+            whole = _normalize_decimal(_ROUNDED.plus(reduce(EXACT.add, numbers)))
         else:
             whole = scalar.of_number(sum(numbers))
     except OverflowError:

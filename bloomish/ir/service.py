@@ -9,10 +9,10 @@ from itertools import permutations
 from typing import Literal as OneOf
 
 from bloomish import ir
-from bloomish.ir.binding import is_positive
+from bloomish.ir.column_updates import set_column_indices
 from bloomish.ir.errors import Message
-from bloomish.ir.meaning import former_names
-from bloomish.ir.updates import set_places
+from bloomish.ir.type_compatibility import former_names
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of
 
 REFUSE = "refuse"
@@ -101,7 +101,7 @@ GROUPS = f"{SERVING}.groups"
 Write = OneOf["put", "drop", "add", "merge", "set"]
 
 
-def part(owner: str, name: str) -> str:
+def part_name(owner: str, name: str) -> str:
     """Return the name of a part of an operation or a counter: `pay.refuse`."""
     return f"{owner}.{name}"
 
@@ -177,7 +177,7 @@ class Written:
             collection.name for collection in program.collections if collection.kind == "invariant"
         ]
         self._rules = {rule.name: rule for rule in program.rules}
-        self._adds = {part(name, ADD): name for name in self.counters}
+        self._adds = {part_name(name, ADD): name for name in self.counters}
         owned = {name for operation in self.service.operations for name in operation.rules}
         self.views: dict[str, list[ir.Rule]] = {}
         """The rules that read only state, by their head: scratches, invariants and `due` rules."""
@@ -191,7 +191,7 @@ class Written:
 
     def makes_a_secret(self, operation: str) -> bool:
         """Return whether a rule reads the secret of an operation."""
-        return part(operation, SECRET) in self.collections
+        return part_name(operation, SECRET) in self.collections
 
     def key_size(self, table: str) -> int:
         """Return how many leading columns of a table or a scratch are its key."""
@@ -226,16 +226,18 @@ class Written:
     def set_columns(self, table: str) -> list[int]:
         """Return the indices of the columns of a table that some rule sets."""
         rules = (rule for rule in self.program.rules if rule.head == table)
-        return sorted({place for rule in rules for place in set_places(rule)})
+        return sorted({place for rule in rules for place in set_column_indices(rule)})
 
-    def tables_below(self, collection: str) -> set[str]:
+    def base_tables(self, collection: str) -> set[str]:
         """Return the tables that a table or a view depends on."""
         read = (
-            atom.collection for rule in self.rules_below([collection]) for atom in atoms_of(rule)
+            atom.collection
+            for rule in self.transitive_view_rules([collection])
+            for atom in atoms_of(rule)
         )
         return {collection, *read}.intersection(self.tables)
 
-    def rules_below(self, views: Iterable[str]) -> Iterator[ir.Rule]:
+    def transitive_view_rules(self, views: Iterable[str]) -> Iterator[ir.Rule]:
         """Yield the rules of some views, and of the views that these read."""
         names = list(dict.fromkeys(views))
         for name in names:
@@ -244,7 +246,7 @@ class Written:
                 read = dict.fromkeys(atom.collection for atom in atoms_of(rule))
                 names += [read_name for read_name in read if read_name not in names]
 
-    def minted(self) -> dict[tuple[str, int], Minted]:
+    def minted_key_columns(self) -> dict[tuple[str, int], Minted]:
         """Return the *minted* key columns, which get new keys from call ids, by (table, place).
 
         Every put fills such a column from an id, or with a value that the column has already.  A
@@ -266,7 +268,7 @@ class Written:
                     if (prefix := self.prefix_of_id(name, rule, arg)) is not None:
                         minted = found.setdefault((table, place), {})
                         minted.setdefault(prefix, set()).add(name)
-                    elif not self._is_there(name, rule, arg, (table, place)):
+                    elif not self._is_existing_value(name, rule, arg, (table, place)):
                         spoiled.add((table, place))
         for column, prefixes in found.items():
             if any(first.startswith(second) for first, second in permutations(prefixes, 2)):
@@ -281,9 +283,9 @@ class Written:
         The id may pass through scratches that only calls fill.  `path` has the scratches that the
         search has already visited.
         """
-        prefix, id_ = after_prefix(arg) or ("", arg)
-        sources = _sources(rule, id_)
-        if (part(operation, ID), 0) in sources:
+        prefix, id_ = split_constant_prefix(arg) or ("", arg)
+        sources = _source_columns(rule, id_)
+        if (part_name(operation, ID), 0) in sources:
             return prefix
         closed = {*path, *self.views, *(facts.collection for facts in self.program.facts)}
         for name, place in sorted(sources):
@@ -297,26 +299,32 @@ class Written:
                     return prefix + text
         return None
 
-    def _is_there(self, name: str, rule: ir.Rule, arg: ir.HeadArg, column: tuple[str, int]) -> bool:
+    def _is_existing_value(
+        self, name: str, rule: ir.Rule, arg: ir.HeadArg, column: tuple[str, int]
+    ) -> bool:
         """Return whether the value `arg` is certain to be in a column already.
 
         That is so if the rule reads the value from that column, or if a refusal requires it there.
         """
-        sources = _sources(rule, arg)
+        sources = _source_columns(rule, arg)
         for guard in self.rules_of(name):
-            if guard.head == part(name, REFUSE):
+            if guard.head == part_name(name, REFUSE):
                 match sorted(guard.body, key=is_positive):
                     case [ir.Atom(table, row, True), ir.Atom(_, args, False)] if table == column[0]:
                         named = [expr for expr in args if expr != ir.Wild()]
                         are_variables = all(isinstance(expr, ir.Var) for expr in named)
                         is_open = are_variables and len({*named}) == len(named)
                         is_fixed = all(isinstance(guard_arg, ir.Const) for guard_arg in guard.args)
-                        if is_open and is_fixed and sources & _sources(guard, row[column[1]]):
+                        if (
+                            is_open
+                            and is_fixed
+                            and sources & _source_columns(guard, row[column[1]])
+                        ):
                             return True
         return column in sources
 
 
-def _sources(rule: ir.Rule, arg: ir.HeadArg) -> set[tuple[str, int]]:
+def _source_columns(rule: ir.Rule, arg: ir.HeadArg) -> set[tuple[str, int]]:
     """Return the columns in which a rule reads a value, as (collection, place)."""
     atoms = filter(is_positive, rule.body) if arg != ir.Wild() else ()
     return {
@@ -327,7 +335,7 @@ def _sources(rule: ir.Rule, arg: ir.HeadArg) -> set[tuple[str, int]]:
     }
 
 
-def after_prefix(arg: ir.HeadArg) -> tuple[str, ir.Expr] | None:
+def split_constant_prefix(arg: ir.HeadArg) -> tuple[str, ir.Expr] | None:
     """Split `"p" + x` or `formatted("p{}", x)` into its constant text and `x`."""
     match arg:
         case ir.Binary("+", ir.Const(str(prefix)), rest):
@@ -338,7 +346,7 @@ def after_prefix(arg: ir.HeadArg) -> tuple[str, ir.Expr] | None:
     return None
 
 
-def services_of(old: ir.Program, new: ir.Program) -> tuple[Written, Written] | None:
+def source_services(old: ir.Program, new: ir.Program) -> tuple[Written, Written] | None:
     """Return two compiled services as they were written; None unless both are services."""
     before, after = (program.service.source if program.service else None for program in (old, new))
     return (Written(before), Written(after)) if before and after else None
@@ -351,9 +359,9 @@ def keeps_first_column(old: ir.Collection, new: ir.Collection) -> bool:
     return source == was.name and new.columns[0].type == was.type
 
 
-def moved_rows(old: ir.Program, new: ir.Program) -> Iterator[str]:
+def repartitioning_errors(old: ir.Program, new: ir.Program) -> Iterator[str]:
     """Yield why an upgrade would look for stored rows in the wrong group."""
-    if (services := services_of(old, new)) is None:
+    if (services := source_services(old, new)) is None:
         return
     before, after = services
     counts = [

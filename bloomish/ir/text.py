@@ -1,6 +1,7 @@
 """The IR as text, the way a program writes it.
 
-`Writer` has hooks for names, because a whole file has to avoid clashes (see `notation.printer`).
+`TextWriter` has hooks for names, because a whole file has to avoid clashes (see
+`notation.printer`).
 """
 
 from __future__ import annotations
@@ -10,9 +11,9 @@ from collections.abc import Callable, Sequence
 from typing import assert_never
 
 from bloomish import ir
+from bloomish.ir.column_updates import body_without_lookup, updated_row_key
 from bloomish.ir.order import bare, order_key
 from bloomish.ir.scalars import scalar_of
-from bloomish.ir.updates import key_of, stated_body
 
 _AGGREGATES = {"sum": "sum_", "min": "min_", "max": "max_"}
 
@@ -27,7 +28,7 @@ _PRIMARY = 7
 Text = tuple[str, int]  # a text, and how tightly its operator binds
 
 
-class Writer:
+class TextWriter:
     """Writes expressions, literals and rules."""
 
     def collection(self, name: str) -> str:
@@ -52,7 +53,7 @@ class Writer:
 
     def value(self, value: object, hashed: bool = False) -> str:
         """Return the text of a value."""
-        return _constant(value, hashed, self.python)[0]
+        return _constant_text(value, hashed, self.python)[0]
 
     def type(self, type_: ir.Type) -> str:
         """Return the text of a type."""
@@ -62,114 +63,119 @@ class Writer:
 
     def expr(self, expr: ir.HeadArg) -> str:
         """Return an expression or aggregate as text."""
-        return self._expr(expr)[0]
+        return self._expr_with_precedence(expr)[0]
 
-    def _list(self, exprs: tuple[ir.Expr, ...]) -> str:
+    def _comma_list_text(self, exprs: tuple[ir.Expr, ...]) -> str:
         return ", ".join(map(self.expr, exprs))
 
-    def _call(self, word: str, *args: str) -> Text:
+    def _call_text(self, word: str, *args: str) -> Text:
         return f"{self.word(word)}({', '.join(args)})", _PRIMARY
 
-    def _expr(self, expr: ir.HeadArg) -> Text:
+    def _expr_with_precedence(self, expr: ir.HeadArg) -> Text:
         match expr:
             case ir.Var(name):
                 return self.variable(name), _PRIMARY
             case ir.Wild():
                 return self.word("_"), _PRIMARY
             case ir.Const(value):
-                return _constant(value, False, self.python)
+                return _constant_text(value, False, self.python)
             case ir.Unary("-", operand):
-                return f"-{self._term(operand, _UNARY)}", _UNARY
+                return f"-{self._term_text(operand, _UNARY)}", _UNARY
             case ir.Unary(_, operand):
-                return self._call("not_", self.expr(operand))
+                return self._call_text("not_", self.expr(operand))
             case ir.Binary():
-                return self._binary(expr)
+                return self._binary_text(expr)
             case ir.When(test, then, otherwise):
-                return self._call("when", self._list((test, then, otherwise)))
+                return self._call_text("when", self._comma_list_text((test, then, otherwise)))
             case ir.Call(function, args):
-                return f"{self.function(function)}({self._list(args)})", _PRIMARY
+                return f"{self.function(function)}({self._comma_list_text(args)})", _PRIMARY
             case ir.Method(name, receiver) if name[0] == ".":  # see `notation/fields.py`
-                return f"{self._term(receiver, _PRIMARY)}{name}", _PRIMARY
+                return f"{self._term_text(receiver, _PRIMARY)}{name}", _PRIMARY
             case ir.Method(name, receiver, args):
-                return f"{self._term(receiver, _PRIMARY)}.{name}({self._list(args)})", _PRIMARY
+                return (
+                    f"{self._term_text(receiver, _PRIMARY)}.{name}({self._comma_list_text(args)})",
+                    _PRIMARY,
+                )
             case ir.Size(of):
-                return self._call(
+                return self._call_text(
                     "size", self.collection(of) if isinstance(of, str) else self.expr(of)
                 )
             case ir.Here():
                 return self.word("here"), _PRIMARY
             case ir.Now():
-                return self._call("now")
+                return self._call_text("now")
             case ir.TickNumber():
-                return self._call("tick_number")
+                return self._call_text("tick_number")
             case ir.Random():
-                return self._call("random")
+                return self._call_text("random")
             case ir.TupleExpr(items):
-                return f"({self._list(items)}{',' if len(items) == 1 else ''})", _PRIMARY
+                return f"({self._comma_list_text(items)}{',' if len(items) == 1 else ''})", _PRIMARY
             case ir.SetExpr(items):
-                return "{" + ", ".join(map(self._hashed, items)) + "}", _PRIMARY
+                return "{" + ", ".join(map(self._hashable_text, items)) + "}", _PRIMARY
             case ir.MapExpr(items):
-                inside = ", ".join(f"{self._hashed(key)}: {self.expr(item)}" for key, item in items)
+                inside = ", ".join(
+                    f"{self._hashable_text(key)}: {self.expr(item)}" for key, item in items
+                )
                 return "{" + inside + "}", _PRIMARY
             case ir.Field(ir.TupleExpr((value,)), 0, ir.TupleOf() as type_) if type_.record:
-                return self._call("as_record", self.expr(value), self.type(type_))
+                return self._call_text("as_record", self.expr(value), self.type(type_))
             case ir.Field(of, place, type_):
-                return self._call("field", self.expr(of), str(place), self.type(type_))
+                return self._call_text("field", self.expr(of), str(place), self.type(type_))
             case ir.Aggregate(name, value, by):
                 written = [self.expr(value)] if value is not None else []
                 if by is not None:
                     written.append(f"{'per' if name == 'index' else 'by'}={self.expr(by)}")
-                return self._call(_AGGREGATES.get(name, name), *written)
+                return self._call_text(_AGGREGATES.get(name, name), *written)
             case _:
                 assert_never(expr)
 
-    def _hashed(self, expr: ir.Expr) -> str:
+    def _hashable_text(self, expr: ir.Expr) -> str:
         """Return an element of a set or a key of a map, which must be hashable in Python."""
         match expr:
             case ir.Const(value):
                 return self.value(value, True)
             case ir.TupleExpr(items):
-                inside = ", ".join(map(self._hashed, items))
+                inside = ", ".join(map(self._hashable_text, items))
                 return f"({inside}{',' if len(items) == 1 else ''})"
             case ir.SetExpr() | ir.MapExpr():
-                return self._call("lift", self.expr(expr))[0]
+                return self._call_text("lift", self.expr(expr))[0]
         return self.expr(expr)
 
-    def _binary(self, expr: ir.Binary) -> Text:
+    def _binary_text(self, expr: ir.Binary) -> Text:
         op = expr.op
         left = expr.left
         right = expr.right
         if op == "or":
-            return self._call("either", self.expr(left), self.expr(right))
+            return self._call_text("either", self.expr(left), self.expr(right))
         if op == "div":
-            return self._call("div", self.expr(left), self.expr(right))
+            return self._call_text("div", self.expr(left), self.expr(right))
         if op == "and":
-            return f"{self._test(left)} & {self._test(right)}", _AND
+            return f"{self._condition_text(left)} & {self._condition_text(right)}", _AND
         bind = _BIND[op]
         # Python chains comparisons, so both sides of a comparison need brackets unless they bind
         # tighter.
         tighter = bind + 1
-        near = self._within(left, tighter if bind == 1 else bind)
+        near = self._parenthesise(left, tighter if bind == 1 else bind)
         # Python computes constants itself, and turns `0 == x` into `x == 0`; `lift` prevents both.
-        if _is_python(left) and (bind == 1 or op == "%" or _is_python(right)):
-            near = self._call("lift", self.expr(left))[0]
-        return f"{near} {op} {self._within(right, tighter)}", bind
+        if _is_python_value(left) and (bind == 1 or op == "%" or _is_python_value(right)):
+            near = self._call_text("lift", self.expr(left))[0]
+        return f"{near} {op} {self._parenthesise(right, tighter)}", bind
 
-    def _within(self, expr: ir.Expr, bind: int) -> str:
-        text, binds = self._expr(expr)
+    def _parenthesise(self, expr: ir.Expr, bind: int) -> str:
+        text, binds = self._expr_with_precedence(expr)
         return text if binds >= bind else f"({text})"
 
-    def _term(self, expr: ir.Expr, bind: int) -> str:
+    def _term_text(self, expr: ir.Expr, bind: int) -> str:
         """Return an operand that must be a term, and not a Python value."""
-        if _is_python(expr):
-            return self._call("lift", self.expr(expr))[0]
-        return self._within(expr, bind)
+        if _is_python_value(expr):
+            return self._call_text("lift", self.expr(expr))[0]
+        return self._parenthesise(expr, bind)
 
-    def _test(self, test: ir.Expr) -> str:
+    def _condition_text(self, test: ir.Expr) -> str:
         """Return a condition as an operand of `&`."""
         if isinstance(test, ir.Const):
-            return self._term(test, _PRIMARY)
-        text, binds = self._expr(test)
+            return self._term_text(test, _PRIMARY)
+        text, binds = self._expr_with_precedence(test)
         if isinstance(test, ir.Binary) and test.op == "and":
             return text
         return text if binds == _PRIMARY else f"({text})"
@@ -186,16 +192,16 @@ class Writer:
             case ir.Atom(collection, args, negated, at):
                 text = self.atom(collection, args)
                 if at is not None:
-                    text = self._call("at", str(at), text)[0]
-                return self._call("notin", text)[0] if negated else text
+                    text = self._call_text("at", str(at), text)[0]
+                return self._call_text("notin", text)[0] if negated else text
             case ir.Condition(test):
-                return self._test(test)
+                return self._condition_text(test)
             case ir.Each((position, item), ir.Method("enumerated", source, ())):
-                return self._call(
-                    "each", self._list((item, source)), f"position={self.expr(position)}"
+                return self._call_text(
+                    "each", self._comma_list_text((item, source)), f"position={self.expr(position)}"
                 )[0]
             case ir.Each(items, source):
-                return self._call("each", self._list((*items, source)))[0]
+                return self._call_text("each", self._comma_list_text((*items, source)))[0]
             case _:
                 assert_never(literal)
 
@@ -208,18 +214,18 @@ class Writer:
         """Return the text of a rule's head, its operator and its body, as a user writes them."""
         if not rule.sets:
             return self.atom(rule.head, rule.args), rule.op, rule.body
-        key = key_of(rule)
+        key = updated_row_key(rule)
         pairs = zip(rule.sets, rule.args[len(key) :], strict=True)
         values = ", ".join(f"{name}={self.expr(value)}" for name, value in pairs if name)
-        return f"{self.atom(rule.head, key)}.set({values})", "<+", stated_body(rule)
+        return f"{self.atom(rule.head, key)}.set({values})", "<+", body_without_lookup(rule)
 
 
-def _is_python(expr: ir.Expr) -> bool:
+def _is_python_value(expr: ir.Expr) -> bool:
     """Return whether the text of an expression is a Python value, with Python's operators."""
     return isinstance(expr, (ir.Const, ir.TupleExpr, ir.SetExpr, ir.MapExpr))
 
 
-def _constant(value: object, hashed: bool = False, python: Callable[[str], str] = str) -> Text:
+def _constant_text(value: object, hashed: bool = False, python: Callable[[str], str] = str) -> Text:
     value = bare(value)
     if isinstance(value, float) and value in (float("inf"), float("-inf")):
         return f'float("{value}")', _PRIMARY
@@ -227,13 +233,13 @@ def _constant(value: object, hashed: bool = False, python: Callable[[str], str] 
         text = repr(value)
         return text, _UNARY if text.startswith("-") else _PRIMARY
     if isinstance(value, str):
-        return _string(value), _PRIMARY
+        return _string_literal(value), _PRIMARY
     if isinstance(value, tuple):
-        inside = ", ".join(_constant(item, hashed, python)[0] for item in value)
+        inside = ", ".join(_constant_text(item, hashed, python)[0] for item in value)
         return f"({inside}{',' if len(value) == 1 else ''})", _PRIMARY
     if isinstance(value, (frozenset, set)):
         items = sorted(value, key=order_key)
-        inside = ", ".join(_constant(item, True, python)[0] for item in items)
+        inside = ", ".join(_constant_text(item, True, python)[0] for item in items)
         text = "{" + inside + "}" if value else ""
         if hashed:  # a set within a set must be hashable
             return f"frozenset({text})", _PRIMARY
@@ -246,7 +252,7 @@ def _constant(value: object, hashed: bool = False, python: Callable[[str], str] 
 
 def value_text(value: object) -> str:
     """Return a value as text."""
-    return _constant(value)[0]
+    return _constant_text(value)[0]
 
 
 def row_text(name: str, row: tuple[object, ...]) -> str:
@@ -254,7 +260,7 @@ def row_text(name: str, row: tuple[object, ...]) -> str:
     return f"{name}({', '.join(map(value_text, row))})"
 
 
-def _string(value: str) -> str:
+def _string_literal(value: str) -> str:
     """Return a string in double quotes, unless that needs an escape."""
     text = repr(value)
     if text.startswith("'") and '"' not in text:
@@ -262,16 +268,23 @@ def _string(value: str) -> str:
     return text
 
 
-_PLAIN = Writer()
+_PLAIN = TextWriter()
 expr_text = _PLAIN.expr
 atom_text = _PLAIN.atom
 literal_text = _PLAIN.literal
 rule_text = _PLAIN.rule
 
 __all__ = [
-    "Writer", "atom_text", "collection_text", "expr_text", "literal_text", "row_text", "rule_text",
-    "type_text", "value_text",
-]  # fmt: skip
+    "TextWriter",
+    "atom_text",
+    "collection_text",
+    "expr_text",
+    "literal_text",
+    "row_text",
+    "rule_text",
+    "type_text",
+    "value_text",
+]
 
 
 def type_text(type_: ir.Type) -> str:
@@ -307,7 +320,7 @@ def collection_text(collection: ir.Collection) -> str:
     return f"{collection.name} = {collection.kind}({columns}{option})"
 
 
-def aligned(rows: Sequence[Sequence[str]], underlined: bool = False) -> list[str]:
+def aligned_table_lines(rows: Sequence[Sequence[str]], underlined: bool = False) -> list[str]:
     """Return the lines of a table.  With `underlined`, dashes follow the first row."""
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     if underlined:

@@ -12,29 +12,31 @@ Change = Callable[[ir.Expr], ir.Expr | None]
 """Returns the replacement of an expression, or None to keep it and look at its parts."""
 
 
-def literal(old: ir.Literal, change: Change) -> ir.Literal:
+def transform_literal(old: ir.Literal, change: Change) -> ir.Literal:
     """Return the literal with its expressions changed."""
     match old:
         case ir.Atom(_, args):
-            return replace(old, args=_all(args, change))
+            return replace(old, args=_transform_all(args, change))
         case ir.Condition(test):
-            return replace(old, test=expr(test, change))
+            return replace(old, test=transform_expr(test, change))
         case ir.Each(items, source):
-            return replace(old, items=_all(items, change), source=expr(source, change))
+            return replace(
+                old, items=_transform_all(items, change), source=transform_expr(source, change)
+            )
         case _:
             assert_never(old)
 
 
-def head_arg(arg: ir.HeadArg, change: Change) -> ir.HeadArg:
+def transform_head_arg(arg: ir.HeadArg, change: Change) -> ir.HeadArg:
     """Return an argument of a head with its expressions changed."""
     if isinstance(arg, ir.Aggregate):
-        value = None if arg.value is None else expr(arg.value, change)
-        by = None if arg.by is None else expr(arg.by, change)
+        value = None if arg.value is None else transform_expr(arg.value, change)
+        by = None if arg.by is None else transform_expr(arg.by, change)
         return ir.Aggregate(arg.name, value, by)
-    return expr(arg, change)
+    return transform_expr(arg, change)
 
 
-def expr(old: ir.Expr, change: Change) -> ir.Expr:
+def transform_expr(old: ir.Expr, change: Change) -> ir.Expr:
     """Return the expression with its parts changed; `change` sees the outermost part first."""
     new = change(old)
     if new is not None:
@@ -45,28 +47,33 @@ def expr(old: ir.Expr, change: Change) -> ir.Expr:
         case ir.Here() | ir.Now() | ir.TickNumber() | ir.Random():
             return old
         case ir.Size(of):
-            return old if isinstance(of, str) else ir.Size(expr(of, change))
+            return old if isinstance(of, str) else ir.Size(transform_expr(of, change))
         case ir.Unary(op, operand):
-            return ir.Unary(op, expr(operand, change))
+            return ir.Unary(op, transform_expr(operand, change))
         case ir.Binary(op, left, right):
-            return ir.Binary(op, expr(left, change), expr(right, change))
+            return ir.Binary(op, transform_expr(left, change), transform_expr(right, change))
         case ir.When(test, then, otherwise):
-            return ir.When(*_all((test, then, otherwise), change))
+            return ir.When(*_transform_all((test, then, otherwise), change))
         case ir.Call(function, args):
-            return ir.Call(function, _all(args, change))
+            return ir.Call(function, _transform_all(args, change))
         case ir.Method(method, receiver, args):
-            return ir.Method(method, expr(receiver, change), _all(args, change))
+            return ir.Method(method, transform_expr(receiver, change), _transform_all(args, change))
         case ir.TupleExpr(items):
-            return ir.TupleExpr(_all(items, change))
+            return ir.TupleExpr(_transform_all(items, change))
         case ir.SetExpr(items):
-            return ir.SetExpr(_all(items, change))
+            return ir.SetExpr(_transform_all(items, change))
         case ir.MapExpr(pairs):
-            return ir.MapExpr(tuple((expr(key, change), expr(item, change)) for key, item in pairs))
+            return ir.MapExpr(
+                tuple(
+                    (transform_expr(key, change), transform_expr(item, change))
+                    for key, item in pairs
+                )
+            )
         case ir.Field(of, place, type_):
-            return ir.Field(expr(of, change), place, type_)
+            return ir.Field(transform_expr(of, change), place, type_)
         case _:
             assert_never(old)
 
 
-def _all(exprs: tuple[ir.Expr, ...], change: Change) -> tuple[ir.Expr, ...]:
-    return tuple(expr(item, change) for item in exprs)
+def _transform_all(exprs: tuple[ir.Expr, ...], change: Change) -> tuple[ir.Expr, ...]:
+    return tuple(transform_expr(item, change) for item in exprs)

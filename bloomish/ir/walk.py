@@ -1,7 +1,7 @@
 """Walking through expressions, literals and rules.
 
-`parts` is the one place that knows which expressions a node holds.  Everything that looks into
-expressions builds on it.
+`child_expressions` is the one place that knows which expressions a node holds.  Everything that
+looks into expressions builds on it.
 """
 
 from __future__ import annotations
@@ -10,14 +10,14 @@ from collections.abc import Iterator, Sequence
 from typing import Any, assert_never
 
 from bloomish import ir
-from bloomish.ir.once import once_per_rule
+from bloomish.ir.memoization import once_per_rule
 
 Node = ir.HeadArg | ir.Literal | ir.Rule
 NOTHING: frozenset[str] = frozenset()
 LEAVES = (ir.Var, ir.Const, ir.Wild)
 
 
-def parts(node: ir.HeadArg | ir.Literal) -> tuple[ir.Expr, ...]:
+def child_expressions(node: ir.HeadArg | ir.Literal) -> tuple[ir.Expr, ...]:
     """Return the expressions directly inside an expression, aggregate or literal."""
     match node:  # the most frequent ones first
         case ir.Atom(_, items) | ir.TupleExpr(items) | ir.Call(_, items) | ir.SetExpr(items):
@@ -64,7 +64,7 @@ def walk(node: Node) -> Iterator[ir.HeadArg]:
         else:
             if kind is not ir.Condition and kind is not ir.Each:
                 yield part
-            stack += parts(part)[::-1]
+            stack += child_expressions(part)[::-1]
 
 
 def variables_of(node: Node) -> frozenset[str]:
@@ -79,12 +79,12 @@ def variables_of(node: Node) -> frozenset[str]:
 def mentions(node: Node, *kinds: type) -> bool:
     """Return whether an expression of one of these classes occurs in a node."""
     if isinstance(node, ir.Rule):
-        return not _kinds_in(node).isdisjoint(kinds)
+        return not _node_types_in(node).isdisjoint(kinds)
     return not set(kinds).isdisjoint(map(type, walk(node)))
 
 
 @once_per_rule
-def _kinds_in(rule: ir.Rule) -> frozenset[type]:
+def _node_types_in(rule: ir.Rule) -> frozenset[type]:
     return frozenset(map(type, walk(rule)))
 
 
@@ -100,7 +100,7 @@ def conjuncts(test: ir.Expr) -> list[ir.Expr]:
     return [test]
 
 
-def group_of(args: Sequence[ir.HeadArg]) -> tuple[int, ...]:
+def group_by_columns(args: Sequence[ir.HeadArg]) -> tuple[int, ...]:
     """Return the indices of the head columns that name the group of the aggregates.
 
     These are the columns without an aggregate.  But `index` keeps every row of its group, so the
@@ -114,6 +114,6 @@ def group_of(args: Sequence[ir.HeadArg]) -> tuple[int, ...]:
     return tuple(group)
 
 
-def chooses(rule: ir.Rule) -> bool:
+def uses_choose(rule: ir.Rule) -> bool:
     """Return whether a rule has `choose`, whose result depends on all values of its group."""
     return any(isinstance(arg, ir.Aggregate) and arg.name == "choose" for arg in rule.args)

@@ -9,9 +9,9 @@ from dataclasses import dataclass, replace
 from typing import Any, NoReturn
 
 from bloomish import ir
-from bloomish.ir.displayed import Displayed
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.externals import Externals
+from bloomish.ir.notebook_display import Displayed
 from bloomish.ir.text import role_text, type_text
 from bloomish.notation.claims import Claims, CompiledClaims, claims_about
 from bloomish.notation.elaborate import compiled

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, NoReturn, Self, TypeVar
 
 from bloomish import ir
 from bloomish.deprecated.notation import with_keys
-from bloomish.ir.errors import counted
+from bloomish.ir.errors import pluralize
 from bloomish.ir.order import order_key
 from bloomish.ir.text import type_text
 from bloomish.notation import mistakes, scope
@@ -289,7 +289,7 @@ class Collection(Declared, Operand):
         if mine != theirs:
             fail(
                 "COL11",
-                f"`{self.name}` has {counted(mine, 'column')}, but `{source.name}` has {theirs}",
+                f"`{self.name}` has {pluralize(mine, 'column')}, but `{source.name}` has {theirs}",
                 f"name the columns: `{self.name}(...) {op} {with_columns(source)}`",
             )
         inside = scope.required("a rule")

@@ -14,8 +14,8 @@ from typing import Any, TypeVar
 from bloomish import ir
 from bloomish.checks.caller_identity import CALLER, CALLERS, READS_CALLER
 from bloomish.deprecated import stored_path
-from bloomish.ir.embedding import embedded, merged
-from bloomish.ir.errors import ProgramError, counted
+from bloomish.ir.embedding import embedded_program, merge_programs
+from bloomish.ir.errors import ProgramError, pluralize
 from bloomish.ir.externals import Externals
 from bloomish.ir.walk import walk
 from bloomish.lattices.structure import expand
@@ -298,7 +298,7 @@ def _contents(embedding: Embedding) -> ir.Program:
         columns = tuple(embedding._columns.items())
         for cls in embedding._programs:
             module = ir.Module(embedding._name, source_of(cls), roles, columns, embedding._span)
-            program = merged(program, embedded(compiled(cls).program, module))
+            program = merge_programs(program, embedded_program(compiled(cls).program, module))
         embedding._contents = program
     return embedding._contents
 
@@ -369,7 +369,7 @@ def _row(
     if len(row) != wanted:
         raise ProgramError(
             span,
-            f"the fact {tuple(row)!r} has {counted(len(row), 'column')}, but "
+            f"the fact {tuple(row)!r} has {pluralize(len(row), 'column')}, but "
             f"`{collection.name}` has {wanted}",
             f"a row is a tuple: ({names})",
             code="FAC04",

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any, NoReturn, TypeVar, overload
 
 from bloomish import ir
-from bloomish.ir.embedding import free_names
+from bloomish.ir.embedding import rename_clashing_columns
 from bloomish.notation import columns as columns_
 from bloomish.notation import scope
 from bloomish.notation.collections import Collection
@@ -221,7 +221,7 @@ def _check_replaced(
             'columns: `{"key": str}`',
         )
     for column in columns:
-        if any(free_names([column], program.ir) != (column,) for program in programs):
+        if any(rename_clashing_columns([column], program.ir) != (column,) for program in programs):
             fail(
                 "USE10",
                 f"`{column.name}` cannot replace the column `{name}` of {_listed(programs)}",

@@ -36,14 +36,14 @@ def with_places(rule: ir.Rule, declarations: ir.Program, records: Records) -> ir
 
     def change(expr: ir.Expr) -> ir.Expr | None:
         if isinstance(expr, ir.Method) and expr.name[0] == ".":
-            return transform.expr(checker.named(expr, types), change)
+            return transform.transform_expr(checker.named(expr, types), change)
         return None
 
     try:
         return replace(
             rule,
-            args=tuple(transform.head_arg(arg, change) for arg in rule.args),
-            body=tuple(transform.literal(literal, change) for literal in rule.body),
+            args=tuple(transform.transform_head_arg(arg, change) for arg in rule.args),
+            body=tuple(transform.transform_literal(literal, change) for literal in rule.body),
         )
     except TypeMismatch as clash:
         raise clash.at(rule.span) from None

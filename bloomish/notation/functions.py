@@ -13,7 +13,7 @@ from typing import Any, NoReturn, overload
 
 from bloomish import ir
 from bloomish.deprecated import stored_path
-from bloomish.ir.errors import ProgramError, counted
+from bloomish.ir.errors import ProgramError, pluralize
 from bloomish.notation import mistakes, scope
 from bloomish.notation.columns import annotated_type, lattice_classes
 from bloomish.notation.literals import Operand
@@ -58,7 +58,7 @@ class Function(Reference, Operand):
         if len(args) != wanted:
             fail(
                 "FUN04",
-                f"`{name}` has {counted(wanted, 'parameter')}, but {len(args)} "
+                f"`{name}` has {pluralize(wanted, 'parameter')}, but {len(args)} "
                 f"{'is' if len(args) == 1 else 'are'} given",
                 f"it is declared at {self._decl.span.file}:{self._decl.span.line}",
             )

@@ -18,8 +18,8 @@ from typing import NoReturn
 
 from bloomish import ir
 from bloomish.checks.range_restriction import order_body
-from bloomish.ir.errors import counted
-from bloomish.ir.updates import fetch_of
+from bloomish.ir.column_updates import row_lookup_atom
+from bloomish.ir.errors import pluralize
 from bloomish.ir.walk import variables_of
 from bloomish.notation.recorded import Declared, with_columns
 from bloomish.notation.source import fail
@@ -42,7 +42,7 @@ def wrong_number(collection: Declared, count: int) -> NoReturn:
     columns = collection.columns
     fail(
         "COL01",
-        f"`{name}` has {counted(len(columns), 'column')}, but {count} "
+        f"`{name}` has {pluralize(len(columns), 'column')}, but {count} "
         f"{'is' if count == 1 else 'are'} given",
         f"write `{with_columns(collection)}`; in a body you may also name only some columns: "
         f"`{name}({columns[0].name}=x)`",
@@ -127,4 +127,4 @@ def with_fetch(rule: ir.Rule, columns: tuple[ir.Column, ...]) -> ir.Rule:
         for column, arg in zip(columns, rule.args, strict=True)
     )
     rule = replace(rule, args=tuple(args))
-    return replace(rule, body=(*rule.body, replace(fetch_of(rule), span=rule.span)))
+    return replace(rule, body=(*rule.body, replace(row_lookup_atom(rule), span=rule.span)))

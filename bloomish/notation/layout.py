@@ -17,7 +17,7 @@ from functools import cached_property
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.embedding import embedded, merged
+from bloomish.ir.embedding import embedded_program, merge_programs
 from bloomish.ir.walk import walk
 from bloomish.notation.elaborate import compiled
 
@@ -136,7 +136,7 @@ def _embedded(modules: Iterable[ir.Module]) -> ir.Program:
         program = find(module.source)
         if program is None:
             return nothing
-        whole = merged(whole, embedded(program, module))
+        whole = merge_programs(whole, embedded_program(program, module))
     return whole
 
 

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 import bloomish
 from bloomish import ir
 from bloomish.ir.scalars import BY_NAME, module_of
-from bloomish.ir.text import Writer, plain_type_text, value_text
+from bloomish.ir.text import TextWriter, plain_type_text, value_text
 from bloomish.ir.walk import walk
 from bloomish.notation.layout import Layout, can_name_collection
 
@@ -23,7 +23,7 @@ _INTERNAL = {
 """Names that only printed programs need."""
 
 
-class Names(Writer):
+class Names(TextWriter):
     """Finds a free name for everything that one file uses."""
 
     def __init__(self, layouts: Sequence[Layout], sources: Mapping[str, str]) -> None:

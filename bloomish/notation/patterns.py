@@ -16,9 +16,9 @@ from itertools import count
 from bloomish import ir
 from bloomish.checks.type_relations import meet
 from bloomish.ir import transform
-from bloomish.ir.binding import UnboundVariables, is_positive, order
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.text import expr_text, type_text
+from bloomish.ir.variable_binding import UnboundVariables, evaluation_order, is_positive
 from bloomish.ir.walk import variables_of, walk
 from bloomish.notation.columns import column_type
 
@@ -48,13 +48,15 @@ def without_patterns(
             return whole if expr == pattern else None
 
         records |= {
-            transform.expr(expr, change): cls for expr, cls in records.items() if expr != pattern
+            transform.transform_expr(expr, change): cls
+            for expr, cls in records.items()
+            if expr != pattern
         }
         rule = replace(
             rule,
-            args=tuple(transform.head_arg(arg, change) for arg in rule.args),
+            args=tuple(transform.transform_head_arg(arg, change) for arg in rule.args),
             body=(
-                *(transform.literal(literal, change) for literal in rule.body),
+                *(transform.transform_literal(literal, change) for literal in rule.body),
                 *_items(pattern, type_, whole, rule.span, records),
             ),
         )
@@ -76,7 +78,7 @@ def _named(literal: ir.Literal, fresh: Iterator[ir.Var], records: Records) -> ir
     def change(expr: ir.Expr) -> ir.Expr | None:
         if isinstance(expr, ir.TupleExpr):
             items = (next(fresh) if item == ir.Wild() else item for item in expr.items)
-            named = ir.TupleExpr(tuple(transform.expr(item, change) for item in items))
+            named = ir.TupleExpr(tuple(transform.transform_expr(item, change) for item in items))
             if expr in records:
                 records[named] = records[expr]
             return named
@@ -84,7 +86,7 @@ def _named(literal: ir.Literal, fresh: Iterator[ir.Var], records: Records) -> ir
 
     binds = is_positive(literal) or isinstance(literal, ir.Each)
     binds |= any(expr in records for expr in _matched(literal))
-    return transform.literal(literal, change) if binds else literal
+    return transform.transform_literal(literal, change) if binds else literal
 
 
 def _matched(literal: ir.Literal) -> tuple[ir.Expr, ...]:
@@ -102,7 +104,7 @@ def _pattern(
 ) -> tuple[ir.TupleExpr, ir.TupleOf] | None:
     """Return the first tuple that has to bind variables, with the type of its column."""
     try:
-        order(rule.body)
+        evaluation_order(rule.body)
         return None
     except UnboundVariables as stuck:
         waiting = stuck.waiting

@@ -16,7 +16,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.checks.cascading_deletes import Cascade
 from bloomish.checks.type_relations import plain_type
-from bloomish.ir.errors import counted
+from bloomish.ir.errors import pluralize
 from bloomish.ir.text import type_text
 from bloomish.lattices.structure import is_optional
 from bloomish.notation.collections import Collection
@@ -101,7 +101,7 @@ def _check_key(source: Collection, places: tuple[int, ...], target: Collection) 
     if len(set(places)) != len(places) or len(places) != len(key):
         fail(
             "KEY07",
-            f"the key of `{target.name}` has {counted(len(key), 'column')}: "
+            f"the key of `{target.name}` has {pluralize(len(key), 'column')}: "
             + ", ".join(f"`{column.name}`" for column in key),
             f"name a different column of `{source.name}` for each, in this order",
         )

@@ -33,7 +33,7 @@ from bloomish.ir.service import (
     SECRET,
     Written,
     is_scheduled,
-    part,
+    part_name,
 )
 from bloomish.notation import columns as columns_
 from bloomish.notation import scope
@@ -85,7 +85,7 @@ class WithParts(Collection):
         """Name the parts, now that the class body has assigned this collection."""
         named = []
         for name, collection in self._parts.items():
-            collection._data = replace(collection._data, name=part(self.name, name))
+            collection._data = replace(collection._data, name=part_name(self.name, name))
             collection._root = root
             named += [
                 collection,
@@ -582,7 +582,7 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
         return replace(result, program=_with_whole_rows(result.program))
     operations = [declaration for declaration in declared if isinstance(declaration, Operation)]
     runs = {
-        part(declared_operation.name, RUN): declared_operation._run
+        part_name(declared_operation.name, RUN): declared_operation._run
         for declared_operation in operations
         if declared_operation._run is not None
     }

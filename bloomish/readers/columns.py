@@ -15,8 +15,8 @@ from heapq import heappop, heappush
 from bloomish import ir
 from bloomish.checks.expression_types import ExpressionChecker, TypeMismatch
 from bloomish.checks.type_relations import ADDRESS, ANY, FLOAT, INT, STR, type_of_constant
-from bloomish.ir.binding import assignments, ranged
-from bloomish.ir.errors import ProgramError, counted
+from bloomish.ir.errors import ProgramError, pluralize
+from bloomish.ir.variable_binding import assignments, generated_variables
 from bloomish.ir.walk import variables_of
 from bloomish.lattices.values import Misfit, Values
 
@@ -138,7 +138,7 @@ def _values(number: int, rule: ir.Rule) -> Iterator[tuple[Place, int, ir.HeadArg
         for column, arg in enumerate(args):
             if not isinstance(arg, ir.Wild):
                 yield (collection, column), number, arg
-    bound = frozenset().union(*map(ranged, rule.body))
+    bound = frozenset().union(*map(generated_variables, rule.body))
     for literal in rule.body:
         if isinstance(literal, ir.Condition):
             for name, value in assignments(literal.test):
@@ -180,7 +180,9 @@ def _joined(
         types = [column.type for column in columns[fact.collection]]
         for row in fact.rows:
             if len(row) != len(types):
-                what = f"`{fact.collection}` has {counted(len(types), 'column')}, but this fact has"
+                what = (
+                    f"`{fact.collection}` has {pluralize(len(types), 'column')}, but this fact has"
+                )
                 fix = "give it the same number of columns everywhere"
                 raise ProgramError(fact.span, f"{what} {len(row)}", fix, code="FAC04")
             try:

@@ -13,7 +13,7 @@ from bloomish import ir
 from bloomish.ir.diagnostics import Diagnostic, not_ignored
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
-from bloomish.ir.pipes import with_durable_ways
+from bloomish.ir.sink_collections import with_durable_sink_paths
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
 
@@ -112,7 +112,7 @@ def roles(target: Target, nodes: Sequence[str] = ()) -> Roles:
                 for role in deployment.roles
             }
         )
-        programs = with_durable_ways({role.name: role.program for role in deployment.roles})
+        programs = with_durable_sink_paths({role.name: role.program for role in deployment.roles})
         found = []
         for role in deployment.roles:
             groups = _groups(role, rosters[role.name], bool(nodes)) if role.members else {}
@@ -138,7 +138,7 @@ def roles(target: Target, nodes: Sequence[str] = ()) -> Roles:
         for collection in program.collections
         if collection.kind == "roster"
     }
-    only = Role(name, with_durable_ways({name: program})[name], compiled.externals, running)
+    only = Role(name, with_durable_sink_paths({name: program})[name], compiled.externals, running)
     return Roles(program.name, target, (only,), rosters | {name: running})
 
 

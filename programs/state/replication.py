@@ -26,7 +26,7 @@ from dataclasses import replace
 from bloomish import Program, ProgramError, Service, ir, protocol, roster, use
 from bloomish.checks.service import operations_by_call_collection
 from bloomish.ir import transform
-from bloomish.ir.service import ANSWER, DUE, ID, REFUSE, part
+from bloomish.ir.service import ANSWER, DUE, ID, REFUSE, part_name
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.notation import scope
 from bloomish.notation.collections import Collection
@@ -201,7 +201,7 @@ class replicate:
     # --- the rules of a call
 
     def _rules_for(self, operation: str, name: str) -> list[ir.Rule]:
-        return [rule for rule in self._rules if rule.head == part(operation, name)]
+        return [rule for rule in self._rules if rule.head == part_name(operation, name)]
 
     def _is_stamped(self, name: str) -> bool:
         reading = (r for r in self._rules if any(one.collection == name for one in atoms_of(r)))
@@ -266,9 +266,9 @@ class replicate:
         self._inside.statements.rules.append(
             Stated(
                 self._heads[head] if isinstance(head, str) else head,
-                tuple(transform.head_arg(arg, stamped) for arg in args),
+                tuple(transform.transform_head_arg(arg, stamped) for arg in args),
                 op,
-                tuple(transform.literal(one, stamped) for one in body),
+                tuple(transform.transform_literal(one, stamped) for one in body),
                 frozenset(),
                 source.span,
             )

@@ -20,8 +20,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast, overload
 
 from bloomish.deprecated import former_keywords, former_name
-from bloomish.ir.pipes import ASIDE
 from bloomish.ir.service import PENDING_CALLS, REPLY, SERVING
+from bloomish.ir.sink_collections import ASIDE
 from bloomish.runtime.client.answer import Answer, answer_of
 from bloomish.runtime.client.collection import UNKNOWN, CollectionInfo, collections_in
 from bloomish.runtime.client.dialing import Dialer

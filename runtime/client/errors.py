@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.evaluate.evaluator import Row
 
 
@@ -52,6 +52,6 @@ class RowsRejected(RequestFailed):
     def __init__(self, count: int, rows: Sequence[tuple[Row, str]]) -> None:
         lines = "\n".join(f"  {row!r}: {reason}" for row, reason in rows[:5])
         more = f"\n  and {count - 5:,} more" if count > 5 else ""
-        super().__init__(f"the node rejected {counted(count, 'row')}:\n{lines}{more}")
+        super().__init__(f"the node rejected {pluralize(count, 'row')}:\n{lines}{more}")
         self.count = count
         self.rows = tuple(rows)

@@ -12,10 +12,10 @@ from keyword import iskeyword
 from unicodedata import normalize
 
 from bloomish import ir
-from bloomish.ir.binding import is_positive
 from bloomish.ir.scalars import BY_NAME, module_of
-from bloomish.ir.service import ANSWER, Written, part
+from bloomish.ir.service import ANSWER, Written, part_name
 from bloomish.ir.text import plain_type_text, value_text
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import variables_of
 from bloomish.lattices.structure import structure
 from bloomish.runtime.client.hidden_names import with_aliases
@@ -110,7 +110,7 @@ def _service_lines(program: ir.Program, types: _Types, blocking: bool) -> list[s
     ]
     (client,) = _identifiers([program.name], _TAKEN)
     answers = {
-        operation.name: service.collections.get(part(operation.name, ANSWER))
+        operation.name: service.collections.get(part_name(operation.name, ANSWER))
         for operation in called
     }
     row_names = _identifiers(

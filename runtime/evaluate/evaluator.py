@@ -187,7 +187,10 @@ class Received:
 
 
 class Revealing(NamedTuple):
-    """Appends the hidden cells of `table` to each row.  `ir/hidden.py` describes hidden rows."""
+    """Appends the hidden cells of `table` to each row.
+
+    `ir/rollback_hidden_data.py` describes hidden rows.
+    """
 
     collection: str
     """The collection with the hidden rows."""

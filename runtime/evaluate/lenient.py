@@ -8,9 +8,9 @@ are not lenient, and fail the whole search.
 from __future__ import annotations
 
 from bloomish import ir
-from bloomish.ir.binding import is_positive
-from bloomish.ir.once import once_per_program
+from bloomish.ir.memoization import once_per_program
 from bloomish.ir.service import DUE_ROWS, SCANNING
+from bloomish.ir.variable_binding import is_positive
 
 LENIENT = "-lenient "
 """The name prefix with which a simulation makes a rule lenient."""

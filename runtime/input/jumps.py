@@ -19,7 +19,7 @@ from datetime import date, timedelta
 from decimal import Decimal
 from typing import Any, NamedTuple
 
-from bloomish.ir.errors import counted
+from bloomish.ir.errors import pluralize
 
 FOLLOWERS = 2
 WITNESSES = 100
@@ -49,7 +49,7 @@ class Held(NamedTuple):
     @property
     def doubt(self) -> str:
         """Why the row is implausible, if it is."""
-        return f"{counted(self.behind, 'later row')} stayed far behind its time"
+        return f"{pluralize(self.behind, 'later row')} stayed far behind its time"
 
 
 class Jumps:

@@ -7,7 +7,7 @@ import unicodedata
 from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass
 
-from bloomish.ir.errors import Message, counted
+from bloomish.ir.errors import Message, pluralize
 from bloomish.lattices.values import shortened
 from bloomish.runtime.input.records import Dialect, Line, Record
 
@@ -190,7 +190,7 @@ def _without_header(
         first, second = (_SEPARATORS[separator] for separator in best[:2])
         raise Unclear(
             head[0][0],
-            f"{shortened(head[0][1].rstrip())} has {counted(width, 'cell')} between {first}, and "
+            f"{shortened(head[0][1].rstrip())} has {pluralize(width, 'cell')} between {first}, and "
             f"also between {second}",
             "add a first line that names the columns",
         )

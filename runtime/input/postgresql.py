@@ -16,7 +16,7 @@ from itertools import repeat
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.errors import Message, counted
+from bloomish.ir.errors import Message, pluralize
 from bloomish.ir.scalars import BY_NAME
 from bloomish.lattices.values import INT_MAX, INT_MIN, shortened
 from bloomish.runtime.input.cells import parse_json, typed_json
@@ -66,7 +66,9 @@ def dump_batches(
                         parsers[at] = partial(_default, reader.columns[at])
                 continue
             if len(cells) != width:
-                raise ValueError(f"{counted(len(cells), 'cell')} for {counted(width, 'column')}")
+                raise ValueError(
+                    f"{pluralize(len(cells), 'cell')} for {pluralize(width, 'column')}"
+                )
             row = reader.row([cells[place] for place in order], parsers)
         except UnicodeDecodeError:
             raise reader.bad(number, "this is not UTF-8\n  help: add `ENCODING 'UTF8'`") from None
@@ -194,7 +196,7 @@ def _sequence(
     if is_list:
         return tuple(map(parsers[0], cell))
     if len(cell) != len(parsers):
-        raise ValueError(f"{counted(len(cell), 'item')} for a tuple of {len(parsers)}")
+        raise ValueError(f"{pluralize(len(cell), 'item')} for a tuple of {len(parsers)}")
     return tuple(parse(item) for parse, item in zip(parsers, cell, strict=True))
 
 

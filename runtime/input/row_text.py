@@ -20,7 +20,7 @@ from itertools import chain, dropwhile
 from typing import Any, Literal, NamedTuple
 
 from bloomish import ir
-from bloomish.ir.errors import BloomishError, Message, counted
+from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.ir.text import type_text
 from bloomish.lattices.values import Conform, Values, are_simple, shortened
 from bloomish.readers.text import lines as text_lines
@@ -461,7 +461,9 @@ class _Table:
     def row(self, cells: Sequence[str]) -> Row:
         """Return the row of a line's cells, or raise ValueError."""
         if len(cells) < self._least or any(cells[self._least :]):
-            raise ValueError(f"{counted(len(cells), 'cell')} for {counted(self._least, 'column')}")
+            raise ValueError(
+                f"{pluralize(len(cells), 'cell')} for {pluralize(self._least, 'column')}"
+            )
         return self._reader.row([cells[place] for place in self._order], self._parsers)
 
     def fits(self, cells: Sequence[str]) -> bool:

@@ -18,7 +18,7 @@ from operator import itemgetter
 from typing import Any, NamedTuple
 
 from bloomish import ir
-from bloomish.ir.errors import BloomishError, Message, counted
+from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.lattices.values import Values, are_simple
 from bloomish.runtime.evaluate.evaluator import MIB, Row
 from bloomish.runtime.evaluate.evaluators import engine_built
@@ -190,7 +190,7 @@ class RecordReader:
     def _csv_row(self, line: str) -> Row:
         _, cells, fault = next(self._dialect.records([(1, line)]), (1, [""] * self._width, ""))
         if fault or len(cells) != self._width:
-            raise ValueError(fault or f"{counted(len(cells), 'cell')} for {self._width} columns")
+            raise ValueError(fault or f"{pluralize(len(cells), 'cell')} for {self._width} columns")
         return self._reader.row([cells[place] for place in self._order], self._parsers)
 
 

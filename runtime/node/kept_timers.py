@@ -20,7 +20,7 @@ from pathlib import Path
 from bloomish import ir
 from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.analysis.load import guessed_rivals, load_with_stored_plan
-from bloomish.ir.json import stored_program
+from bloomish.ir.json import parse_stored_program
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.group.keeper import hosted_text
 from bloomish.runtime.node.replica.kept_plans import dropped_coordination, planned_like
@@ -49,7 +49,7 @@ def plan_for_store(newest: Target, file: ClusterFile, name: str, data: Path) -> 
     if (saved := saved_program(data / f"{name}.sqlite")) is None:
         return TimerPlan(newest)
     hosted = hosted_text(saved)
-    stored = stored_program(hosted) if hosted else saved
+    stored = parse_stored_program(hosted) if hosted else saved
 
     def distance(plan: TimerPlan) -> int:
         program = _program_of(plan.target, file, name)

@@ -27,7 +27,7 @@ from typing import TYPE_CHECKING, cast
 from bloomish import ir
 from bloomish.analysis.load import CannotBeCoordinated, load_target
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.once import once_per_program
+from bloomish.ir.memoization import once_per_program
 from bloomish.ir.service import DRAWN_KEY
 from bloomish.programs.log.interface import (
     ADOPTED,

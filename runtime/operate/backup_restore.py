@@ -13,7 +13,7 @@ from secrets import token_hex
 from typing import cast
 
 from bloomish.files import writing
-from bloomish.ir.errors import BloomishError, Message, counted
+from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.programs.log.restoring import Tables
 from bloomish.runtime.node.replica.founding import DISKS, IDENTITY
 from bloomish.runtime.node.step.durable_delivery import TABLES
@@ -87,7 +87,7 @@ def _unlogged_calls(source: OpenedBackup, path: Path) -> str:
         return ""
     store = "STORE" if is_export else shlex.quote(str(path))
     return Message(
-        f"the new cluster lacks {counted(len(calls), 'free call')} that this replica has "
+        f"the new cluster lacks {pluralize(len(calls), 'free call')} that this replica has "
         "answered, but has not brought into its log",
         f"keep the replica's store, and repeat what `bloomish lost-calls --store {store}` prints",
     )

@@ -23,7 +23,7 @@ from select import select as readable
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.pipes import PUT_ASIDE
+from bloomish.ir.sink_collections import PUT_ASIDE
 from bloomish.ir.text import row_text
 from bloomish.lattices.values import Values
 from bloomish.readers.text import STANDARD_INPUT, lines

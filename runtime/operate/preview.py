@@ -20,12 +20,17 @@ from zipfile import BadZipFile, ZipFile
 
 from bloomish import ir
 from bloomish.analysis.load import load_target
-from bloomish.ir.differences import broken_clients, changed_calls, changed_classes, changed_tables
-from bloomish.ir.errors import BloomishError, counted
-from bloomish.ir.hidden import hidden_parts
+from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.migrations import declared_names, new_migrations, retired_names
-from bloomish.ir.service import DUE, SERVING, Written, part, services_of
-from bloomish.ir.signatures import changed_signatures, forgotten_keys
+from bloomish.ir.operation_signatures import changed_signatures, unrecognised_retries
+from bloomish.ir.rollback_hidden_data import hidden_parts
+from bloomish.ir.service import DUE, SERVING, Written, part_name, source_services
+from bloomish.ir.version_diff import (
+    changed_calls,
+    changed_classes,
+    changed_tables,
+    client_incompatibilities,
+)
 from bloomish.ir.walk import atoms_of, walk
 from bloomish.runtime.client.client import RequestFailed, connect
 from bloomish.runtime.client.copies import fetch_store
@@ -244,15 +249,19 @@ def _compare(found: Preview, old: ir.Program, version: Version, tables: Tables |
     _extend(found.calls, changed_calls(old, new))
     _extend(found.classes, changed_classes(old, new))
     _extend(found.migrations, (migration.name for migration in new_migrations(old, new)))
-    _extend(found.clients, broken_clients(old, new))
+    _extend(found.clients, client_incompatibilities(old, new))
     _extend(found.tasks, rekeyed_tasks(old, new))
     _extend(found.functions, _changed_functions(old, version, is_source, goes_back))
     for name, change in changed_signatures(old, new, goes_back):
-        clients = "releases before 0.7.0" if change.kept != change.before else "release 0.5.0"
+        clients = (
+            "releases before 0.7.0"
+            if change.surviving_parameters != change.before
+            else "release 0.5.0"
+        )
         note = f"for a while, {name} fails for clients of {clients} that give it a key"
-        _extend(found.notes, [note] * change.is_recalled)
+        _extend(found.notes, [note] * change.has_recoverable_ids)
     if is_source:  # Without rows, assume that callers have given idempotency keys.
-        _extend(found.refused, forgotten_keys(old, new))
+        _extend(found.refused, unrecognised_retries(old, new))
         _extend(found.missing_migrations, missing_migrations(old, new, {}))
         for name in sorted(retired_names(new) - declared_names(old)):
             note = f"a node refuses this version unless its rows have been through `{name}`"
@@ -270,7 +279,7 @@ def _compare(found: Preview, old: ir.Program, version: Version, tables: Tables |
 
 def _closed_way_back(old: ir.Program, new: ir.Program) -> Iterable[str]:
     """Return the reasons why a rollback from `new` to `old` would be refused."""
-    if services_of(old, new):
+    if source_services(old, new):
         return obstacles(old, new)
     try:
         check_upgrade(new, old, Path())
@@ -342,12 +351,12 @@ def _violations(old: ir.Program, new: Version, tables: Mapping[str, list[Row]]) 
 
     After a migration, these are all invariants.  Otherwise they are those whose definition changed.
     """
-    if (services := services_of(old, new.program)) is None:
+    if (services := source_services(old, new.program)) is None:
         return {}
     before, after = services
 
     def meaning(service: Written, name: str) -> set[object]:
-        rules = [*service.rules_below([name])]
+        rules = [*service.transitive_view_rules([name])]
         read = [service.collections[atom.collection] for rule in rules for atom in atoms_of(rule)]
         consts = {collection.name for collection in read if collection.kind == "const"}
         facts = (
@@ -380,12 +389,14 @@ def _rekeyed_work(
     old: ir.Program, new: Version, before: Mapping[str, list[Row]], after: Mapping[str, list[Row]]
 ) -> Iterator[str]:
     """Yield the tasks whose due rows would change.  The key of a task's work depends on its row."""
-    if (services := services_of(old, new.program)) is None:
+    if (services := source_services(old, new.program)) is None:
         return
     for name, task in services[0].operations.items():
         if task.function and name in services[1].operations:
-            due = part(name, DUE)
-            called = (expr for rule in services[0].rules_below([due]) for expr in walk(rule))
+            due = part_name(name, DUE)
+            called = (
+                expr for rule in services[0].transitive_view_rules([due]) for expr in walk(rule)
+            )
             if any(
                 isinstance(arg, ir.Call) and arg.function not in new.externals.functions
                 for arg in called
@@ -397,14 +408,16 @@ def _rekeyed_work(
                 for service, tables in zip(services, (before, after), strict=True)
             )
             if count := min(len(earlier - later), len(later - earlier)):
-                yield f"{name} has {counted(count, 'due row')} that would change, and get a new key"
+                yield (
+                    f"{name} has {pluralize(count, 'due row')} that would change, and get a new key"
+                )
 
 
 def _with_views(
     service: Written, names: Sequence[str], new: Version, tables: Mapping[str, list[Row]]
 ) -> Evaluator:
     """Return an evaluator that has computed some views of a service from these rows."""
-    rules = tuple(service.rules_below(names))
+    rules = tuple(service.transitive_view_rules(names))
     used = {*names, *(atom.collection for rule in rules for atom in atoms_of(rule))}
     collections = (
         replace(

@@ -25,10 +25,10 @@ from typing import Any
 from bloomish import ir
 from bloomish.checks.partitioning import Partitioning
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.hidden import HIDDEN_ROWS, HIDDEN_SHAPES, hidden_parts
 from bloomish.ir.migrations import ACCEPTED, FINISHED, PAST, VOID
+from bloomish.ir.operation_signatures import EARLIER
+from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES, hidden_parts
 from bloomish.ir.service import SECRET_KEY, SERVING, Written
-from bloomish.ir.signatures import EARLIER
 from bloomish.programs.log.interface import APPLIED, CONFIGURATION, IDENTITY, SALT
 from bloomish.programs.serving.partitions.keys import group_of_key
 from bloomish.runtime.evaluate.evaluator import Row

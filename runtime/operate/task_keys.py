@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 from bloomish import ir
 from bloomish.ir.migrations import new_migrations, old_tables, stored_name, written_table
-from bloomish.ir.service import DUE, Written, part, services_of
+from bloomish.ir.service import DUE, Written, part_name, source_services
 from bloomish.ir.walk import atoms_of, variables_of
 
 Place = tuple[str, int]
@@ -19,13 +19,13 @@ Place = tuple[str, int]
 
 def rekeyed_tasks(old: ir.Program, new: ir.Program) -> Iterator[str]:
     """Yield each task whose `due` rows get a value from a column that a new migration computes."""
-    if (services := services_of(old, new)) is None:
+    if (services := source_services(old, new)) is None:
         return
     before, after = services
     for name, task in before.operations.items():
         if not task.function or name not in after.operations:
             continue
-        read = _sources(after, part(name, DUE))
+        read = _sources(after, part_name(name, DUE))
         for migration in new_migrations(old, new):
             if changed := sorted(read.intersection(_computed(migration, before, after))):
                 names = (

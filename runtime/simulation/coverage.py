@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from bloomish import ir
-from bloomish.ir.binding import is_positive
+from bloomish.ir.variable_binding import is_positive
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.simulation.ldfi.specification import judged_by
 from bloomish.runtime.simulation.world.agreement import replicated

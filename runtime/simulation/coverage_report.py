@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from bloomish.ir.errors import counted, where
+from bloomish.ir.errors import location_text, pluralize
 from bloomish.runtime.simulation.coverage import Coverage, IdleRule
 
 SHOWN = 5
@@ -29,7 +29,7 @@ def idle_data(idle: Sequence[IdleRule]) -> list[dict[str, Any]]:
         {
             "program": idle_rule.program,
             "rule": idle_rule.rule.name,
-            "place": where(idle_rule.rule.span),
+            "place": location_text(idle_rule.rule.span),
             "missing": list(idle_rule.missing),
             "follows": idle_rule.follows,
             "inserted": idle_rule.inserted,
@@ -67,14 +67,14 @@ def idle_lines(idle: Sequence[IdleRule]) -> Iterator[str]:
     own = [idle_rule for idle_rule in idle if not idle_rule.inserted]
     shown = ([idle_rule for idle_rule in own if not idle_rule.follows] or own)[:SHOWN]
     if own:
-        yield f"  {counted(len(own), 'rule')} never fired:"
+        yield f"  {pluralize(len(own), 'rule')} never fired:"
         yield from (f"    {_idle_text(idle_rule)}" for idle_rule in shown)
     if len(own) > len(shown):
         yield f"    and {len(own) - len(shown)} more: see --format json"
 
 
 def _idle_text(idle: IdleRule) -> str:
-    text = f"{where(idle.rule.span) or idle.program}: {idle.rule.head}"
+    text = f"{location_text(idle.rule.span) or idle.program}: {idle.rule.head}"
     if idle.missing:
         text += f", because {' and '.join(f'`{name}`' for name in idle.missing)} never had a row"
     return text

@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.checks.stratification import strongly_connected_components
-from bloomish.ir.errors import where
+from bloomish.ir.errors import location_text
 from bloomish.ir.order import order_key
 from bloomish.ir.text import rule_text
 from bloomish.runtime.simulation.coverage import is_embedded
@@ -66,8 +66,10 @@ def busy_rules(cluster: SimulatedCluster, restless: Iterable[tuple[str, str]]) -
             found = [rule for head in group for rule in rules[head]]
             own = [rule for rule in found if not is_embedded(rule)]
             blamed = [rule for rule in own if rule.op != "<="] or own
-            busy += (f"{where(rule.span)}: {_text(rule)}" for rule in blamed)
-            protocols += (where(replace(rule.span, line=0)) for rule in found if is_embedded(rule))
+            busy += (f"{location_text(rule.span)}: {_text(rule)}" for rule in blamed)
+            protocols += (
+                location_text(replace(rule.span, line=0)) for rule in found if is_embedded(rule)
+            )
     return [*dict.fromkeys(busy or protocols)]
 
 

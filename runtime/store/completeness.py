@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.ir.errors import BloomishError, Message, counted
+from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.runtime.store.commit_marker import CommitId, MarkerDamaged, read_marker
 from bloomish.runtime.store.copies import ENDINGS
 from bloomish.runtime.store.database import CLOSED, NEXT, NO, YES, Database, commits_in
@@ -57,7 +57,7 @@ def gap_in(store: Path, original: Path, missing: Sequence[str]) -> Gap | None:
     marked = _marked_commit(store)
     reached, needed = _reached_and_needed(store)
     if marked is not None and reached is not None and reached < marked.number:
-        lacking = counted(marked.number - reached, "acknowledged commit")
+        lacking = pluralize(marked.number - reached, "acknowledged commit")
         return Gap(f"{original} lacks {lacking}. {files}", cure, lacks_rows=reached < needed)
     if reached is not None and reached < needed:
         return Gap(f"{original} lacks its latest commits. {files}", cure, lacks_rows=True)

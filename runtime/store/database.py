@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING, NamedTuple
 
 from bloomish import ir
-from bloomish.ir.json import stored_text
+from bloomish.ir.json import serialize_program
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.store import erasing
@@ -204,7 +204,7 @@ class Database:
             for name in sorted(collection.name for collection in durable)
         }
         self._meta = {"format": FORMAT, "node": address, "schema": json.dumps(schemas)}
-        self._program = (PROGRAM, stored_text(program))
+        self._program = (PROGRAM, serialize_program(program))
 
     # -- reading and checking
 

@@ -19,8 +19,8 @@ from typing import Any, assert_never
 
 from bloomish import ir
 from bloomish.ir.errors import Message
-from bloomish.ir.hidden import HIDDEN_ROWS, HIDDEN_SHAPES, HiddenPart, hidden_parts
 from bloomish.ir.order import order_key
+from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES, HiddenPart, hidden_parts
 from bloomish.ir.service import Written
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Held, Hiding, Revealing, Row

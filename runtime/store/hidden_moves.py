@@ -17,9 +17,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from bloomish import ir
-from bloomish.ir.hidden import HiddenPart
-from bloomish.ir.meaning import fits
 from bloomish.ir.migrations import new_migrations, stored_name
+from bloomish.ir.rollback_hidden_data import HiddenPart
+from bloomish.ir.type_compatibility import is_widening
 from bloomish.runtime.store.invariants import require
 from bloomish.runtime.store.shapes import (
     first_lines,
@@ -82,7 +82,7 @@ class Layout:
             if place is None:
                 require(column.default, "a column without a source has a default", name)
             else:
-                has_values = fits(columns[place].type, column.type)
+                has_values = is_widening(columns[place].type, column.type)
                 require(has_values, "a column's type has all values of its source", name)
         for place in self.unused:
             require(columns[place].default, "a hidden column has a default", name)

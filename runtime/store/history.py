@@ -18,10 +18,10 @@ from bloomish.ir.migrations import (
     PAST,
     RETIRED,
     declared_names,
-    mark_of,
+    migration_digest,
     migrations_of,
     retired_names,
-    rules_mark,
+    service_rules_digest,
 )
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.store.migrations import Tables, has_run
@@ -39,7 +39,7 @@ def applied_migrations(writer: ir.Program | None, tables: Tables) -> set[str]:
 
 def with_past_version(old: ir.Program, new: ir.Program, tables: Tables) -> dict[str, list[Row]]:
     """Return the table of past versions after an upgrade, given the `tables` before it."""
-    if PAST not in durable_tables(new) or old == new or not (mark := rules_mark(old)):
+    if PAST not in durable_tables(new) or old == new or not (mark := service_rules_digest(old)):
         return {}
     past = {row[0]: row[1] for row in tables.get(PAST, ())}
     past.setdefault(mark, tuple(sorted(applied_migrations(old, tables))))
@@ -51,7 +51,7 @@ def misread_rows(writer: ir.Program | None, new: ir.Program, tables: Tables) -> 
 
     `writer` is None for an export, which does not say which version has written it.
     """
-    if not (mark := rules_mark(new)):
+    if not (mark := service_rules_digest(new)):
         return
     applied = applied_migrations(writer, tables)
     past: dict[Any, Any] = {row[0]: row[1] for row in tables.get(PAST, ())}
@@ -74,13 +74,13 @@ def misread_rows(writer: ir.Program | None, new: ir.Program, tables: Tables) -> 
         is_revived = writer is not None and migration.name in retired_names(writer)
         if is_revived and finished.get(migration.name, RETIRED) not in (
             RETIRED,
-            mark_of(migration),
+            migration_digest(migration),
         ):
             yield has_run(migration.name)
 
 
 def missing_migrations(writer: ir.Program, new: ir.Program, tables: Tables) -> list[str]:
     """Return the applied migrations that a version lacks, unless an operator has accepted that."""
-    mark = rules_mark(new)
+    mark = service_rules_digest(new)
     accepted = (name for rules, name in tables.get(ACCEPTED, ()) if rules == mark)
     return sorted(applied_migrations(writer, tables).difference(declared_names(new), accepted))

@@ -20,7 +20,7 @@ from bloomish.ir.migrations import (
     OUTCOME,
     RETIRED,
     VOID,
-    mark_of,
+    migration_digest,
     migrations_of,
     new_migrations,
     old_tables,
@@ -90,7 +90,7 @@ def migrated(
         _refuse(rounded_rows(old, new, tables))
         return old, dict(tables)
     finished = {row[0]: row[1] for row in tables.get(FINISHED, ())}
-    marks = {migration.name: mark_of(migration) for migration in wanted}
+    marks = {migration.name: migration_digest(migration) for migration in wanted}
     for name, mark in marks.items():
         if finished.get(name, mark) not in (mark, RETIRED):
             raise UpgradeRefused(has_run(name))
@@ -135,7 +135,10 @@ def edited_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
         if (
             was.keys() != declared.keys()
             or any(any(misfits(was[name], declared[name])) for name in was)
-            or (mark_of(before) != mark_of(after) and tables(before) <= tables(after))
+            or (
+                migration_digest(before) != migration_digest(after)
+                and tables(before) <= tables(after)
+            )
         ):
             yield has_run(after.name)
 

@@ -8,11 +8,17 @@ from itertools import chain
 from operator import itemgetter
 
 from bloomish import ir
-from bloomish.ir.differences import columns_text
 from bloomish.ir.errors import Message
-from bloomish.ir.meaning import converts, fits, former_names, misread, without_none
 from bloomish.ir.service import SERVING
 from bloomish.ir.text import type_text, value_text
+from bloomish.ir.type_compatibility import (
+    converts_ints_differently,
+    former_names,
+    is_widening,
+    reinterpretation_errors,
+    without_none,
+)
+from bloomish.ir.version_diff import columns_text
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.store.errors import StoreError
@@ -137,14 +143,16 @@ def misfits(old: ir.Collection | None, new: ir.Collection) -> Iterator[str]:
                 f"write `{column.name}=Default({type_}, ...)` or, if it had another name, "
                 f'`{column.name}=Renamed({type_}, "...")`{migrate}',
             )
-        elif source is not None and not fits(source.type, column.type):
+        elif source is not None and not is_widening(source.type, column.type):
             yield Message(
                 f"the column `{column.name}` of {new.name} was {type_text(source.type)}, and is "
                 f"{type_}",
                 f"declare a new column with another name and a default{migrate}",
             )
         elif source is not None:
-            yield from (problem + migrate for problem in misread(source.type, column.type))
+            yield from (
+                problem + migrate for problem in reinterpretation_errors(source.type, column.type)
+            )
     for column in old.columns:
         if column in sources:
             continue
@@ -166,7 +174,11 @@ def kept_tables(old: ir.Program, new: ir.Program) -> Iterator[tuple[ir.Collectio
 def widened(old: ir.Collection, new: ir.Collection) -> Iterator[tuple[int, ir.Column]]:
     """Yield (old position, new column) for each column whose number type changes."""
     for column, source in zip(new.columns, _sources(old, new), strict=True):
-        if source and fits(source.type, column.type) and converts(source.type, column.type):
+        if (
+            source
+            and is_widening(source.type, column.type)
+            and converts_ints_differently(source.type, column.type)
+        ):
             yield old.columns.index(source), column
 
 

@@ -32,7 +32,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.ir.json import stored_text
+from bloomish.ir.json import serialize_program
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.changes import join_changes
 from bloomish.runtime.evaluate.evaluator import Row
@@ -397,7 +397,7 @@ class Store:
             raise StoreError(f"{self.path}: earlier commits could not be written to it")
 
     def erase(self) -> None:
-        """Let `tidy` remove from all files the bytes of the rows that are deleted by now."""
+        """Let `tidy` remove from all files the bytes of the rows deleted so far."""
         self._must_rewrite = self._journal.must_erase = self._other.must_erase = True
 
     @property
@@ -516,13 +516,13 @@ class Store:
         if self._pending or self._has_unsynced:
             raise StoreError(f"{self.path}: it lacks the last changes of the old version")
         rows = convert(self.lazy_rows())
-        commit = commit_of(stored_text(program), self._last)
+        commit = commit_of(serialize_program(program), self._last)
         self._database.check_rows(program, own, rows)
         for name in rows.keys() - durable_tables(program).keys() - {table.name for table in own}:
             require(not any(rows[name]), "a rewrite drops no rows that it is given", name)
         write = partial(self._database.rewrite, program, values, own, rows, commit, notes)
         if later:
-            self._database.set_note(NEXT, stored_text(program))
+            self._database.set_note(NEXT, serialize_program(program))
             self._new_tables = Postponed(write, self._database)
             self._new_rows = rows
         else:

@@ -20,9 +20,9 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.hidden import hidden_parts
 from bloomish.ir.json import decode_value, encode_value
 from bloomish.ir.migrations import FINISHED, migrations_of
+from bloomish.ir.rollback_hidden_data import hidden_parts
 from bloomish.ir.service import (
     FEATURE_TABLES,
     FEED_ORIGIN,

@@ -19,13 +19,18 @@ from typing import Any, cast
 
 from bloomish import ir
 from bloomish.checks.partitioning import rerouted_retries
-from bloomish.ir.errors import BloomishError, Message, counted
-from bloomish.ir.json import stored_program, stored_text
+from bloomish.ir.call_compatibility import call_incompatibilities, state_incompatibilities
+from bloomish.ir.errors import BloomishError, Message, pluralize
+from bloomish.ir.json import parse_stored_program, serialize_program
 from bloomish.ir.migrations import CLOSING, new_migrations, old_tables, stored_name
-from bloomish.ir.pipes import is_bookkeeping
-from bloomish.ir.service import FEATURE_TABLES, PENDING_CALLS, SERVING, moved_rows
-from bloomish.ir.signatures import EARLIER, Change, changed_signatures, forgotten_keys
-from bloomish.ir.upgraded_calls import misread_calls, misread_state
+from bloomish.ir.operation_signatures import (
+    EARLIER,
+    SignatureChange,
+    changed_signatures,
+    unrecognised_retries,
+)
+from bloomish.ir.service import FEATURE_TABLES, PENDING_CALLS, SERVING, repartitioning_errors
+from bloomish.ir.sink_collections import is_sink_counter
 from bloomish.lattices.values import Misfit, Values
 from bloomish.programs.log.interface import LOCAL_ORDER
 from bloomish.runtime.evaluate.changes import pack_changes
@@ -128,7 +133,7 @@ def saved_program(path: Path) -> ir.Program | None:
 
 def _program_in(text: str) -> ir.Program | None:
     try:
-        program = stored_program(text) if text else None
+        program = parse_stored_program(text) if text else None
     except BloomishError:
         return None
     return program if isinstance(program, ir.Program) else None
@@ -147,7 +152,7 @@ def open_store(
         _migrate(path, address, program, values, own)
     _refuse_newer(path)
     text = saved_note(path, PROGRAM)
-    saved = None if text == stored_text(program) else _program_in(text)
+    saved = None if text == serialize_program(program) else _program_in(text)
     if saved:
         _refuse([*changed_windows(saved, program)], path)
     if saved and migrate is None and new_migrations(saved, program):
@@ -303,10 +308,10 @@ def upgraded(
     problems = _all_misfits(old, new)
     queues = [guard.scope for guard in old.guards if LOCAL_ORDER in guard.by]
     counters = {f"{queue}.{name}" for queue in queues for name in ("free", "applied")}
-    counters |= {*filter(is_bookkeeping, before)}
+    counters |= {*filter(is_sink_counter, before)}
     for name in before.keys() - sources.values() - FEATURE_TABLES - counters:
         if count := len(list(tables.get(name, ()))):
-            has = f"has {counted(count, 'row')}"
+            has = f"has {pluralize(count, 'row')}"
             problems.append(_gone(before[name], has, "let the old program delete the rows first"))
     _refuse(problems, path)
     if PENDING_CALLS not in after and (lost := list(tables.get(PENDING_CALLS, ()))):
@@ -329,14 +334,16 @@ def upgraded(
     return result
 
 
-def _earlier_signatures(changes: Sequence[tuple[str, Change]], tables: Tables) -> list[Row]:
+def _earlier_signatures(
+    changes: Sequence[tuple[str, SignatureChange]], tables: Tables
+) -> list[Row]:
     """Return the rows of EARLIER, with the signatures that the operations had until now."""
     found: list[Any] = [*tables[EARLIER]]
     number = 1 + max((number for _, number, _, _ in found), default=0)
     time = max((time for (time,) in cast("Any", tables[TIME])), default=0.0)
     has_keys = _has_keys(tables)
     for name, change in changes:
-        if change.is_recalled or has_keys:
+        if change.has_recoverable_ids or has_keys:
             found.append((name, number, time, change.text))
         else:  # no remembered call id needs the old signatures
             found = [row for row in found if row[0] != name]
@@ -380,7 +387,7 @@ def _check_shapes(old: ir.Program, new: ir.Program, path: Path) -> None:
             "  help: first upgrade to this release without the migration, and then add it"
         )
         _refuse([why], path)
-    calls = [*misread_calls(old, new), *rerouted_retries(old, new)]
+    calls = [*call_incompatibilities(old, new), *rerouted_retries(old, new)]
     calls += [*edited_migrations(old, new), *misleading_migrations(old, new)]
     try:
         old = migrated_program(old, new)
@@ -405,7 +412,7 @@ def _check_shapes(old: ir.Program, new: ir.Program, path: Path) -> None:
         for name, source in sources.items()
         if source in before and not keeps_key(before[source], after[name])
     ]
-    _refuse([*problems, *moved_rows(old, new), *calls], path)
+    _refuse([*problems, *repartitioning_errors(old, new), *calls], path)
 
 
 def unfit_rows(old: ir.Program, new: ir.Program, tables: Tables) -> Iterator[str]:
@@ -417,7 +424,7 @@ def unfit_rows(old: ir.Program, new: ir.Program, tables: Tables) -> Iterator[str
     yield from hidden_conflicts(old, new, tables, goes_back)
     if goes_back:
         return
-    if (forgotten := [*forgotten_keys(old, new)]) and _has_keys(tables):
+    if (forgotten := [*unrecognised_retries(old, new)]) and _has_keys(tables):
         yield from forgotten
     # Tables that a migration declares are left out here, because its trial checks them.
     declared = {
@@ -447,10 +454,10 @@ def check_restore(old: ir.Program, new: ir.Program, tables: Tables) -> None:
     goes_back = is_rollback(old, new, tables)
     problems = [*misread_rows(old, new, tables), *hidden_conflicts(old, new, tables, goes_back)]
     old = with_tables_of(new, old) if goes_back else old
-    problems += misread_state(old, new, _has_keys(tables))
+    problems += state_incompatibilities(old, new, _has_keys(tables))
     problems += rerouted_retries(old, new) if _has_keys(tables) else ()
     try:
-        problems += moved_rows(migrated_program(old, new, is_backup=True), new)
+        problems += repartitioning_errors(migrated_program(old, new, is_backup=True), new)
     except UpgradeRefused as refusal:
         problems += refusal.problems
     if problems:

@@ -13,13 +13,13 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.checks.partitioning import rerouted_retries
-from bloomish.ir.hidden import HIDDEN_ROWS
-from bloomish.ir.meaning import former_names
-from bloomish.ir.migrations import PAST, new_migrations, rules_mark
-from bloomish.ir.service import Written, moved_rows, services_of
-from bloomish.ir.signatures import Parameters
+from bloomish.ir.call_compatibility import answer_columns, call_incompatibilities
+from bloomish.ir.migrations import PAST, new_migrations, service_rules_digest
+from bloomish.ir.operation_signatures import Parameters
+from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS
+from bloomish.ir.service import Written, repartitioning_errors, source_services
 from bloomish.ir.text import type_text
-from bloomish.ir.upgraded_calls import answer_columns, misread_calls
+from bloomish.ir.type_compatibility import former_names
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.store.migrations import Tables
 from bloomish.runtime.store.shapes import (
@@ -37,8 +37,8 @@ GUIDE = "docs/how-to/roll-back.md"
 
 def has_run(old: ir.Program, new: ir.Program, tables: Tables) -> bool:
     """Return whether the rules of `new` have run on these tables before the rules of `old` did."""
-    mark = rules_mark(new)
-    return any(row[0] == mark for row in tables.get(PAST, ())) and mark != rules_mark(old)
+    mark = service_rules_digest(new)
+    return any(row[0] == mark for row in tables.get(PAST, ())) and mark != service_rules_digest(old)
 
 
 def is_rollback(old: ir.Program, new: ir.Program, tables: Tables) -> bool:
@@ -58,7 +58,7 @@ def with_tables_of(earlier: ir.Program, later: ir.Program) -> ir.Program:
 
 def obstacles(earlier: ir.Program, later: ir.Program) -> Iterator[str]:
     """Yield one line for each reason why `later` cannot be rolled back to `earlier`."""
-    if (services := services_of(earlier, later)) is None:
+    if (services := source_services(earlier, later)) is None:
         yield "only a service hides what an earlier version does not know"
         return
     migrations = [*new_migrations(earlier, later), *new_migrations(later, earlier)]
@@ -69,7 +69,7 @@ def obstacles(earlier: ir.Program, later: ir.Program) -> Iterator[str]:
         yield from _of_tables(earlier, later, services)
     yield from _of_references(*services)
     yield from _of_calls(*services)
-    for problems in (misread_calls, moved_rows, rerouted_retries):
+    for problems in (call_incompatibilities, repartitioning_errors, rerouted_retries):
         yield from first_lines(problems(earlier, later))
 
 

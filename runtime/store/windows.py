@@ -11,14 +11,14 @@ from collections.abc import Iterator
 
 from bloomish import ir
 from bloomish.ir.errors import Message
-from bloomish.ir.waits import (
+from bloomish.ir.inserted_waits import (
     CHOICES,
     NEXT,
     ORDER,
     PREFIX,
     inserted_paths,
     is_inserted,
-    path_in,
+    outermost_path,
     reclaimed_tables,
 )
 from bloomish.ir.walk import atoms_of
@@ -70,11 +70,13 @@ def _bounds(program: ir.Program) -> set[tuple[str, object]]:
     rules = (rule for rule in program.rules if rule.head in heads)
     return {
         (
-            path_in(rule.head),
+            outermost_path(rule.head),
             (rule.args, tuple(_meaning(program, literal) for literal in rule.body)),
         )
         for rule in rules
-        if not any(atom.collection == f"{path_in(rule.head)}.windows" for atom in atoms_of(rule))
+        if not any(
+            atom.collection == f"{outermost_path(rule.head)}.windows" for atom in atoms_of(rule)
+        )
     }
 
 

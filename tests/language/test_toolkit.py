@@ -11,9 +11,9 @@ import pytest
 
 from bloomish import ir
 from bloomish.ir import nodes, transform
-from bloomish.ir.binding import UnboundVariables, order
 from bloomish.ir.text import expr_text
-from bloomish.ir.walk import parts, variables_of, walk
+from bloomish.ir.variable_binding import UnboundVariables, evaluation_order
+from bloomish.ir.walk import child_expressions, variables_of, walk
 
 EXPRESSIONS = typing.get_args(ir.Expr)
 LITERALS = typing.get_args(ir.Literal)
@@ -50,7 +50,7 @@ def test_every_part_of_every_node_is_reached(kind: type) -> None:
     assert variables_of(node) == used
     assert {part.name for part in walk(node) if isinstance(part, ir.Var)} == used
     if kind is not ir.Var:
-        assert set(parts(node)) == {ir.Var(name) for name in used}
+        assert set(child_expressions(node)) == {ir.Var(name) for name in used}
 
 
 @pytest.mark.parametrize("kind", (*EXPRESSIONS, *LITERALS, ir.Aggregate))
@@ -60,7 +60,7 @@ def test_every_part_of_every_node_can_be_replaced(kind: type) -> None:
     def renamed(part: ir.Expr) -> ir.Expr | None:
         return ir.Var(f"new_{part.name}") if isinstance(part, ir.Var) else None
 
-    change = transform.literal if kind in LITERALS else transform.head_arg
+    change = transform.transform_literal if kind in LITERALS else transform.transform_head_arg
     new = change(node, renamed)
     assert type(new) is kind
     assert variables_of(new) == {f"new_{name}" for name in used}
@@ -85,7 +85,7 @@ x, y, z = ir.Var("x"), ir.Var("y"), ir.Var("z")
 
 def test_random_values_wait_for_all_rows_of_the_body() -> None:
     chance = ir.Condition(ir.Binary("==", y, ir.Random()))
-    assert order((chance, ir.Atom("a", (x,)), ir.Each((z,), x))) == [1, 2, 0]
+    assert evaluation_order((chance, ir.Atom("a", (x,)), ir.Each((z,), x))) == [1, 2, 0]
 
 
 def test_a_preference_chooses_among_the_literals_that_can_run() -> None:
@@ -96,14 +96,14 @@ def test_a_preference_chooses_among_the_literals_that_can_run() -> None:
         ir.Condition(ir.Binary("<", x, y)),
         ir.Each((z,), x),
     )
-    assert order(body) == [0, 1, 3, 4, 2]
-    assert order(body, prefer=lambda place, bound: place) == [1, 0, 3, 4, 2]
-    assert order(body, bound={"x"}, done=(0,)) == [1, 3, 4, 2]
+    assert evaluation_order(body) == [0, 1, 3, 4, 2]
+    assert evaluation_order(body, prefer=lambda place, bound: place) == [1, 0, 3, 4, 2]
+    assert evaluation_order(body, bound={"x"}, done=(0,)) == [1, 3, 4, 2]
 
 
 def test_an_order_that_does_not_exist_says_what_waits() -> None:
     body = (ir.Atom("a", (x,)), ir.Condition(ir.Binary("<", x, y)))
     with pytest.raises(UnboundVariables) as stuck:
-        order(body)
+        evaluation_order(body)
     assert stuck.value.waiting == [body[1]]
     assert stuck.value.bound == {"x"}

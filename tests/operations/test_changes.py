@@ -19,7 +19,7 @@ from bloomish import RequestFailed
 from bloomish.analysis.services.compiler.partition_groups import compile_groups
 from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.ir.migrations import CLOSING
-from bloomish.ir.signatures import forgotten_keys
+from bloomish.ir.operation_signatures import unrecognised_retries
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.service.tokens import NEW
 from bloomish.runtime.client.service.wire import Attempts, Signature
@@ -165,7 +165,7 @@ class Operator:
         new = ledgers.changed(self.ledger, changes, may_conflict)
         softwares = self._built(new)
         check_upgrade(self.softwares[0].program, softwares[0].program, self.folder)
-        assert not [*forgotten_keys(self.softwares[0].program, softwares[0].program)]
+        assert not [*unrecognised_retries(self.softwares[0].program, softwares[0].program)]
         if may_conflict:  # the second payment races with the migration
             self._begin(self._payment(LONER))
             delay = self.plans.uniform(0, self.longest_delay)

@@ -18,7 +18,7 @@ import pytest
 from bloomish import RequestFailed
 from bloomish.analysis.services.compiler.partition_groups import compile_groups
 from bloomish.analysis.services.compiler.service import compile_service
-from bloomish.ir.hidden import HIDDEN_ROWS, HIDDEN_SHAPES
+from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.service.tokens import NEW
 from bloomish.runtime.client.service.wire import Attempts, Signature

@@ -9,7 +9,7 @@ import pytest
 
 from bloomish import Program, compile, use
 from bloomish.deprecated import MODULES, STORED_MODULES
-from bloomish.ir.json import stored_text
+from bloomish.ir.json import serialize_program
 from bloomish.programs.protocols.failure_detector import FailureDetector
 from bloomish.programs.protocols.sharding import shard_of
 from tests.test_import_contract import ROOT, sources
@@ -79,7 +79,7 @@ def test_programs_name_the_protocols_as_stores_do():
     class Watcher(Program):
         detector = use(FailureDetector)
 
-    text = stored_text(compile(Watcher).program)
+    text = serialize_program(compile(Watcher).program)
     assert "bloomish.programs.failure_detector:FailureDetector" in text
     assert "programs.protocols" not in text
     assert shard_of._decl.path == "bloomish.programs.sharding:shard_of"

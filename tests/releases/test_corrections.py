@@ -8,7 +8,7 @@ from contextlib import contextmanager
 import pytest
 
 from bloomish import connect
-from bloomish.ir.json import from_json, stored_text
+from bloomish.ir.json import from_json, serialize_program
 from bloomish.runtime.store.database import PROGRAM
 from bloomish.runtime.store.upgrade import saved_note, saved_program
 from tests.releases.record import check_out
@@ -64,7 +64,7 @@ def test_a_store_whose_helpers_stop_early_gets_the_right_rules(tmp_path, release
             node.ask("buy", "x", "ada", timeout=60)
         # Until the log switches, the replicas must agree.  So the old rules stay as they were.
         text = saved_note(store, PROGRAM)
-        assert stopping_helpers(store) and stored_text(from_json(text)) == text
+        assert stopping_helpers(store) and serialize_program(from_json(text)) == text
         site.start("office-0")
         node = site.nodes["office-0"]
         until(lambda: runs_its_newest(node))

@@ -17,7 +17,7 @@ from bloomish.analysis.services.compiler import (
 )
 from bloomish.analysis.services.plan import plan_of
 from bloomish.checks.partitioning import Partitioning
-from bloomish.ir.stops import ordered_places
+from bloomish.ir.early_termination import ordered_atom_indices
 from bloomish.runtime.simulation.services.invent import Inventor
 from bloomish.runtime.simulation.services.pairs import Pairs
 from tests.services import lockstep
@@ -101,7 +101,7 @@ def helpers_stop_early(monkeypatch):
     def with_stop(self, literal, places, before, rule, *more):
         start, found = len(self.out.rules), read(self, literal, places, before, rule, *more)
         helper = next(iter(self.out.rules[start:]), rule)
-        if rule.stop_after and ordered_places(before) and ".wanted" in helper.head:
+        if rule.stop_after and ordered_atom_indices(before) and ".wanted" in helper.head:
             stop_after = replace(rule.stop_after, head=helper.head)
             self.out.rules[start] = replace(helper, stop_after=stop_after)
         return found

@@ -10,7 +10,14 @@ import pytest
 from bloomish import ProgramError
 from bloomish.cli.main import run
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.migrations import FINISHED, PAST, RETIRED, mark_of, new_migrations, rules_mark
+from bloomish.ir.migrations import (
+    FINISHED,
+    PAST,
+    RETIRED,
+    migration_digest,
+    new_migrations,
+    service_rules_digest,
+)
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.versions import open_version
 from bloomish.runtime.node.start import node_program
@@ -219,16 +226,16 @@ def test_the_mark_of_a_version_has_only_the_rules_of_the_user(program):
         EUROS.replace("    paid =", "    # Sums.\n    paid ="),
     ]
     # Stores keep this value, so no release may change it.
-    assert {rules_mark(program(one)) for one in (EUROS, *same)} == {"c10809f628837a9e"}
+    assert {service_rules_digest(program(one)) for one in (EUROS, *same)} == {"c10809f628837a9e"}
     others = [UNDECLARED, EUROS + "    more = table(n=int)", EUROS.replace(", ordered=True", "")]
-    assert len({rules_mark(program(one)) for one in (EUROS, *others)}) == 4
+    assert len({service_rules_digest(program(one)) for one in (EUROS, *others)}) == 4
 
 
 def test_a_retired_migration_never_runs_again(program, tmp_path):
     old, new = program(RETIRING), program(CENTS)
     check_upgrade(old, new, tmp_path)
     assert not new_migrations(old, new)
-    for mark in (mark_of(new.service.migrations[0]), RETIRED):
+    for mark in (migration_digest(new.service.migrations[0]), RETIRED):
         assert not any(misread_rows(old, new, {FINISHED: [("to_cents", mark)]}))
     (refusal,) = misread_rows(old, new, {FINISHED: [("to_cents", "of other rules")]})
     assert "has run already" in refusal

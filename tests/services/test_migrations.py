@@ -11,7 +11,7 @@ import pytest
 
 from bloomish import Key, Program, ProgramError, compile, ir, join, table, variables
 from bloomish.cli.main import run
-from bloomish.ir.migrations import CLOSING, FINISHED, OUTCOME, VOID, mark_of
+from bloomish.ir.migrations import CLOSING, FINISHED, OUTCOME, VOID, migration_digest
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.versions import Version
@@ -137,7 +137,7 @@ def test_a_migration_runs_once(tmp_path):
     assert after(DOUBLE, tmp_path)["visits"] == [(1, 2), (1, 4), (2, 2)]
     assert after(f"{DOUBLE}    more = table(n=int)", tmp_path, old=DOUBLE) == ROWS
     (ran,) = version(DOUBLE, tmp_path).program.service.migrations
-    rows = ROWS | {FINISHED: [("double", mark_of(ran))]}
+    rows = ROWS | {FINISHED: [("double", migration_digest(ran))]}
     assert after(DOUBLE, tmp_path, rows=rows) == ROWS
     with pytest.raises(UpgradeRefused, match="`double` has run already"):
         after(DOUBLE.replace("2 * n", "3 * n"), tmp_path, rows=rows)

@@ -10,8 +10,8 @@ import pytest
 
 from benchmarks.embedded import free_ports
 from bloomish import BloomishError, Failed, NodeUnavailable, connect, join
-from bloomish.ir.signatures import EARLIER, forgotten_keys
-from bloomish.ir.upgraded_calls import misread_calls
+from bloomish.ir.call_compatibility import call_incompatibilities
+from bloomish.ir.operation_signatures import EARLIER, unrecognised_retries
 from bloomish.programs.serving.functions import key_of
 from bloomish.runtime.client.collection import collections_in
 from bloomish.runtime.client.service.tokens import NEW
@@ -81,7 +81,7 @@ def as_stored(source, file):
 def test_an_upgrade_that_moves_a_name_is_refused(tmp_path, old, new, why, forgets):
     before = as_stored(SOURCE, tmp_path / "before.py")
     after = as_stored(SOURCE.replace(old, new), tmp_path / "after.py")
-    assert bool([*forgotten_keys(before, after)]) == forgets
+    assert bool([*unrecognised_retries(before, after)]) == forgets
     if why:
         with pytest.raises(UpgradeRefused, match=why):
             check_upgrade(before, after, tmp_path)
@@ -106,7 +106,7 @@ def test_the_user_of_an_old_client_lands_in_no_other_parameter(tmp_path, added, 
     new = old.replace("user=str, shop=str", f"shop=str, note=Default({added}, {added}())")
     new = new.replace("paid.add(a, 1) <+ pay(user=a)", "paid.add(caller(), 1) <+ pay(shop=_)")
     before, after = as_stored(old, tmp_path / "before.py"), as_stored(new, tmp_path / "after.py")
-    found = [*misread_calls(before, after)]
+    found = [*call_incompatibilities(before, after)]
     assert ["pass `user` as the `shop` of pay" in one for one in found] == [True] * is_refused
 
 

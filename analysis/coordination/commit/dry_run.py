@@ -33,8 +33,8 @@ from bloomish.analysis.coordination.template_instantiation import (
 from bloomish.analysis.services.compiler.view_materialization import has_fallible_computation
 from bloomish.checks.ephemeral_collections import SOURCES, VIEWS
 from bloomish.checks.runtime_type_errors import may_fail_on_type
-from bloomish.ir.binding import is_positive
-from bloomish.ir.walk import atoms_of, chooses
+from bloomish.ir.variable_binding import is_positive
+from bloomish.ir.walk import atoms_of, uses_choose
 
 TICKET = ir.TupleOf((ir.Plain("int"), ir.Plain("int")))
 STAGED = {"<+": "added", "<+-": "replaced", "<-": "deleted"}
@@ -169,7 +169,7 @@ class DryRun:
     def incompleteness_reason(self) -> str:
         """Return why the trial misses a failure that the entries' rows could cause, or ""."""
         for rule in self.rules_to_try:
-            if chooses(rule):
+            if uses_choose(rule):
                 return (
                     f"{rule.name} may choose another row after the vote than for it, and that row "
                     "may make the tick fail: use `min_` or `max_`"

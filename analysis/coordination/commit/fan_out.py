@@ -27,7 +27,7 @@ from bloomish.analysis.coordination.template_instantiation import (
 )
 from bloomish.analysis.properties.view_unfolding import ViewUnfolder
 from bloomish.checks.ephemeral_collections import ephemeral_collections
-from bloomish.ir.binding import is_positive
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import variables_of
 from bloomish.notation.cluster import CompiledCluster
 

@@ -18,7 +18,7 @@ from functools import cached_property
 import networkx as nx
 
 from bloomish import ir
-from bloomish.ir.binding import is_positive
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import variables_of
 
 VIEWS = ("scratch", "output")

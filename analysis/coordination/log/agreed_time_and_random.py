@@ -29,7 +29,7 @@ from bloomish.analysis.coordination.template_instantiation import (
 from bloomish.analysis.coordination.templates import log as templates
 from bloomish.analysis.mode_inference import Inference
 from bloomish.ir import transform
-from bloomish.ir.binding import is_positive
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import mentions
 from bloomish.notation.cluster import CompiledCluster
 
@@ -193,14 +193,20 @@ def _rule_with_agreed_values(
                         match.append(args[place])
                 body[number] = replace(part, args=tuple(args))
         parts = (
-            transform.expr(value, _clock_substitution(values)) for value in dict.fromkeys(match)
+            transform.transform_expr(value, _clock_substitution(values))
+            for value in dict.fromkeys(match)
         )
         values[ir.Random()] = ir.Call("agreed_draw", (seed, ir.TupleExpr(tuple(parts))))
         more.append(ir.Atom(names["seed"], (seed,)))
     return replace(
         rule,
-        args=tuple(transform.head_arg(arg, _clock_substitution(values)) for arg in rule.args),
-        body=(*(transform.literal(part, _clock_substitution(values)) for part in body), *more),
+        args=tuple(
+            transform.transform_head_arg(arg, _clock_substitution(values)) for arg in rule.args
+        ),
+        body=(
+            *(transform.transform_literal(part, _clock_substitution(values)) for part in body),
+            *more,
+        ),
         span=replace(rule.span, text=""),
     )
 
@@ -211,7 +217,7 @@ def _name_wildcards(args: Iterable[ir.Expr], unnamed: Iterator[ir.Var]) -> tuple
     def name(part: ir.Expr) -> ir.Expr | None:
         return next(unnamed) if isinstance(part, ir.Wild) else None
 
-    return tuple(transform.expr(arg, name) for arg in args)
+    return tuple(transform.transform_expr(arg, name) for arg in args)
 
 
 def _clock_substitution(values: Mapping[ir.Expr, ir.Expr]) -> transform.Change:

@@ -44,7 +44,7 @@ from bloomish.analysis.coordination.template_instantiation import (
 )
 from bloomish.analysis.coordination.templates import log as templates
 from bloomish.checks.ephemeral_collections import is_ephemeral
-from bloomish.ir.binding import is_positive
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import variables_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program

@@ -44,12 +44,12 @@ class ForwardingRule:
 
         body: list[ir.Literal] = []
         for part in self.rule.body:
-            literal = transform.literal(part, at_receiver)
+            literal = transform.transform_literal(part, at_receiver)
             if part is self.trigger and isinstance(literal, ir.Atom):
                 literal = ir.Atom(seen, (RECEIVER, *literal.args))
             body.append(literal)
         body.append(ir.Condition(ir.Binary("==", to, ir.Here())))
-        args = tuple(transform.head_arg(arg, at_receiver) for arg in self.rule.args)
+        args = tuple(transform.transform_head_arg(arg, at_receiver) for arg in self.rule.args)
         return replace(self.rule, head=head, op="<=", args=args, body=tuple(body))
 
 

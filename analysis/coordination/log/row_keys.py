@@ -76,7 +76,7 @@ def key_in_atom_terms(
         )
         if each is None:
             raise NeedsOtherRows
-        source = transform.expr(each.source, change)
+        source = transform.transform_expr(each.source, change)
         first = used + sum(len(range_.items) for range_ in ranges)
         names = tuple(ir.Var(f"{ELEMENT}{first + offset}") for offset in range(len(each.items)))
         ranges.append(ir.Each(names, source))
@@ -123,15 +123,18 @@ def with_plain_names(rule: ir.Rule) -> ir.Rule:
             return ir.Var(f"part_{int(part.name.removeprefix(ELEMENT)) + 1}")
         return None
 
-    args = tuple(transform.head_arg(arg, change) for arg in rule.args)
+    args = tuple(transform.transform_head_arg(arg, change) for arg in rule.args)
     return replace(
-        rule, args=args, body=tuple(transform.literal(literal, change) for literal in rule.body)
+        rule,
+        args=args,
+        body=tuple(transform.transform_literal(literal, change) for literal in rule.body),
     )
 
 
 def _transform_key(key: RowKey, change: transform.Change) -> RowKey:
-    values = tuple(transform.expr(value, change) for value in key.values)
+    values = tuple(transform.transform_expr(value, change) for value in key.values)
     ranges = tuple(
-        ir.Each(range_.items, transform.expr(range_.source, change)) for range_ in key.ranges
+        ir.Each(range_.items, transform.transform_expr(range_.source, change))
+        for range_ in key.ranges
     )
     return RowKey(values, ranges)

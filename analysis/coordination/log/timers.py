@@ -25,7 +25,7 @@ from bloomish.analysis.coordination.log.command_submission import LogEntrySource
 from bloomish.analysis.coordination.program_editing import role_of, row_label, with_role
 from bloomish.analysis.coordination.template_instantiation import insert_rules, instantiate_template
 from bloomish.analysis.coordination.templates import timers as templates
-from bloomish.ir.waits import flat
+from bloomish.ir.inserted_waits import flatten_name
 from bloomish.notation.cluster import CompiledCluster
 
 LEAD_SECONDS = 0.25
@@ -53,7 +53,7 @@ class SharedTimer:
 
     def _name(self, collection: str) -> str:
         """Return the name of a template's collection of which each replica has its own rows."""
-        return f"{self.path}.timer_{flat(self.timer.collection.name)}_{collection}"
+        return f"{self.path}.timer_{flatten_name(self.timer.collection.name)}_{collection}"
 
     def insert(self, deployed: CompiledCluster, role: str, origin: str) -> CompiledCluster:
         """Add the rules that propose firings, and those that take the delivered proposals."""
@@ -61,7 +61,9 @@ class SharedTimer:
         own = ("lead", "counted", "reached", "next", "proposed")
         names = {name: self._name(name) for name in own} | {
             "timer": timer.name,
-            "count": _free_name(role_of(deployed, role).program, f"firings_{flat(timer.name)}"),
+            "count": _free_name(
+                role_of(deployed, role).program, f"firings_{flatten_name(timer.name)}"
+            ),
             "delivered": self.proposals.delivered_collection(self.path),
             "fired": self.timer.delivered_collection(self.path),
         }

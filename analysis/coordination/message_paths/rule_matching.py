@@ -20,8 +20,8 @@ from bloomish.analysis.properties.functional_dependencies import (
     FunctionalDependencies,
 )
 from bloomish.checks.ephemeral_collections import ephemeral_collections, is_volatile
-from bloomish.ir.binding import assignments
-from bloomish.ir.walk import conjuncts, mentions, parts, variables_of
+from bloomish.ir.variable_binding import assignments
+from bloomish.ir.walk import child_expressions, conjuncts, mentions, variables_of
 
 SIGNS = {"==": "=", "!=": "<>", "<": "<", "<=": "<=", ">": ">", ">=": ">="}
 EQUAL = frozenset("=")
@@ -266,7 +266,7 @@ class SymbolicMatch:
                 return self._here
             case ir.Now() | ir.Random() | ir.TickNumber():
                 return RowTerm("stored", repr(expression), (self._here,))
-        terms = [self._term_of(part) for part in parts(expression)]
+        terms = [self._term_of(part) for part in child_expressions(expression)]
         known = tuple(term for term in terms if term is not None)
         if len(known) < len(terms):
             return None

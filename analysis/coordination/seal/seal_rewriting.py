@@ -45,7 +45,7 @@ from bloomish.analysis.coordination.template_instantiation import (
 )
 from bloomish.analysis.coordination.templates import seal as templates
 from bloomish.analysis.coordination.templates.common import Kept, Nodes
-from bloomish.ir.embedding import Columns, free_names, merged
+from bloomish.ir.embedding import Columns, merge_programs, rename_clashing_columns
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program
 
@@ -169,7 +169,7 @@ class SealRewriter:
         # Rename a user's column that looks like `WHOLE`, so that later seals can tell them apart.
         if stream.part and is_unpartitioned(tuple(chosen[:width])):
             chosen[0] = replace(chosen[0], name=f"{WHOLE.name}_")
-        columns = free_names(chosen, load_protocol_module(f"{MODULE}:{name}").program)
+        columns = rename_clashing_columns(chosen, load_protocol_module(f"{MODULE}:{name}").program)
         name = declared.collection.name.replace(".", "_")
         path = unused_module_path(self.deployed, f"{self.path}_{name}")
         while any(other.path == path for other in self.streams.values()):
@@ -215,7 +215,7 @@ class SealRewriter:
     def _embed_module_in_role(self, role: str, sealed: SealedStream, name: str) -> None:
         columns = {"part": sealed.part, "row": sealed.row}
         inner = instantiate_module(sealed.path, f"{MODULE}:{name}", {}, columns, ORIGIN).program
-        self._set_program(role, merged(role_of(self.deployed, role).program, inner))
+        self._set_program(role, merge_programs(role_of(self.deployed, role).program, inner))
 
     def _list_nodes_for_module(
         self, role: str, sealed: SealedStream, roles: Iterable[str], known: str

@@ -21,8 +21,8 @@ from bloomish import ir
 from bloomish.analysis.services.compiler.base_and_pending_state import ChangeScratches
 from bloomish.analysis.services.compiler.builder import CALL, WILD, fresh_variables, negated_atom
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties, aggregates_of
-from bloomish.ir.binding import is_positive, ranged
 from bloomish.ir.service import Written
+from bloomish.ir.variable_binding import generated_variables, is_positive
 from bloomish.ir.walk import variables_of
 
 _ADJUSTABLE = frozenset({"count", "sum", "avg", "min", "max", "argmin", "argmax"})
@@ -62,7 +62,7 @@ def key_of(service: Written, literal: ir.Atom) -> tuple[ir.Expr, ...]:
 
 def has_plain_key(service: Written, rule: ir.Rule, literal: ir.Atom) -> bool:
     """Return whether each match of a rule has one key for an atom, which needs no computation."""
-    stored = frozenset[str]().union(*map(ranged, rule.body))
+    stored = frozenset[str]().union(*map(generated_variables, rule.body))
     return not service.merges(literal.collection) and all(
         isinstance(arg, ir.Const) or (isinstance(arg, ir.Var) and arg.name in stored)
         for arg in key_of(service, literal)

@@ -27,8 +27,8 @@ from bloomish.analysis.services.compiler.view_materialization import (
 from bloomish.analysis.services.key_determinism import has_one_match_per_key
 from bloomish.checks.runtime_type_errors import may_fail_on_type
 from bloomish.ir import transform
-from bloomish.ir.binding import is_positive
 from bloomish.ir.service import Written
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions, variables_of
 
 _CONVERTING = (ir.Plain("float"), ir.Plain("Decimal"))
@@ -65,11 +65,14 @@ def inline_into_aggregate(
         *(variables_of(arg) for arg in rule.args if not isinstance(arg, ir.Aggregate))
     )
     shown = frozenset[str]().union(*map(variables_of, rule.args))
-    body = [*calls, *(transform.literal(view_literal, renamed) for view_literal in view.body)]
+    body = [
+        *calls,
+        *(transform.transform_literal(view_literal, renamed) for view_literal in view.body),
+    ]
     values = {}
     for place, (old, new) in enumerate(zip(view.args, literal.args, strict=True)):
         assert not isinstance(old, ir.Aggregate)
-        value = transform.expr(old, renamed)
+        value = transform.transform_expr(old, renamed)
         names = variables_of(new)
         if names & grouped and not views.can_push_down(view, place):
             return rule  # a call could no longer ask for one group
@@ -81,7 +84,7 @@ def inline_into_aggregate(
             values[new] = value
         elif has_fallible_computation(value):  # nothing reads the value, but it may fail
             body.append(comparison("==", ir.Var(f"unread__{place}"), value))
-    args = tuple(transform.head_arg(arg, values.get) for arg in rule.args)
+    args = tuple(transform.transform_head_arg(arg, values.get) for arg in rule.args)
     return replace(rule, args=args, body=tuple(body))
 
 

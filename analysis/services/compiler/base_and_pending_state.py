@@ -27,7 +27,7 @@ from bloomish.analysis.services.compiler.builder import (
 )
 from bloomish.analysis.services.compiler.untyped_sets import without_set_marks
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties
-from bloomish.ir.hidden import HIDDEN_ROWS, HIDDEN_SHAPES
+from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES
 from bloomish.ir.service import SUMS, Write, Written
 
 _NUMBER, _WRITE, _LAST, _AMOUNT, _VALUE = map(
@@ -250,7 +250,7 @@ class StateCollections:
     def name(self, collection: str) -> str:
         """Return the collection that has the rows of a table, a const or a safe view."""
         service = self._service
-        if self._base is not None and service.tables_below(collection).isdisjoint(self._pending):
+        if self._base is not None and service.base_tables(collection).isdisjoint(self._pending):
             return self._base.name(collection)
         if collection not in self._names:
             if self._views.is_view(collection):
@@ -271,7 +271,7 @@ class StateCollections:
         """
         out = self._out
         service = self._service
-        if self._base is not None and service.tables_below(view).isdisjoint(self._pending):
+        if self._base is not None and service.base_tables(view).isdisjoint(self._pending):
             return self._base.materialized_sums(view, place)
         path = view if self._base is None else f"view.{view}"
         every = f"{SUMS}{path}"

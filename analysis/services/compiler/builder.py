@@ -11,10 +11,10 @@ from bloomish import ir
 from bloomish.checks import call_footprints
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_narrowing import check_rule_narrowing, has_choices
+from bloomish.ir.early_termination import ordered_atom_indices, with_head
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.schema import Schema
 from bloomish.ir.service import SERVING
-from bloomish.ir.stops import ordered_places, with_head
 from bloomish.lattices.values import Values
 
 ANY = ir.Plain("Any")
@@ -148,7 +148,7 @@ class ProgramBuilder:
         Only this rule inherits the `stop_after` of `source`.  Its helper rules never stop early.
         """
         self.rule(head, *body, source=source)
-        if ordered_places(body):  # a table that the call has changed is read from a scratch
+        if ordered_atom_indices(body):  # a table that the call has changed is read from a scratch
             stop_after = with_head(source, head.collection).stop_after
             self.rules[-1] = replace(self.rules[-1], stop_after=stop_after)
 

@@ -41,7 +41,7 @@ from bloomish.ir.service import (
     REFUSE,
     SECRET,
     SECRET_KEY,
-    part,
+    part_name,
     sort_columns,
     sort_places,
 )
@@ -80,7 +80,7 @@ class CallCompiler:
             rule.head: None
             for rule in self._rules
             if self._service.write_of(rule) is None
-            and rule.head not in (part(name, REFUSE), part(name, ANSWER))
+            and rule.head not in (part_name(name, REFUSE), part_name(name, ANSWER))
         }
         self._stage = self._out.add_per_call_scratch(f"{reader.path}.call", self._parameters)
         call = self._evaluation_atom("call", CALL, ir.Const(commit or name), ARGUMENTS)
@@ -110,7 +110,7 @@ class CallCompiler:
         name = self._operation.name
         if literal.collection == name:
             return [current_call_atom(self._stage, literal)]
-        if literal.collection == part(name, ID):
+        if literal.collection == part_name(name, ID):
             return [comparison("==", arg, CALL) for arg in literal.args if arg != WILD]
         if literal.collection in self._own:
             return [current_call_atom(self._scratch(literal.collection), literal)]
@@ -122,7 +122,7 @@ class CallCompiler:
             columns = self._service.collections[name].columns
             rows = self._out.add_per_call_scratch(f"{self._reader.path}.{name}", columns)
             self._scratches[name] = rows
-            if name == part(self._operation.name, SECRET):
+            if name == part_name(self._operation.name, SECRET):
                 self._add_secret_rules(rows)
             else:
                 for rule in self._rules:
@@ -145,7 +145,7 @@ class CallCompiler:
 
     def _add_refusal_rules(self) -> None:
         """Add the `refuse` rules, in order.  Only a rule that can fail starts a new stage."""
-        head = part(self._operation.name, REFUSE)
+        head = part_name(self._operation.name, REFUSE)
         rules = [
             *self._implicit_refusals(head),
             *(rule for rule in self._rules if rule.head == head),
@@ -177,12 +177,12 @@ class CallCompiler:
         call = atom(name, *row)
         bodies: list[tuple[str, tuple[ir.Literal, ...]]] = []
         if self._operation.kind == "timer":
-            bodies.append((NOT_DUE, (call, negated_atom(atom(part(name, DUE), *row)))))
-        for (table, place), prefixes in service.minted().items():
+            bodies.append((NOT_DUE, (call, negated_atom(atom(part_name(name, DUE), *row)))))
+        for (table, place), prefixes in service.minted_key_columns().items():
             for prefix, minting in prefixes.items():
                 if name not in minting:
                     continue
-                source = atom(part(name, SECRET if prefix.endswith(HASHED) else ID), id_)
+                source = atom(part_name(name, SECRET if prefix.endswith(HASHED) else ID), id_)
                 text = prefix.removesuffix(HASHED)
                 key = ir.Binary("+", ir.Const(text), id_) if text else id_
                 width = len(service.collections[table].columns)
@@ -211,7 +211,7 @@ class CallCompiler:
         operation = self._operation
         out = self._out
         path = self._reader.path
-        declared = self._service.collections.get(part(operation.name, ANSWER))
+        declared = self._service.collections.get(part_name(operation.name, ANSWER))
         if declared is None:
             return
         rows = out.add_per_call_scratch(f"{path}.answer", without_keys(declared.columns))

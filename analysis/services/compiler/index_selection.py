@@ -15,11 +15,11 @@ from bloomish.analysis.services.compiler.view_materialization import (
 )
 from bloomish.analysis.services.key_determinism import has_one_match_per_key, key_closure
 from bloomish.ir import transform
-from bloomish.ir.binding import assignments, is_positive, ranges
+from bloomish.ir.early_termination import ordered_atom_indices
 from bloomish.ir.scalars import BY_NAME
 from bloomish.ir.service import Written
-from bloomish.ir.stops import ordered_places
-from bloomish.ir.walk import atoms_of, group_of, mentions, variables_of
+from bloomish.ir.variable_binding import assignments, is_positive, ranges
+from bloomish.ir.walk import atoms_of, group_by_columns, mentions, variables_of
 from bloomish.lattices.structure import is_optional
 
 SORTABLE = tuple(map(ir.Plain, ("int", "float", "str", "Address", *BY_NAME)))
@@ -166,7 +166,7 @@ def _with_min_max_scan(
     only within a range, which no total covers.
     """
     group = frozenset[str]().union(
-        *(variables_of(rule.args[position]) for position in group_of(rule.args))
+        *(variables_of(rule.args[position]) for position in group_by_columns(rule.args))
     )
     aggregates = [arg for arg in rule.args if isinstance(arg, ir.Aggregate)]
     ends = {
@@ -200,7 +200,7 @@ def _with_range_scan(
             continue
         opened = inline_view_binding(service, views, rule, value)
         place = _sortable_atom_index(service, opened, value)
-        if place is not None and place not in ordered_places(opened.body):
+        if place is not None and place not in ordered_atom_indices(opened.body):
             advice = ir.InOrder(0, call_variables(rule, ()))
             rule = _with_ordered_scan(service, opened, value, advice, given=given) or rule
             awaited.update(
@@ -299,7 +299,7 @@ def inline_view(
             return names.get(expr, ir.Var(f"{expr.name}__{suffix}"))
         return None
 
-    body = (transform.literal(view_literal, renamed) for view_literal in view.body)
+    body = (transform.transform_literal(view_literal, renamed) for view_literal in view.body)
     return replace(rule, body=(*rule.body[:place], *body, *rule.body[place + 1 :]))
 
 

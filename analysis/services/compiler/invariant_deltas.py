@@ -24,7 +24,7 @@ from bloomish.analysis.services.compiler.builder import (
 )
 from bloomish.analysis.services.compiler.magic_sets import BodyRewriter
 from bloomish.analysis.services.compiler.view_materialization import aggregates_of
-from bloomish.ir.service import BEFORE, part
+from bloomish.ir.service import BEFORE, part_name
 from bloomish.ir.walk import atoms_of
 
 
@@ -83,7 +83,7 @@ class _ViolationDeltas:
                 self._out.rule(rows(CALL, *rule.args), *body, source=rule)
             found = [rows(CALL, *row)]
         excused = replace(reads, body=(negated_atom(ir.Atom(invariant, row)),))
-        earlier = replace(self._before, path=part(self._before.path, BEFORE), keeps=False)
+        earlier = replace(self._before, path=part_name(self._before.path, BEFORE), keeps=False)
         return earlier.rewrite_body(excused, *found)
 
     def _delta_rules(self, rule: ir.Rule, gains: bool) -> Iterator[tuple[ir.Rule, ir.Atom]]:
@@ -185,7 +185,7 @@ class _ViolationDeltas:
     ) -> Iterator[tuple[list[ir.HeadArg], list[ir.Literal], ir.Rule | None]]:
         """Yield `(head values, body, user's rule)` for each rule that finds changed rows."""
         if not places:
-            for table in sorted(self._service.tables_below(view) & self._after.changes.keys()):
+            for table in sorted(self._service.base_tables(view) & self._after.changes.keys()):
                 changes = self._after.changes[table]
                 for scratch in filter(None, (changes.masked, changes.rows)):
                     yield (

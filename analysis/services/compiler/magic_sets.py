@@ -51,9 +51,9 @@ from bloomish.analysis.services.compiler.view_materialization import (
     has_fallible_computation,
 )
 from bloomish.ir import transform
-from bloomish.ir.binding import bindings, is_positive
-from bloomish.ir.service import AFTER, DUE, FAILING, MATCHES, Written, part
-from bloomish.ir.stops import ordered_places
+from bloomish.ir.early_termination import ordered_atom_indices
+from bloomish.ir.service import AFTER, DUE, FAILING, MATCHES, Written, part_name
+from bloomish.ir.variable_binding import binding_patterns, is_positive
 from bloomish.ir.walk import LEAVES, atoms_of, mentions, variables_of, walk
 
 Own = Callable[[ir.Atom], Sequence[ir.Literal] | None]
@@ -77,7 +77,9 @@ def _mask_unbound_arguments(literal: ir.Literal, known: set[str]) -> ir.Literal:
 
 def per_call_head(rule: ir.Rule) -> tuple[ir.HeadArg, ...]:
     """Return a rule's head arguments, adapted to the result of `BodyRewriter.rewrite_body`."""
-    return tuple(_rank_per_call(transform.head_arg(arg, _replace_now)) for arg in rule.args)
+    return tuple(
+        _rank_per_call(transform.transform_head_arg(arg, _replace_now)) for arg in rule.args
+    )
 
 
 def _rank_per_call(arg: ir.HeadArg) -> ir.HeadArg:
@@ -141,11 +143,11 @@ class BodyRewriter:
 
     def for_state_after(self, changes: Mapping[str, ChangeScratches]) -> BodyRewriter:
         """Return a reader of the state after each call."""
-        return replace(self, path=part(self.path, AFTER), changes=changes)
+        return replace(self, path=part_name(self.path, AFTER), changes=changes)
 
     def is_changed(self, collection: str) -> bool:
         """Return whether the call may have changed a table or a view."""
-        return not self.service.tables_below(collection).isdisjoint(self.changes)
+        return not self.service.base_tables(collection).isdisjoint(self.changes)
 
     def rewrite_body(
         self, rule: ir.Rule, *start: ir.Literal, own: Own = lambda literal: None
@@ -156,7 +158,7 @@ class BodyRewriter:
         waiting: list[ir.Atom] = []
         written_before: dict[ir.Atom, list[ir.Literal]] = {}
         for original in rule.body:
-            literal = transform.literal(original, _replace_now)
+            literal = transform.transform_literal(original, _replace_now)
             if not isinstance(literal, ir.Atom):
                 done.append(literal)
             elif (replaced := own(literal)) is not None:
@@ -220,7 +222,7 @@ class BodyRewriter:
             for place, literal in enumerate(
                 _mask_unbound_arguments(literal, known) for literal in rest
             ):
-                ways = [way for way in bindings(literal) if way.needs <= known]
+                ways = [way for way in binding_patterns(literal) if way.needs <= known]
                 binds = bool(ways and ways[0].binds - known)
                 if ways and (literal in guards or self._narrows_demand(literal, known, binds)):
                     known |= ways[0].binds
@@ -277,7 +279,7 @@ class BodyRewriter:
         if self.keeps and not self.is_changed(name) and views.is_safe(name):
             # Computing on demand only the rows that this rule reads would scan the whole ordered
             # table.
-            is_scan = rule.stop_after is not None and bool(ordered_places(before))
+            is_scan = rule.stop_after is not None and bool(ordered_atom_indices(before))
             if (
                 not places
                 or views.is_worth_materializing(name)
@@ -331,7 +333,7 @@ class BodyRewriter:
         every, known = self.state.materialized_sums(name, place)
         args = [arg if position in places else WILD for position, arg in enumerate(literal.args)]
         args[place] = ir.Const(None)
-        failing = replace(self, path=part(self.path, FAILING))
+        failing = replace(self, path=part_name(self.path, FAILING))
         wanted = failing._demand_scratch(literal, places, [*before, atom(every, *args)], rule)
         failing._compute_view_on_demand(name, wanted, places)
         return replace(literal, collection=known)

@@ -35,8 +35,8 @@ from bloomish.analysis.services.compiler.index_selection import (
     bounding_variables,
     call_variables,
 )
-from bloomish.ir.binding import bindings, is_positive
 from bloomish.ir.service import Written
+from bloomish.ir.variable_binding import binding_patterns, is_positive
 from bloomish.ir.walk import variables_of
 
 VALUES = serving_name("values.")
@@ -82,7 +82,9 @@ def _bindable_variables(body: Sequence[ir.Literal], given: Set[str]) -> set[str]
     for _ in body:
         for literal in body:
             if not is_positive(literal) or variables_of(literal) & known:
-                known.update(*(way.binds for way in bindings(literal) if way.needs <= known))
+                known.update(
+                    *(way.binds for way in binding_patterns(literal) if way.needs <= known)
+                )
     return known
 
 

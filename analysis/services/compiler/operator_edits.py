@@ -29,7 +29,7 @@ from bloomish.analysis.services.compiler.invariant_deltas import new_violations
 from bloomish.analysis.services.compiler.magic_sets import BodyRewriter
 from bloomish.analysis.services.compiler.write_rules import LARGEST, exceeds_limit_test
 from bloomish.checks.partitioning import UNSPLIT
-from bloomish.ir.hidden import ANEW
+from bloomish.ir.rollback_hidden_data import ANEW
 from bloomish.ir.service import Written
 from bloomish.ir.walk import atoms_of
 from bloomish.programs.serving.records import CHANGED, EDIT
@@ -119,10 +119,10 @@ def tables_used_by(service: Written, free: Iterable[str]) -> list[str]:
     rules = [rule for name in free for rule in service.rules_of(name)]
     written = {table for table, _ in filter(None, map(service.write_of, rules))}
     read = (
-        service.tables_below(body_atom.collection) for rule in rules for body_atom in atoms_of(rule)
+        service.base_tables(body_atom.collection) for rule in rules for body_atom in atoms_of(rule)
     )
     checked = (
-        tables for tables in map(service.tables_below, service.invariants) if tables & written
+        tables for tables in map(service.base_tables, service.invariants) if tables & written
     )
     return sorted(written.union(*read, *checked))
 

@@ -33,9 +33,9 @@ from bloomish.analysis.services.compiler.multi_column_sort import (
 )
 from bloomish.analysis.services.compiler.untyped_sets import may_have_sets, with_sets_as_tuples
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties, aggregates_of
-from bloomish.ir.binding import is_positive
-from bloomish.ir.service import ANSWER, Written, part, sort_columns, sort_places
-from bloomish.ir.stops import with_head
+from bloomish.ir.early_termination import with_head
+from bloomish.ir.service import ANSWER, Written, part_name, sort_columns, sort_places
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, variables_of
 from bloomish.lattices.structure import has_any
 from bloomish.programs.serving.functions import (
@@ -102,7 +102,7 @@ def indexed_rules(
             name: inline_into_aggregate(service, views, rule, operation.name)
             for name, rule in rules.items()
         }
-    answers = [rule for rule in rules.values() if rule.head == part(operation.name, ANSWER)]
+    answers = [rule for rule in rules.values() if rule.head == part_name(operation.name, ANSWER)]
     if operation.first:
         for rule in answers:
             if rules[rule.name] is rule:
@@ -235,8 +235,10 @@ def _with_pages(
     The new and the changed declarations go into `collections`.
     """
     call = collections[query.name]
-    answer = collections[part(query.name, ANSWER)]
-    found = replace(answer, name=part(query.name, "found"), columns=without_keys(answer.columns))
+    answer = collections[part_name(query.name, ANSWER)]
+    found = replace(
+        answer, name=part_name(query.name, "found"), columns=without_keys(answer.columns)
+    )
     collections |= {found.name: found, call.name: replace(call, columns=(*call.columns, *PAGE))}
 
     def widened(rule: ir.Rule) -> ir.Rule:

@@ -10,13 +10,13 @@ from bloomish.analysis.services.compiler.pagination import argument_variables
 from bloomish.analysis.services.compiler.view_materialization import comparisons
 from bloomish.analysis.services.key_determinism import has_one_row_per_key
 from bloomish.ir.diagnostics import Diagnostic
-from bloomish.ir.service import ANSWER, Written, part
+from bloomish.ir.service import ANSWER, Written, part_name
 from bloomish.ir.text import expr_text
 
 
 def skipped_tie_warnings(service: Written, operation: ir.Operation) -> Iterator[Diagnostic]:
     """Yield a warning for each rule whose pages skip the rows that tie."""
-    answer = part(operation.name, ANSWER)
+    answer = part_name(operation.name, ANSWER)
     if not operation.first:
         return
     for rule in service.rules_of(operation.name):

@@ -49,7 +49,7 @@ from bloomish.analysis.services.compiler.view_materialization import ViewPropert
 from bloomish.checks.call_footprints import ARGUMENTS, CallValue
 from bloomish.checks.partitioning import CallKeys, Partitioning, RowSelection
 from bloomish.ir import transform
-from bloomish.ir.service import DUE, Write, Written, is_scheduled, part
+from bloomish.ir.service import DUE, Write, Written, is_scheduled, part_name
 from bloomish.lattices.values import Values
 from bloomish.notation.elaborate import Compiled
 from bloomish.programs.serving.partitions.keys import group_of_key
@@ -262,7 +262,7 @@ class _PartitionCompiler:
 
     def add_due_scan(self, name: str) -> None:
         """Add the rule that finds the due rows of a timer or task whose keys are in this group."""
-        due = part(name, DUE)
+        due = part_name(name, DUE)
         path = self.keys.due[name]
         row, body = view_scan_body(self.reader(f"scan.{name}", LOCAL), due, due)
         key: ir.Expr = row.items[path[0]] if path else ir.Const(())
@@ -286,5 +286,5 @@ def _origin_binding_literals(column: ir.Var, origin: CallValue) -> Iterator[ir.L
             return ir.Var(f"{column.name}_{value.name}")
         return None
 
-    yield from (transform.literal(range_, renamed) for range_ in origin.ranging)
-    yield comparison("==", column, transform.expr(origin.value, renamed))
+    yield from (transform.transform_literal(range_, renamed) for range_ in origin.ranging)
+    yield comparison("==", column, transform.transform_expr(origin.value, renamed))

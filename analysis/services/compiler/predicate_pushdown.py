@@ -13,7 +13,7 @@ from collections.abc import Sequence, Set
 from bloomish import ir
 from bloomish.analysis.services.compiler.view_materialization import has_fallible_computation
 from bloomish.ir import transform
-from bloomish.ir.binding import ranged
+from bloomish.ir.variable_binding import generated_variables
 from bloomish.ir.walk import LEAVES, variables_of
 
 _INDEXED = ("==", "<", "<=", ">", ">=")
@@ -30,7 +30,7 @@ def pushdown_conditions(
     `known`.  A test that can fail runs early only together with the whole rule.  Otherwise it could
     fail on a row which another literal excludes.
     """
-    own = ranged(literal) - known
+    own = generated_variables(literal) - known
     tests = [
         other
         for other in others
@@ -50,8 +50,8 @@ def pushdown_conditions(
 def _never_fails(test: ir.Expr) -> bool:
     def bare(expr: ir.Expr) -> ir.Expr | None:
         if isinstance(expr, ir.Method) and expr.name in _TOTAL and not expr.args:
-            return transform.expr(expr.receiver, bare)
+            return transform.transform_expr(expr.receiver, bare)
         return None
 
     is_comparison = isinstance(test, ir.Binary) and test.op in (*_INDEXED, "!=")
-    return is_comparison and not has_fallible_computation(transform.expr(test, bare))
+    return is_comparison and not has_fallible_computation(transform.transform_expr(test, bare))

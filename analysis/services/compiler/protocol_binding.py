@@ -32,11 +32,11 @@ from bloomish.analysis.services.compiler.slow_operations import may_take_long
 from bloomish.analysis.services.compiler.untyped_sets import may_store_untyped_sets
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties, aggregates_of
 from bloomish.ir import limits
-from bloomish.ir.embedding import embedded
+from bloomish.ir.embedding import embedded_program
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.externals import Externals
 from bloomish.ir.json import to_json
-from bloomish.ir.migrations import RETIRED, declared_names, mark_of, rules_mark
+from bloomish.ir.migrations import RETIRED, declared_names, migration_digest, service_rules_digest
 from bloomish.ir.service import (
     ANSWER,
     BUDGET,
@@ -47,7 +47,7 @@ from bloomish.ir.service import (
     Written,
     boundary_input,
     page_input,
-    part,
+    part_name,
     result_input,
     sort_columns,
     sorted_input,
@@ -107,7 +107,7 @@ def initial_program(service: Written, cls: type, free: AbstractSet[str], role: s
             what = f"the protocol of services has a function `{function.name}`, too"
             raise ProgramError(function.span, what, "rename your function", code="FUN12")
     roles = () if role == "replica" else (("replica", role),)
-    inner = embedded(protocol, ir.Module(SERVING, source_of(cls), roles))
+    inner = embedded_program(protocol, ir.Module(SERVING, source_of(cls), roles))
     stored = (
         replace(collection, durable=collection.kind == "table")
         for collection in source.collections
@@ -146,7 +146,7 @@ def add_inputs(out: ProgramBuilder, service: Written, routed: str = "") -> None:
     """
     for name, operation in service.operations.items():
         declared = service.collections[name]
-        answer = service.collections.get(part(name, ANSWER))
+        answer = service.collections.get(part_name(name, ANSWER))
         if operation.kind != "timer":
             label = result_input(name) if operation.kind == "task" else name
             first_page = (ir.Const(None),) * len(PAGE) * has_pages(operation)
@@ -251,14 +251,17 @@ def add_facts(
     )
     for name, operation in service.operations.items():
         if operation.attempts:
-            out.state("attempt_limit", (name, operation.attempts, part(name, FAILED)))
+            out.state("attempt_limit", (name, operation.attempts, part_name(name, FAILED)))
     out.state(
         "finished_migration",
-        *((migration.name, mark_of(migration)) for migration in service.service.migrations),
+        *(
+            (migration.name, migration_digest(migration))
+            for migration in service.service.migrations
+        ),
     )
     out.state("finished_migration", *((name, RETIRED) for name in service.service.retired))
     out.state("declared_migration", *((name,) for name in sorted(declared_names(service.program))))
-    out.state("rules_mark", (rules_mark(service.program),))
+    out.state("rules_mark", (service_rules_digest(service.program),))
     out.state("lifetime", (True, service.service.hours * 3600))
     out.state("capacity", (service.service.ids,))
     add_row_limit(out)

@@ -48,7 +48,7 @@ from bloomish.ir.service import (
     Write,
     Written,
     is_scheduled,
-    part,
+    part_name,
 )
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.lattices.values import Values
@@ -161,12 +161,16 @@ def _refusals_of_arguments(service: Written, operation: str) -> list[ir.Rule]:
 
     def is_fixed(refusal: ir.Rule) -> bool:
         read = collections_read(own, [refusal])
-        rules = (refusal, *(rule for rule in own if rule.head in read), *service.rules_below(read))
-        return not any(map(service.tables_below, read)) and not any(
+        rules = (
+            refusal,
+            *(rule for rule in own if rule.head in read),
+            *service.transitive_view_rules(read),
+        )
+        return not any(map(service.base_tables, read)) and not any(
             mentions(rule, ir.Now) for rule in rules
         )
 
-    return [rule for rule in own if rule.head == part(operation, REFUSE) and is_fixed(rule)]
+    return [rule for rule in own if rule.head == part_name(operation, REFUSE) and is_fixed(rule)]
 
 
 class _ServiceCompiler:
@@ -245,14 +249,14 @@ class _ServiceCompiler:
 
     def reads_pending(self, query: str) -> bool:
         return any(
-            not self.service.tables_below(body_atom.collection).isdisjoint(self.pending)
+            not self.service.base_tables(body_atom.collection).isdisjoint(self.pending)
             for rule in self.service.rules_of(query)
             for body_atom in atoms_of(rule)
         )
 
     def add_due_scan(self, name: str) -> None:
         """Add the rule with which the leader finds the due rows of a timer or a task."""
-        due = part(name, DUE)
+        due = part_name(name, DUE)
         row, body = view_scan_body(self.reader(self.base, f"scan.{name}", LOCAL), due, due)
         self.out.rule(atom(serving_name("due"), ir.Const(name), row), *body)
         self.out.state("schedule", (due, name))

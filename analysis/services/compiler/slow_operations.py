@@ -9,7 +9,7 @@ from __future__ import annotations
 from bloomish import ir
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties
 from bloomish.analysis.services.key_determinism import count_unkeyed_joins
-from bloomish.ir.service import DUE, Written, part
+from bloomish.ir.service import DUE, Written, part_name
 from bloomish.ir.walk import atoms_of, mentions
 
 
@@ -20,10 +20,10 @@ def may_take_long(service: Written, views: ViewProperties, name: str) -> bool:
     if operation.kind == "timer" and not service.service.seconds:
         return False  # the service has no time limit
     read = [atom.collection for rule in rules for atom in atoms_of(rule)]
-    read += [part(name, DUE)] * (operation.kind == "timer")
+    read += [part_name(name, DUE)] * (operation.kind == "timer")
     written = {found[0] for found in map(service.write_of, rules) if found}
     invariants = (
-        invariant for invariant in service.invariants if service.tables_below(invariant) & written
+        invariant for invariant in service.invariants if service.base_tables(invariant) & written
     )
 
     def is_unbounded(rule: ir.Rule, most: int) -> bool:
@@ -31,6 +31,6 @@ def may_take_long(service: Written, views: ViewProperties, name: str) -> bool:
         return is_recursive or mentions(rule, ir.Call) or count_unkeyed_joins(service, rule) > most
 
     # The check of an invariant starts from the written rows, so it may have one more free join.
-    return any(is_unbounded(rule, 1) for rule in (*rules, *service.rules_below(read))) or any(
-        is_unbounded(rule, 2) for rule in service.rules_below(invariants)
-    )
+    return any(
+        is_unbounded(rule, 1) for rule in (*rules, *service.transitive_view_rules(read))
+    ) or any(is_unbounded(rule, 2) for rule in service.transitive_view_rules(invariants))

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from bloomish import ir
 from bloomish.analysis.services.compiler.builder import ANY, tuple_fields
 from bloomish.analysis.services.compiler.view_materialization import aggregates_of
-from bloomish.ir.once import once_per_program
+from bloomish.ir.memoization import once_per_program
 from bloomish.ir.walk import mentions
 from bloomish.lattices.structure import leaves
 from bloomish.programs.serving.functions import has_an_untyped_set

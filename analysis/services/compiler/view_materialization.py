@@ -14,10 +14,18 @@ from bloomish import ir
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.runtime_type_errors import may_fail_on_type
 from bloomish.checks.stratification import strongly_connected_components
-from bloomish.ir.binding import is_positive, ranged
 from bloomish.ir.scalars import AMOUNTS, BY_NAME
 from bloomish.ir.service import Written
-from bloomish.ir.walk import Node, atoms_of, conjuncts, group_of, mentions, variables_of, walk
+from bloomish.ir.variable_binding import generated_variables, is_positive
+from bloomish.ir.walk import (
+    Node,
+    atoms_of,
+    conjuncts,
+    group_by_columns,
+    mentions,
+    variables_of,
+    walk,
+)
 
 _ARITHMETIC = frozenset({"+", "-", "*", "/", "//", "div", "%", "|"})
 _INCREMENTAL = frozenset({"count", "min", "max"})
@@ -64,7 +72,7 @@ def _joins_by_range(rule: ir.Rule) -> bool:
     Such a join is slow in a kept view, because only the rules of calls use ordered indexes.
     """
     return any(
-        not any(variables_of(test) <= ranged(literal) for literal in rule.body)
+        not any(variables_of(test) <= generated_variables(literal) for literal in rule.body)
         for _, _, test in comparisons(rule)
     )
 
@@ -208,7 +216,7 @@ class ViewProperties:
             place
             for place, column in enumerate(columns)
             if (column.key or not keyed)
-            and all(place in group_of(rule.args) for rule in self.rules(name))
+            and all(place in group_by_columns(rule.args) for rule in self.rules(name))
         ]
 
     def selectable_columns(self, name: str) -> list[int]:

@@ -29,9 +29,9 @@ from bloomish.analysis.services.compiler.magic_sets import BodyRewriter, per_cal
 from bloomish.analysis.services.compiler.untyped_sets import with_set_marks
 from bloomish.analysis.services.compiler.view_materialization import aggregates_of
 from bloomish.checks.blind_deletes import blind_delete_body
-from bloomish.ir.binding import is_positive
-from bloomish.ir.service import ID, Written, part
-from bloomish.ir.updates import set_places
+from bloomish.ir.column_updates import set_column_indices
+from bloomish.ir.service import ID, Written, part_name
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import variables_of
 from bloomish.lattices.structure import leaves
 from bloomish.programs.serving.functions import has_an_untyped_set
@@ -77,7 +77,7 @@ def _has_one_value(service: Written, rule: ir.Rule) -> bool:
         before = len(known)
         for body_atom in filter(is_positive, rule.body):
             name = body_atom.collection
-            is_call = any(name in (call, part(call, ID)) for call in service.operations)
+            is_call = any(name in (call, part_name(call, ID)) for call in service.operations)
             if is_call or name in service.tables:
                 key = () if is_call else body_atom.args[: service.key_size(name)]
                 if WILD not in key and all(variables_of(arg) <= known for arg in key):
@@ -170,7 +170,7 @@ class WriteCompiler:
         row, body = self._row_and_body(rule)
         wanted = out.add_per_call_scratch(f"{path}.wanted", self._columns)
         out.rule(wanted(CALL, *row), *body, source=rule)
-        for place in set_places(rule):
+        for place in set_column_indices(rule):
             column = self._columns[place]
             if place not in self._cells:
                 columns = (*self._columns[: self._size], column)

@@ -20,9 +20,9 @@ from bloomish import ir
 from bloomish.checks.passes import check_heads, check_recursion, check_safety
 from bloomish.checks.size_limits import check_rule_size, check_width
 from bloomish.checks.type_relations import ADDRESS, ANY, INT
-from bloomish.ir.binding import is_positive, ranged
 from bloomish.ir.schema import Schema
 from bloomish.ir.text import type_text
+from bloomish.ir.variable_binding import generated_variables, is_positive
 from bloomish.ir.walk import variables_of
 from bloomish.lattices.values import Values
 from bloomish.readers.columns import Place, collections_of, with_columns
@@ -94,7 +94,7 @@ def translate(name: str, sources: Sources, span: ir.Span) -> tuple[ir.Program, l
 
 def _placed(rule: ir.Rule) -> ir.Rule:
     """Bind a rule's location and its receiver to every node, if the body leaves them unbound."""
-    bound = frozenset().union(*map(ranged, rule.body))
+    bound = frozenset().union(*map(generated_variables, rule.body))
     first = next(literal for literal in rule.body if isinstance(literal, ir.Atom))
     ends = (*first.args[:1], *(rule.args[:1] if rule.op == "<~" else ()))
     free = dict.fromkeys(arg for arg in ends if isinstance(arg, ir.Var) and arg.name not in bound)

@@ -51,7 +51,9 @@ def read(text: str, filename: str = "") -> Compiled:
     program = ir.Program(
         name=program_name(filename, "Clauses"),
         collections=tuple(collections.values()),
-        rules=numbered(rename.rule(rule, lambda name: collections[name].name) for rule in rules),
+        rules=numbered(
+            rename.rename_rule(rule, lambda name: collections[name].name) for rule in rules
+        ),
         facts=tuple(
             replace(table_facts, collection=collections[table_facts.collection].name)
             for table_facts in facts

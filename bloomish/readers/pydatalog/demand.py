@@ -14,7 +14,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.checks.range_restriction import is_safe
-from bloomish.ir.binding import UnboundVariables, order
+from bloomish.ir.variable_binding import UnboundVariables, evaluation_order
 from bloomish.ir.walk import variables_of
 from bloomish.readers.pydatalog.literals import ORIGIN, is_function, is_query, unpacked
 from bloomish.readers.pydatalog.overriding import cycles_of, overriding
@@ -88,7 +88,7 @@ def _runnable(body: Sequence[ir.Literal]) -> tuple[ir.Literal, ...]:
     A pattern that only a later call would fill is left out.
     """
     try:
-        order(body)
+        evaluation_order(body)
     except UnboundVariables as stuck:
         return tuple(literal for literal in body if literal not in stuck.waiting)
     return tuple(body)

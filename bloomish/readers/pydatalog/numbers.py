@@ -33,8 +33,8 @@ def typed(program: ir.Program) -> ir.Program:
     rules = tuple(
         replace(
             rule,
-            args=tuple(transform.head_arg(arg, _made_whole) for arg in rule.args),
-            body=tuple(transform.literal(literal, _made_whole) for literal in rule.body),
+            args=tuple(transform.transform_head_arg(arg, _made_whole) for arg in rule.args),
+            body=tuple(transform.transform_literal(literal, _made_whole) for literal in rule.body),
         )
         for rule in program.rules
     )

@@ -15,7 +15,7 @@ import networkx as nx
 
 from bloomish import ir
 from bloomish.ir import transform
-from bloomish.ir.binding import assigned
+from bloomish.ir.variable_binding import as_assignment
 from bloomish.ir.walk import variables_of
 from bloomish.readers.pydatalog.literals import ORIGIN, is_function, unpacked
 
@@ -96,7 +96,7 @@ class _Applies:
             for condition in unpacked(key, given, self.rule.span)  # type: ignore[arg-type]
         )
         for literal in (*matches, *self.body):
-            if pair := assigned(literal, values.keys()):
+            if pair := as_assignment(literal, values.keys()):
                 values[pair[0]] = _replaced(pair[1], values)
             elif isinstance(literal, ir.Atom) or variables_of(literal) - values.keys():
                 return None
@@ -117,7 +117,7 @@ class _Applies:
 
 
 def _replaced(expr: ir.Expr, values: dict[str, ir.Expr]) -> ir.Expr:
-    return transform.expr(
+    return transform.transform_expr(
         expr, lambda part: values[part.name] if isinstance(part, ir.Var) else None
     )
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from difflib import get_close_matches
 
 from bloomish import ir
-from bloomish.ir.binding import is_positive
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import variables_of, walk
 from bloomish.readers.places import pydatalog_refusal as refusal
 from bloomish.readers.pydatalog.aggregates import aggregate_of, aggregated

@@ -12,9 +12,9 @@ from sqlglot import exp
 
 from bloomish import ir
 from bloomish.ir import transform
-from bloomish.ir.binding import is_positive
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.walk import parts, variables_of, walk
+from bloomish.ir.variable_binding import is_positive
+from bloomish.ir.walk import child_expressions, variables_of, walk
 from bloomish.readers.names import unique
 from bloomish.readers.places import sql_refusal as refusal
 from bloomish.readers.sql.clauses import Choice, Clause, determined, shortened
@@ -230,7 +230,7 @@ class Builder:
             needed += args
             for literal in body[number + 1 :]:
                 if not isinstance(literal, ir.Atom) or literal.collection not in self.lookups:
-                    needed += parts(literal)
+                    needed += child_expressions(literal)
         given = [*atom.args[: choice.order], atom.args[-1]]
         picked = variables_of(atom.args[-2])
         before = body[:number]
@@ -249,7 +249,7 @@ class Builder:
         while pending:
             arg = pending.pop(0)
             if not covers(arg):
-                inner = () if self.label(arg) else parts(arg)
+                inner = () if self.label(arg) else child_expressions(arg)
                 pending = [*inner, *pending]
                 found += [] if inner or isinstance(arg, ir.Aggregate) else [arg]
         return found
@@ -395,7 +395,7 @@ class Builder:
         return found
 
     def read(self, relation: SqlRelation, alias: str, outer: Frame | None) -> list[Frame]:
-        """Return a frame for each `Row` of a relation, with its variables renamed to new ones."""
+        """Return a frame for each `Row` of a relation, with fresh variables."""
         frames = []
         around = variables_in(outer.around()) if outer else frozenset()
         for row in relation.rows:
@@ -409,13 +409,13 @@ class Builder:
 
             columns = {}
             for name, value in zip(relation.names, row.values, strict=True):
-                expr = transform.expr(value.expr, renamed)
+                expr = transform.transform_expr(value.expr, renamed)
                 columns[alias, name] = replace(value, expr=expr)
                 if not isinstance(expr, ir.Const):
                     label = f"{alias}.{name}" if alias.strip("#0123456789") else name
                     self.labels[expr] = "" if name == OTHERS else label
-            body = [transform.literal(literal, renamed) for literal in row.body]
-            ids = tuple(transform.expr(row_id, renamed) for row_id in row.ids)
+            body = [transform.transform_literal(literal, renamed) for literal in row.body]
+            ids = tuple(transform.transform_expr(row_id, renamed) for row_id in row.ids)
             frames.append(Frame(body, columns, ids, outer))
         return frames
 
@@ -450,7 +450,7 @@ def _correlation(body: Body, outer: frozenset[str]) -> tuple[list[tuple[ir.Expr,
     for literal in body:
         sides: tuple[ir.Expr, ...] = ()
         if isinstance(literal, ir.Condition) and isinstance(literal.test, ir.Binary):
-            sides = parts(literal.test) if literal.test.op == "==" else ()
+            sides = child_expressions(literal.test) if literal.test.op == "==" else ()
         theirs = [expr for expr in sides if variables_of(expr) and variables_of(expr) <= outer]
         own = [expr for expr in sides if not variables_of(expr) & outer]
         if theirs and own:

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from sqlglot import ErrorLevel, exp
 
 from bloomish import ir
-from bloomish.ir.walk import parts
+from bloomish.ir.walk import child_expressions
 from bloomish.readers.sql.places import Clauses
 
 
@@ -100,7 +100,7 @@ def determined(given: Iterable[ir.HeadArg], body: Iterable[ir.Literal], keys: Ke
     known = set(given)
 
     def covers(expr: ir.HeadArg) -> bool:
-        inner = parts(expr)
+        inner = child_expressions(expr)
         constant = isinstance(expr, ir.Const)
         return constant or expr in known or (bool(inner) and all(map(covers, inner)))
 
@@ -115,7 +115,7 @@ def determined(given: Iterable[ir.HeadArg], body: Iterable[ir.Literal], keys: Ke
                     known |= {left, right}
                 case ir.Atom(name, args, negated=False):
                     if any(all(covers(args[place]) for place in key) for key in keys.get(name, ())):
-                        known |= {*args, *(expr for arg in args for expr in parts(arg))}
+                        known |= {*args, *(expr for arg in args for expr in child_expressions(arg))}
     return covers
 
 

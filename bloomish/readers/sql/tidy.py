@@ -50,8 +50,8 @@ def tidy(args: Args, body: Body, lookups: Set[str]) -> tuple[Args, Body] | None:
                     same[second.name] = first
                 continue
         kept.append(literal)
-    kept = list(dict.fromkeys(transform.literal(literal, renamed) for literal in kept))
-    args = tuple(transform.head_arg(arg, renamed) for arg in args)
+    kept = list(dict.fromkeys(transform.transform_literal(literal, renamed) for literal in kept))
+    args = tuple(transform.transform_head_arg(arg, renamed) for arg in args)
     return args, tuple(_blanked(args, _used(args, kept, lookups)))
 
 

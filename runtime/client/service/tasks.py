@@ -17,7 +17,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from bloomish import ir
-from bloomish.ir.service import RUN, SERVING, part, result_input
+from bloomish.ir.service import RUN, SERVING, part_name, result_input
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.errors import NodeUnavailable, RequestFailed
@@ -112,7 +112,7 @@ class _Task:
         """
         name = self.declared.name
         seconds = self.declared.seconds
-        if (function := self._functions.get(part(name, RUN))) is None:
+        if (function := self._functions.get(part_name(name, RUN))) is None:
             raise NodeUnavailable("the version that this replica waits for lacks its function")
         async with self._attempts:
             await self._places.acquire()

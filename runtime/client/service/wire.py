@@ -12,10 +12,10 @@ from typing import Any, NamedTuple
 
 from bloomish import ir
 from bloomish.ir import limits
-from bloomish.ir.meaning import takes_ints
+from bloomish.ir.operation_signatures import EARLIER, CallVariant, Parameters, SignatureChange
 from bloomish.ir.order import bare, order_key
-from bloomish.ir.service import ANSWER, REPLY, SERVING, page_input, part
-from bloomish.ir.signatures import EARLIER, Change, Parameters, Spelling
+from bloomish.ir.service import ANSWER, REPLY, SERVING, page_input, part_name
+from bloomish.ir.type_compatibility import converts_ints
 from bloomish.lattices.values import Misfit, Values, shortened
 from bloomish.programs.serving import records
 from bloomish.runtime.client.collection import CollectionInfo
@@ -98,13 +98,13 @@ class Signature:
         self._natively = _engine.Forms(data, limits.ARGUMENT) if _ENGINE else None
         self._returns = collections.get(f"{SERVING}.returns.{name}")
         self._row: Callable[[Any], Any] = self._returns.record if self._returns else tuple
-        self._answer = collections.get(part(name, ANSWER))
+        self._answer = collections.get(part_name(name, ANSWER))
         types = tuple(self.returns.values())
         self._width = len(types)
-        is_widened = not self.is_query and any(map(takes_ints, types))
+        is_widened = not self.is_query and any(map(converts_ints, types))
         self._conform = Values().conform(ir.TupleOf(types)) if is_widened else None
         self.can_recall = EARLIER in collections
-        self.earlier: list[Change] | None = None
+        self.earlier: list[SignatureChange] | None = None
         """How upgrades have changed the parameters, the latest first.  None until the node has
         reported that.
         """
@@ -184,10 +184,10 @@ class Signature:
     def earlier_ids(self, key: str, arguments: Sequence[Any], caller: str) -> Iterator[str]:
         """Yield the ids that this call would have had with the operation's earlier parameters."""
         newer = Parameters(self.parameters, self.has_caller)
-        calls = [Spelling(tuple(arguments[: len(self._names)]), caller)]
+        calls = [CallVariant(tuple(arguments[: len(self._names)]), caller)]
         for change in self.earlier or ():
             newer = change.after or newer
-            if not newer.recalls(change.kept):
+            if not newer.can_recover_arguments(change.surviving_parameters):
                 raise BadCall(
                     f"{self.name} had other parameters, so nobody can tell whether this key was "
                     "used before",
@@ -195,7 +195,9 @@ class Signature:
                     "the service has forgotten the keys from before its upgrade",
                 )
             calls = [
-                found for spelling in calls for found in spelling.before(change, newer, _default_of)
+                found
+                for spelling in calls
+                for found in spelling.variants_before(change, newer, _default_of)
             ]
             newer = change.before
             names = [column.name for column in change.before.columns]
@@ -427,7 +429,7 @@ class Attempts:
             records.FAILED,
             records.OTHER_PARAMETERS,
         ):
-            self.signature.earlier = [Change.read(text) for _, text in reversed(rows)]
+            self.signature.earlier = [SignatureChange.read(text) for _, text in reversed(rows)]
             self._plan_ids()
             return True
         if self._recalls and (outcome, reason) == (records.RETRY, records.NOT_REMEMBERED):

@@ -13,7 +13,7 @@ from importlib.resources import files
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.service import ANSWER, REFUSE, Written, part
+from bloomish.ir.service import ANSWER, REFUSE, Written, part_name
 from bloomish.lattices.structure import is_optional
 from bloomish.runtime.client.service.wire import cursor_option
 from bloomish.runtime.evaluate.reference.calls import REPEATED
@@ -113,7 +113,7 @@ class _Call:
         self._declared = service.collections[operation.name]
         columns = self._declared.columns
         self._parameters = columns[: len(columns) - operation.has_caller]
-        answer = service.collections.get(part(operation.name, ANSWER))
+        answer = service.collections.get(part_name(operation.name, ANSWER))
         self._columns = answer.columns if answer else ()
         self._has_pages = operation.kind == "query" and bool(operation.first)
         title = "".join(word[:1].upper() + word[1:] for word in operation.name.split("_"))
@@ -175,7 +175,7 @@ def _reasons(service: Written, called: Sequence[ir.Operation]) -> list[str]:
     A reason that a rule computes may be any string.
     """
     rules = [rule for operation in called for rule in service.rules_of(operation.name)]
-    heads = {part(operation.name, REFUSE) for operation in called}
+    heads = {part_name(operation.name, REFUSE) for operation in called}
     stated = [rule.args[0] for rule in rules if rule.head in heads]
     texts = [arg.value for arg in stated if isinstance(arg, ir.Const)]
     is_open = len(texts) < len(stated)

@@ -11,7 +11,6 @@ from bloomish.analysis.cost_note import CostNote, likely_first
 from bloomish.analysis.shipped_programs import is_library_file
 from bloomish.analysis.target_loading import LoadedTarget
 from bloomish.checks.ephemeral_collections import SOURCES, ephemeral_collections
-from bloomish.ir.binding import is_positive
 from bloomish.ir.externals import Externals
 from bloomish.ir.service import (
     AFTER,
@@ -25,6 +24,7 @@ from bloomish.ir.service import (
     Written,
     is_source,
 )
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.cost.sizes import Sizes, Tables, cells, tables_of
@@ -441,7 +441,7 @@ class _OfService(_Notes):
         if owner := self._split(self._rule_of(waste).head)[0]:  # the rule keeps totals
             return (owner,)
         cause = waste.relation if waste.driver is None else waste.driver
-        changed = service.tables_below(self._name(cause))
+        changed = service.base_tables(self._name(cause))
         writes = {
             name: map(service.write_of, service.rules_of(name)) for name in service.operations
         }
@@ -513,7 +513,7 @@ class _OfService(_Notes):
             view_rule for view_rules in self._service.views.values() for view_rule in view_rules
         )
         totals = [view_rule.head for view_rule in rules if mentions(view_rule, ir.Aggregate)]
-        return any(other.head == rule.head for other in self._service.rules_below(totals))
+        return any(other.head == rule.head for other in self._service.transitive_view_rules(totals))
 
     def _fix(self, waste: Waste, reason: str) -> str:
         if reason == "aggregate" and waste.rule.each_tick:

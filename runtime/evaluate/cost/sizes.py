@@ -12,7 +12,7 @@ from functools import cache
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.ir.binding import is_positive
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions, variables_of
 from bloomish.runtime.evaluate.plan.data import (
     AtomStep,

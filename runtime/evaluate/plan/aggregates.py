@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.ir.service import SUMS
-from bloomish.ir.walk import group_of
+from bloomish.ir.walk import group_by_columns
 from bloomish.runtime.evaluate.plan.cuts import per_of, rank_column
 from bloomish.runtime.evaluate.plan.data import (
     AggregateColumn,
@@ -32,7 +32,7 @@ def with_whole_group(rule: RelationRule) -> RelationRule:
 
 def grouping_of(rule: RelationRule) -> Grouping:
     """Return how the rows of a rule with aggregates are grouped."""
-    group = group_of(rule.args)
+    group = group_by_columns(rule.args)
     results = [place for place, arg in enumerate(rule.args) if isinstance(arg, ir.Aggregate)]
     others = [place for place in range(len(rule.args)) if place not in (*group, *results)]
     ranks = any(isinstance(arg, ir.Aggregate) and arg.name == "index" for arg in rule.args)

@@ -15,7 +15,7 @@ from itertools import combinations
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.ir.binding import is_positive
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import LEAVES, variables_of
 from bloomish.runtime.evaluate.plan.callbacks import CallbackTable
 from bloomish.runtime.evaluate.plan.data import RelationPlan, RelationRule

@@ -17,7 +17,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 
 from bloomish import ir
-from bloomish.ir.binding import is_positive, ranged
+from bloomish.ir.variable_binding import generated_variables, is_positive
 from bloomish.ir.walk import atoms_of, conjuncts, mentions, variables_of
 from bloomish.runtime.evaluate.plan.expressions import ANY, MOMENTARY
 from bloomish.runtime.evaluate.plan.offsets import INT, REVERSED
@@ -118,7 +118,7 @@ def _keeps_its_key(rule: ir.Rule, place: int, collections: Collections) -> bool:
     for atom in atoms * len(atoms):
         found_by = _key(atom.args, collections[atom.collection])
         if found_by and all(arg != ir.Wild() and variables_of(arg) <= known for arg in found_by):
-            known |= ranged(atom)
+            known |= generated_variables(atom)
     return all(variables_of(arg) <= known for arg in rule.args if arg not in key)
 
 

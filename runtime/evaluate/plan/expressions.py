@@ -10,7 +10,7 @@ from collections.abc import Callable, Container, Mapping
 from typing import assert_never
 
 from bloomish import ir
-from bloomish.ir.binding import Names
+from bloomish.ir.variable_binding import Names
 from bloomish.ir.walk import mentions, variables_of
 from bloomish.lattices.structure import structure
 from bloomish.runtime.evaluate.plan.callbacks import CallbackTable, Function

@@ -13,8 +13,8 @@ from itertools import islice
 from typing import Literal, NamedTuple
 
 from bloomish import ir
-from bloomish.ir.binding import assigned, is_positive, order
-from bloomish.ir.meaning import without_none
+from bloomish.ir.type_compatibility import without_none
+from bloomish.ir.variable_binding import as_assignment, evaluation_order, is_positive
 from bloomish.ir.walk import LEAVES, mentions, variables_of
 from bloomish.runtime.evaluate.plan.data import (
     DELTA,
@@ -186,7 +186,7 @@ class _Steps:
     def _finish(self, done: Sequence[int], widths: Sequence[int]) -> list[Step]:
         """Add the literals that are not `done`.  `widths` limits the forks: see `BRANCHES`."""
         planned = self._planned
-        places = order(planned.loose, partial(prefer, planned), self._bound, done)
+        places = evaluation_order(planned.loose, partial(prefer, planned), self._bound, done)
         atoms = [place for place in places if is_positive(planned.literals[place])]
         for number, place in enumerate(places):
             self._compare()
@@ -316,7 +316,7 @@ class _Steps:
                 self._rows(place)
         elif isinstance(literal, ir.Each):
             self._each(place, literal)
-        elif (pair := assigned(literal, self._bound)) is not None:
+        elif (pair := as_assignment(literal, self._bound)) is not None:
             name, value = pair
             self._let(name, planned.compile(value), planned.uses(value))
         else:

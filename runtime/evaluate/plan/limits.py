@@ -16,8 +16,8 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.ir import transform
-from bloomish.ir.binding import Names, assignments, is_positive, ranged
-from bloomish.ir.meaning import without_none
+from bloomish.ir.type_compatibility import without_none
+from bloomish.ir.variable_binding import Names, assignments, generated_variables, is_positive
 from bloomish.ir.walk import LEAVES, mentions, variables_of
 from bloomish.runtime.evaluate.plan.data import Source
 from bloomish.runtime.evaluate.plan.expressions import ANY, MOMENTARY
@@ -118,7 +118,7 @@ class Limits:
                 self._given.append((Comparison(test.right, REVERSED[test.op], test.left), place))
         pairs = [pair for test in tests.values() for pair in assignments(test)]
         sources = Counter(name for name, _ in pairs)
-        sources.update(name for literal in body for name in ranged(literal))
+        sources.update(name for literal in body for name in generated_variables(literal))
         self._assigned = {name: value for name, value in pairs if sources[name] == 1}
 
     def of(self, atom: ir.Literal, types: Sequence[ir.Type]) -> list[Limit]:
@@ -139,7 +139,7 @@ class Limits:
         }
         if assigned:
             values: dict[ir.Expr, ir.Expr] = {ir.Var(name): expr for name, expr in assigned.items()}
-            given = given._replace(value=transform.expr(given.value, values.get))
+            given = given._replace(value=transform.transform_expr(given.value, values.get))
         whole = ir.TupleExpr((given.value, given.known))
         if variables_of(given.value).isdisjoint(own) or mentions(whole, ir.Wild, ir.Random):
             return

@@ -18,16 +18,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bloomish import ir
-from bloomish.ir.binding import (
+from bloomish.ir.type_compatibility import without_none
+from bloomish.ir.variable_binding import (
     Names,
-    assigned,
+    as_assignment,
     assignments,
-    bindings,
-    firmness,
+    binding_patterns,
+    binding_priority,
+    generated_variables,
     is_positive,
-    ranged,
 )
-from bloomish.ir.meaning import without_none
 from bloomish.ir.walk import conjuncts, variables_of
 from bloomish.runtime.evaluate.plan.expressions import equals_exactly, usable
 from bloomish.runtime.evaluate.plan.offsets import REVERSED, Comparison
@@ -50,11 +50,15 @@ def prefer(planned: PlannedRule, place: int, bound: Names) -> tuple[int | str, .
             return (-2,)
         if _is_guard(planned, literal):
             return (4,)
-        if not (bindings(literal)[0].needs <= bound or planned.relations[relation].ephemeral):
+        if not (
+            binding_patterns(literal)[0].needs <= bound or planned.relations[relation].ephemeral
+        ):
             return (-2,)  # it is a rival, but a later lookup may well be by key
         return _worth(planned, place, literal, bound)
-    pair = assigned(literal, bound)
-    return (3, *firmness(pair[1])) if pair is not None and _may_bind(planned, *pair) else (-1,)
+    pair = as_assignment(literal, bound)
+    return (
+        (3, *binding_priority(pair[1])) if pair is not None and _may_bind(planned, *pair) else (-1,)
+    )
 
 
 def rivals(planned: PlannedRule, place: int, waiting: Sequence[int], bound: Names) -> list[int]:
@@ -64,7 +68,7 @@ def rivals(planned: PlannedRule, place: int, waiting: Sequence[int], bound: Name
     the atom's lookup.
     """
     atoms = {index: atom for index in waiting if is_positive(atom := planned.loose[index])}
-    free = {index: ranged(atom) - bound for index, atom in atoms.items()}
+    free = {index: generated_variables(atom) - bound for index, atom in atoms.items()}
     limits = ((limit.needs | limit.narrows) - bound for at in atoms for limit in planned.limits[at])
     joined = free.pop(place)
     links = [*free.values(), *limits]
@@ -73,7 +77,7 @@ def rivals(planned: PlannedRule, place: int, waiting: Sequence[int], bound: Name
     found = [
         index
         for index, names in free.items()
-        if names & joined and bindings(atoms[index])[0].needs <= bound
+        if names & joined and binding_patterns(atoms[index])[0].needs <= bound
     ]
     return sorted(found, key=lambda index: prefer(planned, index, bound), reverse=True)
 
@@ -128,7 +132,7 @@ def _completes_a_key(planned: PlannedRule, each: ir.Each, bound: Names) -> bool:
         if is_positive(atom) and not planned.relations[relation].ephemeral:
             key = set(range(planned.relations[relation].key))
             known = _known_columns(planned, place, atom, bound)
-            later = _known_columns(planned, place, atom, bound | ranged(each))
+            later = _known_columns(planned, place, atom, bound | generated_variables(each))
             if known and not key <= known and key <= later:
                 return True
     return False
@@ -174,8 +178,8 @@ def _awaits_event(planned: PlannedRule, bound: Names) -> bool:
     return any(
         is_positive(literal)
         and planned.relations[relation].ephemeral
-        and bindings(literal)[0].needs <= bound
-        and not ranged(literal) <= bound
+        and binding_patterns(literal)[0].needs <= bound
+        and not generated_variables(literal) <= bound
         for literal, relation in planned.rule.body
     )
 

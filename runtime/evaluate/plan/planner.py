@@ -24,10 +24,10 @@ from bloomish import ir
 from bloomish.checks.ephemeral_collections import ephemeral_collections, is_ephemeral
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.stratification import strongly_connected_components
-from bloomish.ir.binding import is_positive
 from bloomish.ir.externals import Externals
 from bloomish.ir.schema import Schema
 from bloomish.ir.service import CALL_ID, TIMED
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.budget import budget_of

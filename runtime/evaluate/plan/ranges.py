@@ -15,8 +15,8 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.ir import transform
-from bloomish.ir.binding import Names
 from bloomish.ir.service import TIMED
+from bloomish.ir.variable_binding import Names
 from bloomish.ir.walk import mentions, variables_of
 from bloomish.runtime.evaluate.plan.data import ComputedColumn, Data
 from bloomish.runtime.evaluate.plan.expressions import MOMENTARY
@@ -126,7 +126,7 @@ def column_of(planned: PlannedRule, place: int, found: Range) -> tuple[int, list
     }
     forms = [type_ for _, type_ in values]
     written = repr(
-        (transform.expr(whole, renamed.get), constants, forms, found.is_hashed, is_timed)
+        (transform.transform_expr(whole, renamed.get), constants, forms, found.is_hashed, is_timed)
     )
     if written not in (known := [column.written for column in spec.computed]):
         compiled = planned.compiler(own.__getitem__)

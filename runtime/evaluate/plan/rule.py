@@ -7,8 +7,8 @@ from dataclasses import replace
 from functools import cached_property
 
 from bloomish import ir
-from bloomish.ir.binding import assigned, is_positive, ranged
-from bloomish.ir.stops import stopping_place
+from bloomish.ir.early_termination import stopping_atom_index
+from bloomish.ir.variable_binding import as_assignment, generated_variables, is_positive
 from bloomish.ir.walk import mentions, variables_of
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluate.plan.callbacks import CallbackTable
@@ -44,11 +44,11 @@ class PlannedRule:
         self.stratum = stratum
         self.callbacks = callbacks
         self.literals = [literal for literal, _ in rule.body]
-        self.ranged = frozenset().union(*map(ranged, self.literals))
+        self.ranged = frozenset().union(*map(generated_variables, self.literals))
         """Variables that take their values from rows or elements."""
         self.needs_all_values = rule.source is not None and mentions(rule.source, ir.Random)
         """Whether the rule uses `random()`, which depends on every value of the body's rows."""
-        stops = rule.source is not None and stopping_place(rule.source) is not None
+        stops = rule.source is not None and stopping_atom_index(rule.source) is not None
         self.stop_after = rule.source.stop_after if rule.source and stops else None
         self.registers = 0
         self.forms = {
@@ -68,7 +68,9 @@ class PlannedRule:
     def constants(self) -> frozenset[str]:
         """The variables that have the same value in all matches, as after `state == "open"`."""
         found: set[str] = set()
-        while pairs := [*filter(None, (assigned(literal, found) for literal in self.literals))]:
+        while pairs := [
+            *filter(None, (as_assignment(literal, found) for literal in self.literals))
+        ]:
             found.update(name for name, _ in pairs)
         return frozenset(found)
 

@@ -9,7 +9,7 @@ from bloomish import ir
 from bloomish.analysis.result_cache import cached_object
 from bloomish.checks.empty_ticks import events_forcing_tick
 from bloomish.ir.externals import Externals
-from bloomish.ir.once import once_per_key
+from bloomish.ir.memoization import once_per_key
 from bloomish.runtime.evaluate.plan.callbacks import CallbackTable, Function, Recipes
 from bloomish.runtime.evaluate.plan.data import Plan
 from bloomish.runtime.evaluate.plan.expressions import whole_name

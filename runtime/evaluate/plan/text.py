@@ -14,7 +14,7 @@ from typing import assert_never
 
 from bloomish import ir
 from bloomish.analysis.report.text_formatting import is_line_of, on_one_line
-from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.text import value_text
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.cost.notes import notes_on, rules_that_run
@@ -241,7 +241,7 @@ class _Text:
             text += f" {'to' if order.least else 'up to'} {self._bounds(order.most)}"
         if order.first:
             direction = "descending" if order.descending else "ascending"
-            text += f" {direction}, until the rule has {counted(order.first, 'row')}"
+            text += f" {direction}, until the rule has {pluralize(order.first, 'row')}"
         return text
 
     def _bounds(self, bounds: Sequence[Bound]) -> str:
@@ -325,7 +325,7 @@ def _labels(plan: Plan) -> list[str]:
 def _relation_text(relation: RelationPlan) -> str:
     key = "" if relation.key == relation.arity else f", key {_columns(range(relation.key))}"
     indexes = "".join(f", index on {_columns(columns)}" for columns in relation.indexes)
-    return f"{relation.kind}, {counted(relation.arity, 'column')}{key}{indexes}"
+    return f"{relation.kind}, {pluralize(relation.arity, 'column')}{key}{indexes}"
 
 
 def _columns(columns: Sequence[int]) -> str:

@@ -22,7 +22,13 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.ir.binding import Names, assigned, assignments, is_positive, ranged
+from bloomish.ir.variable_binding import (
+    Names,
+    as_assignment,
+    assignments,
+    generated_variables,
+    is_positive,
+)
 from bloomish.ir.walk import LEAVES, mentions, variables_of
 from bloomish.runtime.evaluate.plan.aggregates import grouping_of
 from bloomish.runtime.evaluate.plan.callbacks import CallbackTable
@@ -145,7 +151,7 @@ def _best_split(
         literal for literal, read in rule.body if is_positive(literal) and relations[read].ephemeral
     )
     named = (arg.name for arg in rule.args if isinstance(arg, ir.Var))
-    given = frozenset(named).union(*map(ranged, events))
+    given = frozenset(named).union(*map(generated_variables, events))
     every = frozenset[str]().union(*(variables_of(literal) for literal, _ in rule.body))
     tables = [
         place
@@ -183,14 +189,14 @@ def _covered(
         if is_positive(literal):
             key = literal.args[: relations[read].key]
             is_found = ir.Wild() not in key and is_inside(variables_of(ir.TupleExpr(key)))
-            is_ready = variables_of(literal) <= own | ranged(literal)
-            return ranged(literal) if is_found and is_ready else None
-        if (pair := assigned(literal, own)) and is_inside(variables_of(pair[1])):
+            is_ready = variables_of(literal) <= own | generated_variables(literal)
+            return generated_variables(literal) if is_found and is_ready else None
+        if (pair := as_assignment(literal, own)) and is_inside(variables_of(pair[1])):
             return frozenset(pair[:1]) if _assigns_exactly(rule, *pair, callbacks) else None
         return frozenset() if frozenset() < variables_of(literal) <= own else None
 
     places = [first]
-    own = ranged(rule.body[first][0])
+    own = generated_variables(rule.body[first][0])
     while True:
         waiting = (place for place in range(len(rule.body)) if place not in places)
         found = next(((index, new) for index in waiting if (new := binds(index)) is not None), None)
@@ -206,7 +212,7 @@ def _assigns_exactly(
     """Return whether a variable is identical with a value in each match, and not just equal."""
     tests = (literal.test for literal, _ in rule.body if isinstance(literal, ir.Condition))
     sources = sum(other == name for test in tests for other, _ in assignments(test))
-    if sources == 1 and all(name not in ranged(literal) for literal, _ in rule.body):
+    if sources == 1 and all(name not in generated_variables(literal) for literal, _ in rule.body):
         return True
     type_ = callbacks.expressions.type(value, rule.types)
     return equals_exactly(type_) and rule.types.get(name) == type_
@@ -218,7 +224,7 @@ def _split(
     """Split a body, if totals over the literals at `places` would spare reading rows."""
     kept = tuple(rule.body[place] for place in places)
     rest = tuple(body_entry for place, body_entry in enumerate(rule.body) if place not in places)
-    joined = frozenset[str]().union(*(ranged(literal) for literal, _ in rest))
+    joined = frozenset[str]().union(*(generated_variables(literal) for literal, _ in rest))
     plain = [arg for arg in rule.args if not isinstance(arg, ir.Aggregate)]
     computed = [
         arg
@@ -238,7 +244,7 @@ def _split(
     key = atom.args[: relations[relation].key]
     if (
         not summed <= own
-        or not variables_of(atom) <= ranged(atom)
+        or not variables_of(atom) <= generated_variables(atom)
         or not tested & own <= shared
         or all(arg != ir.Wild() and variables_of(arg) <= shared for arg in key)
         or any(mentions(literal, *MOMENTARY) for literal, _ in kept)

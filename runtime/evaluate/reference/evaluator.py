@@ -28,10 +28,10 @@ from bloomish.checks.infinite_recursion import endless_rules
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.stratification import strata
 from bloomish.ir import limits
-from bloomish.ir.binding import is_positive
 from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
 from bloomish.ir.service import CALL_ID, TIMED
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import LEAVES, walk
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluate.budget import budget_of

@@ -12,8 +12,15 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir import limits
-from bloomish.ir.binding import Names, assigned, firmness, is_positive, order, ranged
 from bloomish.ir.order import order_key
+from bloomish.ir.variable_binding import (
+    Names,
+    as_assignment,
+    binding_priority,
+    evaluation_order,
+    generated_variables,
+    is_positive,
+)
 from bloomish.ir.walk import mentions, variables_of
 from bloomish.lattices.structure import has_any
 from bloomish.lattices.values import Misfit
@@ -78,7 +85,7 @@ class BodyPlan:
         self._expressions = expressions
         self._quick = quick
         self._most = limits.tick_matches()
-        self._ranged = frozenset().union(*map(ranged, rule.body))
+        self._ranged = frozenset().union(*map(generated_variables, rule.body))
         self.layout = MatchLayout()
         self._deferred: list[Step] = []
         self._steps = [self._step(literal) for literal in self._order()]
@@ -101,10 +108,10 @@ class BodyPlan:
         The deciding order is simple: first all positive atoms, in the order of the rule's text.
         """
         if self._quick:
-            return order(self._body, self._prefer)
+            return evaluation_order(self._body, self._prefer)
         atoms = [i for i, literal in enumerate(self._body) if is_positive(literal)]
-        bound = frozenset().union(*(ranged(self._body[i]) for i in atoms))
-        return atoms + order(self._body, self._prefer, bound, done=atoms)
+        bound = frozenset().union(*(generated_variables(self._body[i]) for i in atoms))
+        return atoms + evaluation_order(self._body, self._prefer, bound, done=atoms)
 
     def _prefer(self, i: int, bound: Names) -> tuple[int | str, ...]:
         """Rank a literal that can run next.
@@ -119,8 +126,10 @@ class BodyPlan:
                 not isinstance(arg, ir.Wild) and variables_of(arg) <= bound for arg in literal.args
             )
             return (2 if known else 0, known, self._is_ephemeral(literal))
-        pair = assigned(literal, bound)
-        return (3, *firmness(pair[1])) if pair is not None and self._may_bind(*pair) else (-1,)
+        pair = as_assignment(literal, bound)
+        return (
+            (3, *binding_priority(pair[1])) if pair is not None and self._may_bind(*pair) else (-1,)
+        )
 
     def _may_bind(self, name: str, expr: ir.Expr) -> bool:
         """Return whether an assignment may run before the literals that range over its variable.
@@ -163,7 +172,7 @@ class BodyPlan:
             return self._absent(literal) if literal.negated else self._atom(i, literal)
         if isinstance(literal, ir.Each):
             return self._each(i, literal)
-        pair = assigned(literal, self.layout.slots.keys())
+        pair = as_assignment(literal, self.layout.slots.keys())
         if pair is not None:
             name, value = pair
             return self._bind(name, self.compile(value))

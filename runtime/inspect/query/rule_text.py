@@ -20,7 +20,7 @@ from bloomish.checks.passes import check
 from bloomish.checks.range_restriction import order_body
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.size_limits import check_rule_size
-from bloomish.ir.errors import BloomishError, ProgramError, counted
+from bloomish.ir.errors import BloomishError, ProgramError, pluralize
 from bloomish.ir.scalars import BY_NAME, NAMES
 from bloomish.ir.schema import Schema
 from bloomish.ir.walk import walk
@@ -291,6 +291,6 @@ class _Reader:
 
     def _function(self, name: str, *args: object) -> terms.Term:
         if len(args) != len(self.functions[name].params):
-            raise TypeError(f"it takes {counted(len(self.functions[name].params), 'argument')}")
+            raise TypeError(f"it takes {pluralize(len(self.functions[name].params), 'argument')}")
         given = tuple(terms.operand(arg, f"`{name}()`")._expr for arg in args)
         return terms.Expression(ir.Call(name, given))

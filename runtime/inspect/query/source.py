@@ -237,7 +237,7 @@ class Source:
             return name
         if self.collections[name].kind == "input":
             return ""  # an input has rows only while a call runs
-        is_base = service.tables_below(name).isdisjoint(self._pending)
+        is_base = service.base_tables(name).isdisjoint(self._pending)
         return name if is_base else f"{SERVING}.view.{name}"
 
     async def _held_rows(self, wanted: Sequence[Selection], spare: int = SPARE) -> list[list[Row]]:

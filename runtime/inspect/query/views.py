@@ -15,10 +15,10 @@ from typing import Any, TypeVar, cast
 
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import SOURCES
-from bloomish.ir.binding import is_positive
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
-from bloomish.ir.walk import atoms_of, conjuncts, group_of, walk
+from bloomish.ir.variable_binding import is_positive
+from bloomish.ir.walk import atoms_of, conjuncts, group_by_columns, walk
 from bloomish.lattices.structure import has_any
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluate.evaluator import MIB, Row, TickFailed
@@ -97,7 +97,7 @@ class Views:
         merges = any(isinstance(column.type, ir.Lattice) for column in columns)
         known = [*_compared(rule.body)]
         for place, op, value in tests:
-            if place in group_of(rule.args) and (columns[place].key or not merges):
+            if place in group_by_columns(rule.args) and (columns[place].key or not merges):
                 known.append((rule.args[place], op, value))
         for atom in atoms_of(rule):
             given = [(arg, "==", arg.value) for arg in atom.args if isinstance(arg, ir.Const)]

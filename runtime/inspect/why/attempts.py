@@ -10,8 +10,8 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import SOURCES
-from bloomish.ir.binding import is_positive
 from bloomish.ir.order import order_key
+from bloomish.ir.variable_binding import is_positive
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.inspect.why.matching import Derived, Match, Matcher, Stop
 from bloomish.runtime.inspect.why.patterns import (

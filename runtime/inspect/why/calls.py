@@ -11,7 +11,7 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.checks.blind_deletes import blind_delete_body
 from bloomish.ir.order import order_key
-from bloomish.ir.service import ANSWER, DUE, HASHED, ID, REFUSE, SECRET, Written, part
+from bloomish.ir.service import ANSWER, DUE, HASHED, ID, REFUSE, SECRET, Written, part_name
 from bloomish.ir.text import row_text
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Misfit
@@ -49,9 +49,9 @@ class Call(State):
         now: float | None = None,
         secret: str = "",
     ) -> None:
-        given: dict[str, list[Row]] = {name: [args], part(name, ID): [(id_,)]}
+        given: dict[str, list[Row]] = {name: [args], part_name(name, ID): [(id_,)]}
         if secret:  # otherwise a rule derives a text that stands for it
-            given[part(name, SECRET)] = [(secret,)]
+            given[part_name(name, SECRET)] = [(secret,)]
         source = Given(base.source, given)
         self._secret = secret or HASHED + id_
         now = base.now if now is None else now
@@ -67,7 +67,7 @@ class Call(State):
         self.caller = "the call"
         """A text that says where the call comes from, for the explanation."""
         heads = (matcher.head for matcher in self.own if matcher.rule.op == "<=")
-        self._keyed = {head.name for head in heads if head.plain_places} - {part(name, ANSWER)}
+        self._keyed = {head.name for head in heads if head.plain_places} - {part_name(name, ANSWER)}
         """The call's own scratches in which two rows could have one key."""
         self._unchecked = set(self._keyed)
 
@@ -83,7 +83,7 @@ class Call(State):
 
     def answers(self) -> Iterable[Row]:
         """Return the rows of the answer."""
-        name = part(self.name, ANSWER)
+        name = part_name(self.name, ANSWER)
         if not (self.operation.first or self.rules.schemas[name].merged):
             return self.rows(name, self.rules.anything(name))  # a question may need only a few
         derived = (
@@ -102,7 +102,7 @@ class Call(State):
     @property
     def is_due(self) -> bool:
         """Whether the call may run at all.  Only the call of a timer must be due first."""
-        due = part(self.name, DUE)
+        due = part_name(self.name, DUE)
         return self.operation.kind != "timer" or self.first(due, self.args) is not None
 
     @cached_property
@@ -110,13 +110,13 @@ class Call(State):
         """Why the call is refused or fails; None if it succeeds."""
         if not self.is_due:
             return Verdict(NOT_DUE)
-        for (table, place), prefixes in Written(self.rules.program).minted().items():
+        for (table, place), prefixes in Written(self.rules.program).minted_key_columns().items():
             pattern = self.rules.anything(table)
             for prefix in prefixes:
                 key = (prefix + self.id).replace(HASHED + self.id, self._secret)
                 if row := self.first(table, (*pattern[:place], key, *pattern[place + 1 :])):
                     return Verdict(f"refused: {REPEATED}", [Fact(self, table, row)])
-        name = part(self.name, REFUSE)
+        name = part_name(self.name, REFUSE)
         for matcher in self.rules.writers(name, "<="):
             rows = [
                 row for row, _ in matcher.derive(self, matcher.matches(self, matcher.unbound()))

@@ -8,8 +8,8 @@ from functools import partial
 from itertools import islice
 
 from bloomish import ir
-from bloomish.ir.binding import is_positive
-from bloomish.ir.service import ANSWER, DUE, ID, part
+from bloomish.ir.service import ANSWER, DUE, ID, part_name
+from bloomish.ir.variable_binding import is_positive
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.inspect.why.attempts import SHOWN, Attempt, best_attempts, nearest
 from bloomish.runtime.inspect.why.calls import Call
@@ -285,7 +285,7 @@ class Explainer:
     def _refusal(self, call: Call) -> Iterator[Step]:
         assert call.verdict is not None
         if not call.is_due:
-            yield self.missing([call], part(call.name, DUE), call.args)
+            yield self.missing([call], part_name(call.name, DUE), call.args)
         yield from (self._way(way, _write_text(way)) for way in call.verdict.writes[:ROWS])
         yield from (self.row(*fact) for fact in call.verdict.facts)
         for matcher in call.own:
@@ -295,7 +295,7 @@ class Explainer:
                 )
 
     def _effects(self, call: Call) -> Iterator[Step]:
-        if (answer := part(call.name, ANSWER)) in call.rules.schemas:
+        if (answer := part_name(call.name, ANSWER)) in call.rules.schemas:
             steps = list(self.rows(call, answer, iter(call.answers())))
             yield from steps or [self.missing([call], answer, call.rules.anything(answer))]
         for matcher in call.own:

@@ -12,8 +12,8 @@ from functools import cached_property
 
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import SOURCES
-from bloomish.ir.binding import is_positive
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.inspect.why.matching import Matcher, Rules

@@ -16,10 +16,16 @@ from bloomish.checks.ephemeral_collections import SOURCES
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.stratification import strata
 from bloomish.checks.type_relations import TEXTS
-from bloomish.ir.binding import assigned, bindings, is_positive, ranged, ranges
 from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
-from bloomish.ir.walk import atoms_of, group_of, mentions, variables_of
+from bloomish.ir.variable_binding import (
+    as_assignment,
+    binding_patterns,
+    generated_variables,
+    is_positive,
+    ranges,
+)
+from bloomish.ir.walk import atoms_of, group_by_columns, mentions, variables_of
 from bloomish.lattices.structure import has_any
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluate.evaluator import Row
@@ -220,7 +226,7 @@ class Matcher:
         types = self.head.types
         return [
             position
-            for position in group_of(self.rule.args)
+            for position in group_by_columns(self.rule.args)
             if not isinstance(types[position], ir.Lattice)
         ]
 
@@ -375,12 +381,12 @@ class Matcher:
                 place: binds
                 for place in waiting
                 if not (ranging and place not in ranging and mentions(body[place], ir.Random))
-                for needs, binds in reversed(bindings(body[place]))
+                for needs, binds in reversed(binding_patterns(body[place]))
                 if needs <= known
             }
             if not ready:
                 return order
-            later = frozenset[str]().union(*(ranged(body[place]) for place in ranging))
+            later = frozenset[str]().union(*(generated_variables(body[place]) for place in ranging))
             place = min(ready, key=lambda place: self._cost(body[place], known, later))
             known |= ready[place]
             waiting.remove(place)
@@ -394,7 +400,7 @@ class Matcher:
             )
             event = self.rules.kind(literal.collection) in SOURCES
             return 0 if narrow or event or not args else 1
-        name, value = assigned(literal, known) or ("", ir.Wild())
+        name, value = as_assignment(literal, known) or ("", ir.Wild())
         if name in later:  # `==` treats 1 and 1.0 as equal, but a column does not
             type_ = self.rules.expressions.type(value, self.types)
             return 0 if type_ == self.types.get(name) and not has_any(type_) else 2
@@ -435,7 +441,7 @@ class Matcher:
 
     def _condition(self, state: Reader, literal: ir.Condition, match: Match) -> Iterator[Match]:
         known = {name for name, slot in self.slots.items() if match[slot] is not OPEN}
-        if (pair := assigned(literal, known)) is not None:
+        if (pair := as_assignment(literal, known)) is not None:
             more = list(match)
             more[self.slots[pair[0]]] = self.value(state, pair[1], match)
             yield more

@@ -9,8 +9,8 @@ from itertools import chain
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.ir.errors import BloomishError, counted
-from bloomish.ir.service import ANSWER, ID, REFUSE, part
+from bloomish.ir.errors import BloomishError, pluralize
+from bloomish.ir.service import ANSWER, ID, REFUSE, part_name
 from bloomish.ir.text import type_text
 from bloomish.runtime.input.cells import typed_json
 from bloomish.runtime.inspect.why.calls import Call
@@ -60,7 +60,7 @@ def question(text: str, rules: Rules) -> WhyQuestion:
     match tree:
         case ast.Call(ast.Attribute(ast.Call(operation) as inner, name)):
             call = _name(operation, rules), inner
-            name = _known(part(call[0], name), rules)
+            name = _known(part_name(call[0], name), rules)
         case ast.Call(named) | named:
             name = _name(named, rules)
     owner, _, last = name.rpartition(".")
@@ -124,7 +124,7 @@ def _pattern(name: str, node: ast.expr, rules: Rules) -> Pattern:
     given = dict(zip((column.name for column in columns), args, strict=False))
     if len(args) > len(columns) or (args and not keywords and len(args) < len(columns)):
         raise BloomishError(
-            f"{name} has {counted(len(columns), 'column')}, not {len(args)}",
+            f"{name} has {pluralize(len(columns), 'column')}, not {len(args)}",
             cure=f"{_usage(name, rules)}, with `_` for any value",
         )
     for keyword in keywords:
@@ -157,7 +157,7 @@ def answer(asked: WhyQuestion, states: Sequence[State], explainer: Explainer) ->
         if not name:
             return WhyAnswer(None, [explainer.call(state)])
     rows = state.rows(name, pattern)
-    if isinstance(state, Call) and name == part(state.name, ANSWER):
+    if isinstance(state, Call) and name == part_name(state.name, ANSWER):
         if state.verdict is not None:
             return WhyAnswer(False, [explainer.call(state)])
         rows = (row for row in state.answers() if fits(row, pattern))

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import Any
 
-from bloomish.ir.service import MADE_SECRET, SERVING, part, result_input
+from bloomish.ir.service import MADE_SECRET, SERVING, part_name, result_input
 from bloomish.programs.serving import records
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.inspect.why.calls import Call
@@ -18,9 +18,9 @@ from bloomish.runtime.inspect.why.matching import Matcher, Rules
 from bloomish.runtime.inspect.why.patterns import OPEN, Pattern
 from bloomish.runtime.inspect.why.state import Loss, State, Writer
 
-_ADMITTED = part(SERVING, "admitted_call")
-_EDITING = part(SERVING, "running_change")
-_MARKS = (part(SERVING, "agreed"), part(SERVING, "answers"))
+_ADMITTED = part_name(SERVING, "admitted_call")
+_EDITING = part_name(SERVING, "running_change")
+_MARKS = (part_name(SERVING, "agreed"), part_name(SERVING, "answers"))
 """Each round of the log changes one of these tables, or a table of the service."""
 
 
@@ -108,8 +108,8 @@ class ServiceTick(State):
             return []
         replica = self.replica
         calls = []
-        times: list[Any] = self.protocol(part(SERVING, "logged.now"))
-        rows: list[Any] = self.protocol(part(SERVING, "running_call"))
+        times: list[Any] = self.protocol(part_name(SERVING, "logged.now"))
+        rows: list[Any] = self.protocol(part_name(SERVING, "running_call"))
         for (fields,) in rows:
             id_, name, args, *_ = fields
             if name in self.rules.operations:
@@ -166,8 +166,8 @@ class ServiceTick(State):
 
     def _ran_another_version(self) -> bool:
         """Return whether this tick applied commands of rules that differ from the loaded ones."""
-        ((loaded,),) = self.protocol(part(SERVING, "version"))
-        commands: list[Any] = self.protocol(part(SERVING, "round_command"))
+        ((loaded,),) = self.protocol(part_name(SERVING, "version"))
+        commands: list[Any] = self.protocol(part_name(SERVING, "round_command"))
         return any(records.Command(*row).version != loaded for row, _ in commands)
 
     def chances(

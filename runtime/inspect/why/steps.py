@@ -9,7 +9,7 @@ from functools import cached_property
 from typing import Any, NamedTuple
 
 from bloomish import ir
-from bloomish.ir.errors import BloomishError, Message, where
+from bloomish.ir.errors import BloomishError, Message, location_text
 
 LINES = 200
 """How many lines an explanation has at most, unless more are asked for."""
@@ -50,7 +50,7 @@ class Step:
 
     def line(self, above: str = "", remark: str = "") -> str:
         """Return the step as text.  `above` is the node and the tick of the step above it."""
-        place = where(replace(self.span, column=0))
+        place = location_text(replace(self.span, column=0))
         notes = (self.note, self.at if self.at != above else "", "" if self.rule else place, remark)
         text = f"{place or self.rule}: {self.text}" if self.rule else self.text
         return f"{text}  [{'; '.join(filter(None, notes))}]" if any(notes) else text

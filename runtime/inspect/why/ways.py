@@ -11,8 +11,8 @@ from collections.abc import Hashable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import NamedTuple
 
-from bloomish.ir.binding import is_positive
 from bloomish.ir.order import order_key
+from bloomish.ir.variable_binding import is_positive
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.inspect.why.matching import PICKING, Match, Matcher
 from bloomish.runtime.inspect.why.patterns import fits, key_of, only, same

@@ -7,7 +7,7 @@ from contextlib import suppress
 
 from bloomish import ir
 from bloomish.checks.expression_types import COMPARISONS
-from bloomish.ir.text import Writer, expr_text, literal_text, rule_text
+from bloomish.ir.text import TextWriter, expr_text, literal_text, rule_text
 from bloomish.runtime.evaluate.reference.expressions import Failure, Unknown
 from bloomish.runtime.inspect.why.matching import Match, Matcher, Reader
 from bloomish.runtime.inspect.why.patterns import OPEN, cell_text
@@ -39,7 +39,7 @@ def with_values(
     return written if written == valued else f"{written}, here {valued}"
 
 
-class _WithValues(Writer):
+class _WithValues(TextWriter):
     """Writes values in place of variables, and in place of the sides of a comparison."""
 
     def __init__(self, state: Reader, matcher: Matcher, match: Match) -> None:

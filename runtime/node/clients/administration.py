@@ -10,8 +10,8 @@ from typing import Any, cast
 
 from bloomish import ir
 from bloomish.deprecated import json_keys
+from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.visible import visible
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.context import ClientConnection
 from bloomish.runtime.network.framing import pack
@@ -229,7 +229,7 @@ class Administration:
         """Log an error that the HTTP API has hidden from a caller, but only with `--log-rows`."""
         if (context := self._node.transport.context).log_rows:
             line = " ".join(f"{call} of the caller {caller!r} has ended with: {error}".split())
-            context.log.warning("%s", visible(line))
+            context.log.warning("%s", escape_control_characters(line))
         reply(client, request, None)
 
     def _checksums(self, client: ClientConnection, request: int) -> None:

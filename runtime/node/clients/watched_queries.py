@@ -184,4 +184,4 @@ class WatchedQueries:
 def _reads_clock(service: Written, query: str) -> bool:
     rules = service.rules_of(query)
     read = (atom.collection for rule in rules for atom in atoms_of(rule))
-    return any(mentions(rule, ir.Now) for rule in (*rules, *service.rules_below(read)))
+    return any(mentions(rule, ir.Now) for rule in (*rules, *service.transitive_view_rules(read)))

@@ -23,7 +23,7 @@ from typing import Any, NamedTuple
 import msgpack
 
 from bloomish import ir
-from bloomish.ir.json import stored_program
+from bloomish.ir.json import parse_stored_program
 from bloomish.ir.order import order_key
 from bloomish.ir.scalars import to_extension
 from bloomish.runtime.evaluate.changes import SET, LongValues, unpack_changes
@@ -66,7 +66,7 @@ def stored_in(cells: Iterable[Any]) -> Stored:
     if journal := [content for key, _, content in ordered if len(key) == _NUMBER]:
         note = _key(msgpack.packb(NOTES) + msgpack.packb([PROGRAM]))
         _, (_, text) = _rows(content for key, _, content in ordered if key == note)[0]
-        writes = Writes(stored_program(text), journal)
+        writes = Writes(parse_stored_program(text), journal)
         writes.fold()
         folding = writes.contents
     tables = defaultdict[str, list[Any]](list)

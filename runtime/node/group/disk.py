@@ -9,7 +9,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 
-from bloomish.ir.json import stored_program
+from bloomish.ir.json import parse_stored_program
 from bloomish.runtime.evaluate.changes import join_changes
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.node.group.cells import NOTES, Cell, Stored, Writes
@@ -27,7 +27,9 @@ def tables_for(version: Version, stored: Stored, path: Path) -> Mapping[str, Ite
     text = stored.notes.get(PROGRAM, "")
     if BEGUN not in stored.notes or text == text_of(version.program):
         return stored.tables
-    tables = upgraded(stored_program(text), version.program, stored.tables, version.values, path)
+    tables = upgraded(
+        parse_stored_program(text), version.program, stored.tables, version.values, path
+    )
     return {name: list(rows) for name, rows in tables.items()}
 
 
@@ -73,7 +75,7 @@ class GroupDisk:
         self.set_note(PROGRAM, text_of(version.program))
 
     def _convert(self, stored: Stored) -> None:
-        old = Writes(stored_program(stored.notes[PROGRAM]))
+        old = Writes(parse_stored_program(stored.notes[PROGRAM]))
         for name, rows in stored.tables.items():
             old.change(name, (), rows)
         for name, rows in self._rows.items():

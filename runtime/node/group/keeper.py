@@ -14,7 +14,7 @@ from bloomish import ir
 from bloomish.analysis.result_cache import cached_object
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
-from bloomish.ir.json import stored_program, stored_text
+from bloomish.ir.json import parse_stored_program, serialize_program
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.node.pipes.rules import with_pipes
 from bloomish.runtime.node.replica.digests import digest
@@ -75,7 +75,9 @@ def hosted_version(declared: Roles, role: Role) -> Version:
 def text_of(program: ir.Program) -> str:
     """Return a hosted program without the parts that may differ between machines."""
     collections = tuple(replace(collection, doc="") for collection in program.collections)
-    return stored_text(replace(program, collections=collections, doc="", classes=(), modules=()))
+    return serialize_program(
+        replace(program, collections=collections, doc="", classes=(), modules=())
+    )
 
 
 def portable_name(version: Version) -> str:
@@ -128,7 +130,7 @@ def hosted_by(keeper: Version, newest: Version) -> Version:
     text = hosted_text(keeper.program)
     # Only the program that was loaded from its source knows the lines of its rules.
     is_newest = text == text_of(newest.program)
-    return Version(newest.program if is_newest else stored_program(text), externals)
+    return Version(newest.program if is_newest else parse_stored_program(text), externals)
 
 
 def on_processes(declared: Roles) -> Roles:

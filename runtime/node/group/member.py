@@ -13,7 +13,7 @@ from secrets import token_hex
 from typing import TYPE_CHECKING
 
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.json import stored_program
+from bloomish.ir.json import parse_stored_program
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.context import NOT_PRIMARY
 from bloomish.runtime.network.inbound import Inbound
@@ -86,7 +86,7 @@ def require_fitting_rows(store: Path, hosted: Version) -> None:
         stored = read_member(store)
         # After a switch that has failed, the rows are still those of the version before it.
         if text_of(hosted.program) != stored.notes.get(PROGRAM):
-            check_upgrade(stored_program(hosted_text(saved)), hosted.program, store)
+            check_upgrade(parse_stored_program(hosted_text(saved)), hosted.program, store)
         tables_for(hosted, stored, store)
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.json import stored_program
+from bloomish.ir.json import parse_stored_program
 from bloomish.lattices.values import Values
 from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.node.group.cells import Stored, stored_in
@@ -46,7 +46,7 @@ def as_single(store: Path, folder: Path) -> Path:
             f"this member has no rows of {node} yet", cure="wait until its group has a primary"
         )
     path = folder / f"{node}.sqlite"
-    program = stored_program(stored.notes[PROGRAM])
+    program = parse_stored_program(stored.notes[PROGRAM])
     durable = [
         collection
         for collection in (*program.collections, *TABLES)

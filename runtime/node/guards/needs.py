@@ -15,8 +15,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from bloomish import ir
-from bloomish.ir.waits import MODULES as STREAMS
-from bloomish.ir.walk import atoms_of, group_of, variables_of, walk
+from bloomish.ir.inserted_waits import MODULES as STREAMS
+from bloomish.ir.walk import atoms_of, group_by_columns, variables_of, walk
 from bloomish.runtime.node.replica.membership import log_prefixes
 from bloomish.targets.roles import Role, Roles
 
@@ -191,7 +191,9 @@ class _Views:
     @staticmethod
     def _aggregates_nodes(rule: ir.Rule, ranging: set[str]) -> bool:
         """Return whether a group of the rule's aggregate has rows of several nodes."""
-        grouping = {name for at in group_of(rule.args) for name in variables_of(rule.args[at])}
+        grouping = {
+            name for at in group_by_columns(rule.args) for name in variables_of(rule.args[at])
+        }
         return any(isinstance(arg, ir.Aggregate) for arg in rule.args) and bool(ranging - grouping)
 
     def _takes_first_node(self, rule: ir.Rule, ranging: set[str]) -> bool:

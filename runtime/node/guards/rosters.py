@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.node.guards.needs import Rosters
 from bloomish.runtime.store.copies import sync_file
 from bloomish.runtime.store.disk import sync_folder
@@ -30,7 +30,7 @@ def difference(first: Rosters, second: Rosters) -> tuple[str, str] | None:
 
 
 def _described(role: str, nodes: list[str]) -> str:
-    return f"{counted(len(nodes), 'node')} of the role {role} ({', '.join(nodes)})"
+    return f"{pluralize(len(nodes), 'node')} of the role {role} ({', '.join(nodes)})"
 
 
 def check_rosters(store: Path, rosters: Rosters) -> None:

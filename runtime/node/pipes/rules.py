@@ -12,9 +12,10 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import is_ephemeral
-from bloomish.ir.embedding import embedded, free_names, merged
+from bloomish.ir.embedding import embedded_program, merge_programs, rename_clashing_columns
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.pipes import (
+from bloomish.ir.inserted_waits import LATE, NEXT, ORDER, flatten_name, inserted_paths, is_inserted
+from bloomish.ir.sink_collections import (
     ASIDE,
     BLAME,
     DROP,
@@ -24,9 +25,8 @@ from bloomish.ir.pipes import (
     POSITIONS,
     POSTPONE,
     REPLAYED,
-    outbox,
+    outbox_path,
 )
-from bloomish.ir.waits import LATE, NEXT, ORDER, flat, inserted_paths, is_inserted
 from bloomish.ir.walk import atoms_of
 from bloomish.programs.log.interface import DELIVER, SKIP
 from bloomish.runtime.node.replica.membership import log_prefixes
@@ -65,9 +65,9 @@ def _with_module(
 ) -> ir.Program:
     """Embed a template.  If there is a `row`, these columns replace the column of that name."""
     (template,) = load(f"{TEMPLATES}:{name}").programs
-    columns = (("row", free_names(row, template.program)),) if row else ()
+    columns = (("row", rename_clashing_columns(row, template.program)),) if row else ()
     module = ir.Module(path, f"{TEMPLATES}:{name}", (), columns)
-    return merged(program, embedded(template.program, module))
+    return merge_programs(program, embedded_program(template.program, module))
 
 
 def _with_rules(program: ir.Program, path: str, *rules: ir.Rule) -> ir.Program:
@@ -88,7 +88,7 @@ def _with_sources(program: ir.Program) -> ir.Program:
     for input in program.collections:
         if input.kind != "input":
             continue
-        if (refused := f"{LATE}.{flat(input.name)}") in names:
+        if (refused := f"{LATE}.{flatten_name(input.name)}") in names:
             row = _cells(input)
             why = ir.Const(BEHIND), ir.Const("late")
             entry = ir.TupleExpr((ir.Const(0), ir.Const(input.name), ir.TupleExpr(row), *why))
@@ -135,7 +135,9 @@ def _for_skipped_commands(program: ir.Program, skip: str) -> Iterator[ir.Rule]:
         yield dropping(scope + DELIVER, (command,), slot)
         return
     # The rules that deliver the commands in the order of time show how to read rows from them.
-    names = {NEXT + flat(collection.name): collection.name for collection in program.collections}
+    names = {
+        NEXT + flatten_name(collection.name): collection.name for collection in program.collections
+    }
     for rule in program.rules:
         if rule.head in names:
             tests = (literal for literal in rule.body if isinstance(literal, ir.Condition))
@@ -155,7 +157,7 @@ def _with_outbox(program: ir.Program, output: ir.Collection, is_coordinated: boo
     An event is there for one tick.  So is the result of a wait or a queue, once the table that
     would keep it is emptied after each tick.  Any other row is compared with all earlier ones.
     """
-    path = outbox(output.name)
+    path = outbox_path(output.name)
     row = _cells(output)
     shown = ir.Atom(output.name, row)
     new = ir.Atom(f"{path}.new", row)

@@ -15,8 +15,8 @@ from secrets import token_hex
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.pipes import outbox
-from bloomish.ir.waits import ORDER
+from bloomish.ir.inserted_waits import ORDER
+from bloomish.ir.sink_collections import outbox_path
 from bloomish.runtime.evaluate.selection import Comparison, Selection
 from bloomish.runtime.network.context import ClientConnection
 from bloomish.runtime.network.framing import pack
@@ -39,7 +39,7 @@ class Sinks:
         self._clients = clients
         names = {collection.name for collection in program.collections}
         paths = {
-            collection.name: outbox(collection.name)
+            collection.name: outbox_path(collection.name)
             for collection in program.collections
             if collection.sink
         }

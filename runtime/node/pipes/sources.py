@@ -18,8 +18,8 @@ from functools import cached_property
 from typing import Any, NamedTuple
 
 from bloomish import ir
-from bloomish.ir.pipes import DECLARE_IDLE, IDLE, MOVED, POSITIONS, PUT_ASIDE
-from bloomish.ir.waits import PREFIX, flat
+from bloomish.ir.inserted_waits import PREFIX, flatten_name
+from bloomish.ir.sink_collections import DECLARE_IDLE, IDLE, MOVED, POSITIONS, PUT_ASIDE
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from bloomish.runtime.input.end_of_input import EndInput, beyond, end_inputs
@@ -160,7 +160,7 @@ class Sources:
 
     def _passed(self, end: EndInput) -> Any:
         """Return the time of a watermark, or None."""
-        table = f"{PREFIX}input_{flat(end.collection.name)}.passed"
+        table = f"{PREFIX}input_{flatten_name(end.collection.name)}.passed"
         rows = self._evaluator.contents(table) if table in self._names else []
         return rows[0][1] if rows else None
 
@@ -282,7 +282,7 @@ class Sources:
         return {
             "name": feeder.name,
             "source": source,
-            "watermark": next((flat(end.collection.name) for end in marks), None),
+            "watermark": next((flatten_name(end.collection.name) for end in marks), None),
             "input": feeder.input,
             "records": state.records,
             "time": None if state.newest is None else time_text(state.newest),

@@ -11,7 +11,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.ir.service import ADD, SERVING, Written, part
+from bloomish.ir.service import ADD, SERVING, Written, part_name
 from bloomish.programs.serving.records import Call
 from bloomish.runtime.node.replica.log_rules import INT, WILD, LogRules, compared
 
@@ -31,7 +31,7 @@ def adding_operations(service: Written, deletes: bool) -> list[str]:
 
     An operation that deletes counts only if it has a rule that inserts whole rows.
     """
-    written = {*service.tables, *(part(name, ADD) for name in service.counters)}
+    written = {*service.tables, *(part_name(name, ADD) for name in service.counters)}
     found = []
     for name, operation in service.operations.items():
         rules = [rule for rule in service.rules_of(name) if rule.head in written]

@@ -16,7 +16,7 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.hidden import HIDDEN_ROWS
+from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS
 from bloomish.ir.service import SERVING, Written
 from bloomish.runtime.evaluate.evaluator import Evaluator
 

@@ -23,7 +23,7 @@ from pathlib import Path
 from bloomish import ir
 from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.analysis.load import load_target, load_with_stored_plan
-from bloomish.ir.pipes import PIPES
+from bloomish.ir.sink_collections import PIPES
 from bloomish.ir.walk import atoms_of, walk
 from bloomish.programs.log.interface import FOUNDERS, LOCAL_ORDER
 from bloomish.runtime.network.cluster_file import ClusterFile

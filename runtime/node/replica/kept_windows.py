@@ -16,7 +16,7 @@ from pathlib import Path
 
 from bloomish.analysis.load import load_with_legacy_windows, without_waiting_lookups
 from bloomish.checks.watermarks import declared_watermarks
-from bloomish.ir.waits import inserted_paths
+from bloomish.ir.inserted_waits import inserted_paths
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.versions import Version, version_of
 from bloomish.runtime.store.upgrade import saved_program

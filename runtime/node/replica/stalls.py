@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.errors import where
+from bloomish.ir.errors import location_text
 from bloomish.ir.limits import TOO_MANY_ROWS
 from bloomish.programs.log.interface import APPLIED, BEAT_SECONDS, SKIP, STALL, STALLED
 from bloomish.runtime.evaluate.evaluator import Arrival, Evaluator, TickFailed
@@ -106,7 +106,7 @@ class Stalls:
             pause = AFTER_RESTART
         elif cause is Cause.OVERDUE and not self._limit:
             pause = self._pause = max(self.watch.seconds, self.watch.longest)
-        place = f"{where(failure.span)}: " if failure.span.file else ""
+        place = f"{location_text(failure.span)}: " if failure.span.file else ""
         reason = (place + failure.message)[:LONGEST_REASON]
         return self._inputs[skip], (rank, reason, round(pause / BEAT_SECONDS))
 

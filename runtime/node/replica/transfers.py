@@ -13,7 +13,7 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import TYPE_CHECKING, Any
 
-from bloomish.ir.errors import in_bytes
+from bloomish.ir.errors import byte_size_text
 from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import (
     APPLIED,
@@ -204,7 +204,7 @@ class Transfers:
                 return
             copy = copies.OpenCopy(*found)
             self.progress = progress = Progress(giver, total=sum(copy.sizes))
-            node.log.info("taking a snapshot from %s: %s", giver, in_bytes(progress.total))
+            node.log.info("taking a snapshot from %s: %s", giver, byte_size_text(progress.total))
             path = Path(mkdtemp(prefix=self._prefix, dir=self._store.path.parent), "copy.sqlite")
             await copies.fetch_copy(other, copy, path, self._counter(progress))
         await loading.announce(context, loading.SNAPSHOT, progress.total)
@@ -230,7 +230,7 @@ class Transfers:
             progress.done += size
             if time.monotonic() - told > NEWS:
                 told = time.monotonic()
-                sizes = map(in_bytes, (progress.done, progress.total))
+                sizes = map(byte_size_text, (progress.done, progress.total))
                 self._node.log.info("the snapshot has %s of %s", *sizes)
 
         return count

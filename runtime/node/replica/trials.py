@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.ir.errors import in_bytes
+from bloomish.ir.errors import byte_size_text
 from bloomish.ir.migrations import CLOSING, OUTCOME, new_migrations, stored_name
 from bloomish.ir.service import SERVING
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, RowRefused
@@ -120,8 +120,8 @@ class MigrationTrial:
         if need <= SMALL or need <= memory.free():
             return ""
         return (
-            f"the migration needs about {in_bytes(need)} of memory, and a replica has only "
-            f"{in_bytes(memory.free())} left; give the replicas more memory, or delete rows"
+            f"the migration needs about {byte_size_text(need)} of memory, and a replica has only "
+            f"{byte_size_text(memory.free())} left; give the replicas more memory, or delete rows"
         )
 
     def switched(self, old: ir.Program, tables: Tables) -> tuple[ir.Program, Tables]:

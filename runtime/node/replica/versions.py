@@ -22,9 +22,9 @@ from typing import Any, cast
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
-from bloomish.ir.json import stored_program, stored_text
-from bloomish.ir.migrations import rules_mark
-from bloomish.ir.once import once_per_key
+from bloomish.ir.json import parse_stored_program, serialize_program
+from bloomish.ir.memoization import once_per_key
+from bloomish.ir.migrations import service_rules_digest
 from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import CONFIGURATION, NEW_DISK, Configuration
 from bloomish.programs.log.restoring import has_state
@@ -88,7 +88,7 @@ class Version:
     @cached_property
     def text(self) -> str:
         """The program as its store keeps it."""
-        return stored_text(self.program)
+        return serialize_program(self.program)
 
     @cached_property
     def name(self) -> str:
@@ -171,7 +171,7 @@ def open_version(
     version = newest
     lost = None
     if runs != newest.name:
-        running = stored_program(offered[runs])
+        running = parse_stored_program(offered[runs])
         if is_format_2(path):  # once the store is opened, its own release cannot read it
             check_upgrade(running, newest.program, path)
         version, lost = _running_version(path, runs, running, newest)
@@ -224,7 +224,7 @@ def _running_version(
     except BloomishError as lost:
         declared: list[Declared] = [*program.functions, *program.lattices]
         users = [declaration for declaration in declared if not declaration.path.startswith(OURS)]
-        is_other = rules_mark(program) != rules_mark(newest.program)
+        is_other = service_rules_digest(program) != service_rules_digest(newest.program)
         changed = [
             declaration for declaration in users if _is_changed_in_place(declaration, newest)
         ]

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from bloomish.ir.errors import counted
+from bloomish.ir.errors import pluralize
 from bloomish.runtime.network.node_status import Status
 
 WHY = {
@@ -38,7 +38,7 @@ def drop_counts(status: Status) -> Counter[DropKey]:
 def drop_text(key: DropKey, rows: int) -> str:
     """Return a text such as "2 rows of click (skipped: a rule has failed)"."""
     why = f"{key.kind}: {WHY[key.kind]}" if key.kind in WHY else key.kind
-    return f"{counted(rows, 'row')} of {key.collection} ({why})"
+    return f"{pluralize(rows, 'row')} of {key.collection} ({why})"
 
 
 def drop_warnings(status: Status) -> Iterator[tuple[str, str]]:

@@ -7,7 +7,7 @@ from datetime import UTC, date, datetime, time, timedelta
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.waits import is_inserted
+from bloomish.ir.inserted_waits import is_inserted
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.network.node_status import FrontierStatus, SourceStatus
 

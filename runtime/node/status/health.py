@@ -18,7 +18,7 @@ from typing import Self
 
 from rich.filesize import decimal
 
-from bloomish.ir.errors import HELP, Message, counted
+from bloomish.ir.errors import HELP, Message, pluralize
 from bloomish.ir.service import SERVING
 from bloomish.runtime.client.dialing import declared_roles
 from bloomish.runtime.network.directory import role_name
@@ -272,7 +272,7 @@ def foreign_disk_cure(name: str) -> str:
 def stale_disk_cure(name: str, status: Status) -> str:
     """Return the cure for a replica that runs with an older copy of its disk."""
     pending = service_of(status).get("pending")
-    wait = f"wait until the log has its {counted(pending, 'free call')}; then " if pending else ""
+    wait = f"wait until the log has its {pluralize(pending, 'free call')}; then " if pending else ""
     return (
         f"{wait}start {name} with an empty data folder, then `bloomish members replace "
         f"{name}`. If no majority is left, `bloomish restore` from the newest store"
@@ -342,18 +342,18 @@ def _of_lost_calls(up: Mapping[str, Status], former: Collection[str]) -> Iterato
         if lost := service.get("lost"):
             shown = ", ".join(lost[:SHOWN_CALLS]) + ", and more" * (len(lost) > SHOWN_CALLS)
             yield Finding(
-                f"has answered {counted(len(lost), 'free call')} that the log cannot take, because "
-                "an operator has written, or because the version or the members have changed: "
-                f"{shown}",
+                f"has answered {pluralize(len(lost), 'free call')} that the log cannot take, "
+                "because an operator has written, or because the version or the members have "
+                f"changed: {shown}",
                 "keep its disk. `bloomish lost-calls` prints these calls. Repeat them, and then "
                 "run `bloomish lost-calls --forget`",
                 name,
             )
         if name in former and service["pending"]:
             yield Finding(
-                f"was removed, and has answered {counted(service['pending'], 'free call')} that it "
-                "has not brought into the log. It has not heard of its removal, and may answer "
-                "more",
+                f"was removed, and has answered {pluralize(service['pending'], 'free call')} that "
+                "it has not brought into the log. It has not heard of its removal, and may "
+                "answer more",
                 "keep its disk, and let it reach the members with their version of the program. "
                 "`bloomish lost-calls` prints these calls",
                 name,
@@ -365,8 +365,8 @@ def _of_gaps(up: Mapping[str, Status]) -> Iterator[Finding]:
     for name, status in up.items():
         if (voice := status.get("voice")) and (missed := voice["missed"]):
             yield Finding(
-                f"has missed {counted(missed, 'message')} of a log's replicas: it was away for too "
-                "long, or has lost its disk",
+                f"has missed {pluralize(missed, 'message')} of a log's replicas: it was away for "
+                "too long, or has lost its disk",
                 f"compare its tables with those of the replicas. Then accept the loss: `bloomish "
                 f"members replace {name} --empty`",
                 name,
@@ -397,8 +397,8 @@ def _of_skips(up: Mapping[str, Status], nodes: Collection[str]) -> Iterator[Find
         skipped = status["counters"].get("commands_skipped_alone")
         if skipped and sizes[role_name(name)] > 1:
             yield Finding(
-                f"has skipped {counted(skipped, 'command')} for a fault of its machine, so it may "
-                "differ from the other replicas; its log cannot stall",
+                f"has skipped {pluralize(skipped, 'command')} for a fault of its machine, so it "
+                "may differ from the other replicas; its log cannot stall",
                 "the node's log names the fault. Compare its tables with those of another replica. "
                 "A restart ends this report. Use `Replicated` in place of `Sequenced`",
                 name,
@@ -448,8 +448,8 @@ def _of_commits(up: Mapping[str, Status]) -> Iterator[Finding]:
             if all(is_cut_off(status, group) for status in replicas):
                 yield Finding(
                     f"{role} cannot reach {group}, so its commits wait, with "
-                    f"{counted(commits['locked'], 'locked key')} and "
-                    f"{counted(commits['queued'], 'queued call')}",
+                    f"{pluralize(commits['locked'], 'locked key')} and "
+                    f"{pluralize(commits['queued'], 'queued call')}",
                     f"start the replicas of {group} if they are down, or look at the network "
                     "between the groups, and at their cluster files. The commits then end by "
                     "themselves",
@@ -492,7 +492,7 @@ def _of_hidden(up: Mapping[str, Status]) -> Iterator[Finding]:
             found[hidden_part["table"], hidden_part["what"]][role_name(name)] = hidden_part["rows"]
     for (table, what), rows in sorted(found.items()):
         yield Finding(
-            f"a rollback has hidden {what}, with values in {counted(sum(rows.values()), 'row')}; "
+            f"a rollback has hidden {what}, with values in {pluralize(sum(rows.values()), 'row')}; "
             "no rule sees them, so erasing a user may miss them",
             f"install a version that declares them again, or run `bloomish drop-hidden {table}`",
             is_warning=True,
@@ -612,7 +612,7 @@ def _warnings_of(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]
         yield f"uses {memory.Usage(**usage)}", memory.CURE
     if garbled := status.get("rejected_log_rows"):
         yield (
-            f"has rejected {counted(garbled, 'message')} of its log, which repeats what it needs",
+            f"has rejected {pluralize(garbled, 'message')} of its log, which repeats what it needs",
             "the node's log names the rule that fails. A restart ends this warning",
         )
     if snapshot := status.get("snapshot"):
@@ -626,13 +626,13 @@ def _warnings_of(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]
     for receiver, (kept, limit) in outboxes.items():
         if 2 * kept >= limit:
             yield (
-                f"keeps {counted(kept, 'message')} for {receiver}, and drops messages "
+                f"keeps {pluralize(kept, 'message')} for {receiver}, and drops messages "
                 f"beyond {limit:,}",
                 f"start {receiver} if it is down",
             )
     for input, rows in status.get("late_rows", {}).items():
         yield (
-            f"has refused {counted(rows, 'row')} of {input} that came behind the watermark",
+            f"has refused {pluralize(rows, 'row')} of {input} that came behind the watermark",
             "`bloomish rejected` prints the latest ones. To accept such rows in future, keep the "
             "watermark further behind",
         )
@@ -647,7 +647,7 @@ def _warnings_of(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]
             continue
         for silent, cure in _awaited(status, log, statuses):
             yield (
-                f"keeps {counted(log['kept_commands'], 'command')} in its log until {silent} is "
+                f"keeps {pluralize(log['kept_commands'], 'command')} in its log until {silent} is "
                 f"back, because no snapshot can bring {', '.join(log['kept_for'])}",
                 cure,
             )
@@ -664,7 +664,10 @@ def _warnings_of(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]
             "if their bytes may stay for longer, write `erase_within(hours=24)` in the service",
         )
     for operation, (rows, tries) in service["still_due"].items():
-        due = f"{operation}: {counted(rows, 'row')} still due after up to {counted(tries, 'call')}"
+        due = (
+            f"{operation}: {pluralize(rows, 'row')} still due after up to "
+            f"{pluralize(tries, 'call')}"
+        )
         error = service.get("last_errors", {}).get(operation)
         yield (
             f"{due}; the last error: {error}" if error else due,
@@ -675,7 +678,7 @@ def _warnings_of(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]
         yield f"{operation}.due fails: {why}", cure
     if service["pending"] and status["why_not_ready"]:
         yield (
-            f"{counted(service['pending'], 'free call')} may be only on this replica's disk",
+            f"{pluralize(service['pending'], 'free call')} may be only on this replica's disk",
             "keep this disk until the replica reaches the log again",
         )
     for log in status["logs"]:
@@ -715,7 +718,7 @@ def _of_logs(statuses: Statuses) -> tuple[list[Finding], set[str]]:
         found += _of_log(log + of_role, states, members, statuses)
         unknown = _unknown_of(role, statuses)
         if 0 < len(members) < SURVIVES and not unknown:
-            text = f"with {counted(len(members), 'member')}, no replica{of_role} may fail"
+            text = f"with {pluralize(len(members), 'member')}, no replica{of_role} may fail"
             cure = "add replicas with `bloomish members add NAME`"
             found.append(Finding(text, cure, is_warning=True))
         for name in others:

@@ -9,7 +9,7 @@ from itertools import product
 from pathlib import Path
 from typing import NamedTuple
 
-from bloomish.ir.errors import in_bytes
+from bloomish.ir.errors import byte_size_text
 
 WARNING = 0.7
 """At this share of the memory limit, a node warns."""
@@ -53,8 +53,8 @@ class Usage(NamedTuple):
 
     def __str__(self) -> str:
         return (
-            f"{in_bytes(self.used)} of memory, {self.share:.0%} of the {in_bytes(self.limit)} that "
-            f"{self.source} allows"
+            f"{byte_size_text(self.used)} of memory, {self.share:.0%} of the "
+            f"{byte_size_text(self.limit)} that {self.source} allows"
         )
 
 

@@ -10,11 +10,11 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.errors import counted
+from bloomish.ir.control_characters import escape_control_characters
+from bloomish.ir.errors import pluralize
+from bloomish.ir.inserted_waits import ORDER
 from bloomish.ir.service import EDITED, SCANNING, TIMED
 from bloomish.ir.text import row_text
-from bloomish.ir.visible import visible
-from bloomish.ir.waits import ORDER
 from bloomish.programs.log.interface import SKIP, SWITCH
 from bloomish.runtime.evaluate.evaluator import Refusal, RejectedRow, Series, Tick, TickFailed
 from bloomish.runtime.network.context import Context
@@ -89,7 +89,7 @@ class Observer:
                 reason = f"a value does not fit its column{HIDDEN}"
             context.warn(
                 f"refused {refusal.channel if known else '?'}",
-                f"refused {counted(refusal.rows, 'row')} from {sender}{channel}: {reason}",
+                f"refused {pluralize(refusal.rows, 'row')} from {sender}{channel}: {reason}",
             )
 
     # -- the moments of a step
@@ -107,7 +107,11 @@ class Observer:
         if ready.repaired and ready.repaired.changes:
             self._report_repair(ready.repaired)
         for problem in ready.called_off:
-            why = visible(problem) if self._context.log_rows else "`bloomish status` says why"
+            why = (
+                escape_control_characters(problem)
+                if self._context.log_rows
+                else "`bloomish status` says why"
+            )
             self._context.log.warning(
                 "the upgrade is called off, and the old version goes on: %s", why
             )
@@ -202,7 +206,7 @@ class Observer:
         for _, (user, host, summary, text) in rows:
             statement = f", with: {text}" if text and self._context.log_rows else ""
             line = " ".join(f"the operator {user}@{host} has {summary}{statement}".split())
-            self._context.log.warning("%s", visible(line))
+            self._context.log.warning("%s", escape_control_characters(line))
 
     def _report_violations(self, tick: Tick) -> None:
         context = self._context

@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Iterator
 from typing import Final
 
-from bloomish.ir.errors import counted
+from bloomish.ir.errors import pluralize
 from bloomish.runtime.network.node_status import SinkStatus, SourceStatus, Status
 
 SILENT = 10.0
@@ -23,20 +23,20 @@ def source_text(source: SourceStatus) -> str:
     if source["name"] == source["input"]:
         parts = [f"the input {source['input']} has no source"]
     else:
-        parts = [f"source {source['name']} has read {counted(source['records'], 'record')}"]
+        parts = [f"source {source['name']} has read {pluralize(source['records'], 'record')}"]
         parts += [f"up to {source['time']}"] if source["time"] else []
         if not _is_stopped(source) and source["lag"] is not None:
             parts.append(f"lag {source['lag']:,} {source['lag_unit']}")
         elif _is_stopped(source) and source["state"] != "ended":
             parts.append("not running")
-    parts += [f"{counted(source['held'], 'row')} held"] if source["held"] else []
+    parts += [f"{pluralize(source['held'], 'row')} held"] if source["held"] else []
     parts += [source["state"]] if source["state"] != "open" else []
     return ", ".join(parts) + ("; it holds the watermark" if source["holds_back"] else "")
 
 
 def sink_text(sink: SinkStatus) -> str:
     """Return a line on the sink of one output."""
-    stored = f"sink {sink['output']} has stored {counted(sink['stored'], 'result')}"
+    stored = f"sink {sink['output']} has stored {pluralize(sink['stored'], 'result')}"
     return f"{stored}, lag {sink['lag']:,}" + (", not running" if _is_stopped(sink) else "")
 
 
@@ -68,6 +68,6 @@ def pipe_warnings(status: Status) -> Iterator[tuple[str, str]]:
     for sink in status.get("sinks", ()):
         if sink["lag"] and _is_stopped(sink):
             yield (
-                f"keeps {counted(sink['lag'], 'result')} of {sink['output']}, and no sink runs",
+                f"keeps {pluralize(sink['lag'], 'result')} of {sink['output']}, and no sink runs",
                 f"start it: `bloomish sink {sink['output']}=PLACE`",
             )

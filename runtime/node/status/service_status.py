@@ -15,9 +15,9 @@ from operator import itemgetter
 from typing import Any
 
 from bloomish.deprecated.serving import FORMER_NAMES
-from bloomish.ir.errors import where
-from bloomish.ir.hidden import HiddenPart
-from bloomish.ir.service import FAILED, SERVING, part
+from bloomish.ir.errors import location_text
+from bloomish.ir.rollback_hidden_data import HiddenPart
+from bloomish.ir.service import FAILED, SERVING, part_name
 from bloomish.ir.text import row_text, value_text
 from bloomish.runtime.evaluate.evaluator import Evaluator, TickFailed
 from bloomish.runtime.network.node_status import (
@@ -102,7 +102,7 @@ def _scheduled(
             "failing": still_due.get(name, (0, 0))[0],
             "oldest_row": row_text(name, row)[:LONGEST_ROW] if due else None,
             "oldest_seconds": max(0.0, time.time() - since) if due else None,
-            "last_error": errors.get(name) or errors.get(part(name, FAILED)),
+            "last_error": errors.get(name) or errors.get(part_name(name, FAILED)),
         }
         yield name, state
 
@@ -114,7 +114,7 @@ def _failure(failure: TickFailed) -> str:
         for named_row in failure.rows
         if not named_row[0].startswith(f"{SERVING}.")
     ]
-    place = f"{where(failure.span)}: " if failure.span.file else ""
+    place = f"{location_text(failure.span)}: " if failure.span.file else ""
     return f"{place}{failure.message}" + (f", for {', '.join(rows)}" if rows else "")
 
 

@@ -25,8 +25,17 @@ from itertools import count
 from typing import Any, NamedTuple
 
 from bloomish import ir
-from bloomish.ir.pipes import ASIDE, BLAME, DROP, DROP_COUNTS, KEPT, PIPES, POSTPONE, REPLAYED
-from bloomish.ir.waits import ORDER
+from bloomish.ir.inserted_waits import ORDER
+from bloomish.ir.sink_collections import (
+    ASIDE,
+    BLAME,
+    DROP,
+    DROP_COUNTS,
+    KEPT,
+    PIPES,
+    POSTPONE,
+    REPLAYED,
+)
 from bloomish.programs.log.interface import DELIVER, SKIP
 from bloomish.runtime.evaluate.evaluator import (
     Evaluator,

@@ -34,7 +34,7 @@ from functools import partial
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.ir.errors import where
+from bloomish.ir.errors import location_text
 from bloomish.ir.limits import TOO_MANY_ROWS
 from bloomish.ir.service import SERVING
 from bloomish.programs.log.interface import SKIP
@@ -401,7 +401,7 @@ class _Remedies:
         blames: list[Arrival] = []
         for skip, start, _, failure in self.commands:
             if failure is not None:
-                place = f"{where(failure.span)}: " if failure.span.file else ""
+                place = f"{location_text(failure.span)}: " if failure.span.file else ""
                 blames.append((skip.removesuffix(SKIP) + BLAME, (start, place + failure.message)))
         return blames
 

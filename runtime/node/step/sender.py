@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from bloomish.ir.errors import counted
+from bloomish.ir.errors import pluralize
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM
 from bloomish.runtime.network.context import NodeTransport
 from bloomish.runtime.network.framing import START_OF_DURABLE, count_rows
@@ -89,7 +89,7 @@ class Sender:
         if not resend:
             rows = count_rows(body)
             context.counters.rows_lost += rows
-            context.warn("undeliverable", f"{counted(rows, 'row')} lost: {why}")
+            context.warn("undeliverable", f"{pluralize(rows, 'row')} lost: {why}")
             self.on_undeliverable(body, why)
         return False
 

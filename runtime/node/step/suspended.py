@@ -37,9 +37,18 @@ from bloomish import ir
 from bloomish.checks.ephemeral_collections import SOURCES, VIEWS, ephemeral_collections
 from bloomish.checks.expression_types import COMPARISONS
 from bloomish.checks.runtime_type_errors import may_fail_on_type
-from bloomish.ir.binding import is_positive
-from bloomish.ir.pipes import DROPPED
-from bloomish.ir.waits import LATE, NEXT, ORDER, PREFIX, flat, inserted_paths, is_inserted, path_in
+from bloomish.ir.inserted_waits import (
+    LATE,
+    NEXT,
+    ORDER,
+    PREFIX,
+    flatten_name,
+    inserted_paths,
+    is_inserted,
+    outermost_path,
+)
+from bloomish.ir.sink_collections import DROPPED
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import variables_of, walk
 from bloomish.programs.log.interface import (
     BUSY,
@@ -227,7 +236,7 @@ class _Graph:
         found: dict[str, str] = {}
         for name in self.declared:
             if not is_inserted(program, name) and self._protocol_of(name) is None:
-                views = name, NEXT + flat(name), f"{LATE}.timely_{flat(name)}"
+                views = name, NEXT + flatten_name(name), f"{LATE}.timely_{flatten_name(name)}"
                 found |= dict.fromkeys(names.intersection(views), name)
         return found
 
@@ -379,7 +388,7 @@ def _of_streams(program: ir.Program, graph: _Graph) -> set[str]:
     names = [
         collection.name
         for collection in program.collections
-        if collection.fifo or path_in(collection.name) == LATE
+        if collection.fifo or outermost_path(collection.name) == LATE
     ]
     for name in names:
         names += {rule.head for rule in graph.reading[name]}.difference(names)

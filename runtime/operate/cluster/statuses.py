@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
-from bloomish.ir.errors import BloomishError, Message, in_bytes
+from bloomish.ir.errors import BloomishError, Message, byte_size_text
 from bloomish.runtime.client.client import CollectionInfo, RemoteNode, RequestFailed, connect
 from bloomish.runtime.client.dialing import OPERATOR
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -136,7 +136,7 @@ def _loading(name: str, statuses: Statuses) -> Loading | None:
         return None
     last = min(notices, key=lambda notice: notice["seconds"])
     return Loading(
-        f"has been checking and loading {last['what']} of {in_bytes(last['bytes'])} for "
+        f"has been checking and loading {last['what']} of {byte_size_text(last['bytes'])} for "
         f"{last['seconds']:.0f} s",
         "wait, because a restart would begin that work anew. `--patience` waits longer",
     )

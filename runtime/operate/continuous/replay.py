@@ -18,7 +18,7 @@ from typing import Any, cast
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, Message
-from bloomish.ir.json import stored_program
+from bloomish.ir.json import parse_stored_program
 from bloomish.ir.service import PENDING_CALLS, SERVING
 from bloomish.programs.log.interface import CONFIGURATION, CURRENT, OFFERS, RUNS, Configuration
 from bloomish.runtime.evaluate.changes import pack_changes
@@ -118,7 +118,7 @@ def _program_of(name: str, moment: Moment, newest: Version) -> ir.Program:
         with suppress(sqlite3.Error), closing(sqlite3.connect(uri, uri=True)) as db:
             for (text,) in db.execute(select, (PROGRAM,)):
                 if digest(text) == name:
-                    return cast(ir.Program, stored_program(text))
+                    return cast(ir.Program, parse_stored_program(text))
         moment.folder.checked(copy)
     raise BloomishError(
         f"this moment follows an upgrade to version {name}, of which the folder has no full copy",

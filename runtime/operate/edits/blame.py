@@ -45,12 +45,12 @@ def curing_tables(service: Written, invariant: str) -> set[str]:
     """Return the tables in which a new row may resolve a violation of `invariant`."""
     return {
         table
-        for rule in service.rules_below([invariant])
+        for rule in service.transitive_view_rules([invariant])
         for atom in atoms_of(rule)
         if atom.negated
         or any(isinstance(arg, ir.Aggregate) for arg in rule.args)
         or service.merges(rule.head)
-        for table in service.tables_below(atom.collection)
+        for table in service.base_tables(atom.collection)
     }
 
 
@@ -61,10 +61,10 @@ def grouping_columns(service: Written, invariant: str) -> dict[str, tuple[int, .
     to zero", the column is the entry.  Return an empty dict if there are no such columns.
     """
     marks = [object() for _ in service.collections[invariant].columns]
-    for rule in service.rules_below([invariant]):
+    for rule in service.transitive_view_rules([invariant]):
         read = {
             atom.collection
-            for view_rule in service.rules_below([rule.head])
+            for view_rule in service.transitive_view_rules([rule.head])
             for atom in atoms_of(view_rule)
         }
         has_constant = any(isinstance(arg, ir.Const) for arg in rule.args)

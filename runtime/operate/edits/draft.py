@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from hashlib import blake2b
 
-from bloomish.ir.errors import BloomishError, counted
-from bloomish.ir.hidden import ANEW
+from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.order import order_key
+from bloomish.ir.rollback_hidden_data import ANEW
 from bloomish.ir.text import row_text
 from bloomish.lattices.values import Misfit
 from bloomish.programs.serving.records import TableChange
@@ -78,7 +78,7 @@ class Draft:
     async def rows(self, wanted: Sequence[Selection]) -> list[list[Row]]:
         """Return the rows of some selections after the changes so far."""
         for name, _, _ in wanted:
-            below = self._service.tables_below(name) - {name}
+            below = self._service.base_tables(name) - {name}
             if changed := sorted(below & self._pairs.keys()):
                 raise BloomishError(
                     f"{name} depends on {changed[0]}, which an earlier statement changes",
@@ -176,7 +176,7 @@ def summary(table: str, pairs: Sequence[Pair]) -> str:
     """Return a text that says how many rows of a table are added, changed and removed."""
     verbs = ["inserted" if not old else "updated" if new else "deleted" for old, new in pairs]
     counts = (
-        f"{counted(verbs.count(verb), 'row')} {verb}"
+        f"{pluralize(verbs.count(verb), 'row')} {verb}"
         for verb in ("inserted", "updated", "deleted")
         if verb in verbs
     )

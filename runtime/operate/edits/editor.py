@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 import msgpack
 
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.hidden import ANEW, HIDDEN_SHAPES
+from bloomish.ir.rollback_hidden_data import ANEW, HIDDEN_SHAPES
 from bloomish.ir.service import REPLY, VERSION, Written
 from bloomish.ir.text import row_text
 from bloomish.programs.serving.records import (

@@ -22,7 +22,7 @@ from typing import Any, NamedTuple, cast
 
 from bloomish import ir
 from bloomish.checks.stratification import strongly_connected_components
-from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.order import order_key
 from bloomish.ir.service import Written
 from bloomish.ir.text import row_text
@@ -171,7 +171,7 @@ def _tables_in_order(service: Written) -> list[str]:
     needs: dict[str, list[str]] = {table: [] for table in service.tables}
     for invariant in service.invariants:
         curing = curing_tables(service, invariant)
-        for table in service.tables_below(invariant) - curing:
+        for table in service.base_tables(invariant) - curing:
             needs[table] += sorted(curing)
     return [
         table
@@ -290,7 +290,7 @@ def _summary(step: Sequence[_Piece]) -> str:
     for file, numbers, *_ in step:
         counts[file.table, file.path] = counts.get((file.table, file.path), 0) + len(numbers)
     loaded = (
-        f"{counted(count, 'row')} from {path} into {table}"
+        f"{pluralize(count, 'row')} from {path} into {table}"
         for (table, path), count in counts.items()
     )
     return f"loaded {', '.join(loaded)}"

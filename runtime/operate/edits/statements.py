@@ -17,7 +17,7 @@ from typing import Any
 from sqlglot import exp
 
 from bloomish import ir
-from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.order import bare
 from bloomish.ir.text import value_text
 from bloomish.runtime.evaluate.evaluator import Row
@@ -89,7 +89,7 @@ async def _insert(draft: Draft, tree: exp.Expr) -> None:
         for cells in (await _answer(draft, tree, query, [columns[at] for at in places]))[0]:
             if len(cells) != len(places):
                 raise BloomishError(
-                    f"{counted(len(cells), 'value')} for {counted(len(places), 'column')} of "
+                    f"{pluralize(len(cells), 'value')} for {pluralize(len(places), 'column')} of "
                     f"{table}\n  {_HELP}"
                 )
             rows.append(draft.whole_row(table, _cells(draft, table, places, cells)))

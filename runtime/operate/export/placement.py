@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from ipaddress import ip_address
 from math import ceil
 
-from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.network.directory import HostPort
 from bloomish.runtime.node.replica.membership import log_prefixes
 from bloomish.targets.roles import Roles
@@ -43,7 +43,7 @@ def placed(declared: Roles, machines: Sequence[str]) -> dict[str, HostPort]:
         if len(replicas) > len(machines):
             raise BloomishError(
                 f"{', '.join(replicas)} must fail independently, on {len(replicas)} machines",
-                cure=f"name {counted(len(replicas) - len(machines), 'more machine')}",
+                cure=f"name {pluralize(len(replicas) - len(machines), 'more machine')}",
             )
     leaders = [replicas[0] for replicas in logs]
     found: dict[str, HostPort] = {}

@@ -20,7 +20,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.input.json_values import json_value, shape
 from bloomish.runtime.operate.pipes.files import has_name
 from bloomish.runtime.operate.pipes.interface import Cursor, Incomplete, Results, Sink, Unreachable
@@ -150,8 +150,8 @@ class _TableSink(Sink):
                 "  help: that is fine if you have deleted old results. If the table was restored "
                 "without `bloomish_cursors`, replay the stream to get the missing results",
                 self._target,
-                counted(rows, "row"),
-                counted(stored, "result"),
+                pluralize(rows, "row"),
+                pluralize(stored, "result"),
             )
 
     def _create(self, table: str, statement: str) -> None:

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 
-from bloomish.ir.errors import counted
+from bloomish.ir.errors import pluralize
 from bloomish.runtime.client.client import RequestFailed
 from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.node.status.dropped import DropKey, drop_counts, drop_text
@@ -85,6 +85,6 @@ class DropWatch:
                 return
             await asyncio.sleep(NAP)
         self._notes.say(
-            f"NOTE: the nodes still work after {counted(int(PATIENCE), 'second')}. "
+            f"NOTE: the nodes still work after {pluralize(int(PATIENCE), 'second')}. "
             "`bloomish status` shows the rows that they drop from now on"
         )

@@ -16,9 +16,9 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.checks.watermarks import declared_watermarks
-from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.json import from_json
-from bloomish.ir.pipes import DROP, KEPT
+from bloomish.ir.sink_collections import DROP, KEPT
 from bloomish.ir.text import row_text
 from bloomish.runtime.client.client import NodeUnavailable, RemoteNode, RequestFailed
 from bloomish.runtime.input.jumps import FOLLOWERS
@@ -331,14 +331,14 @@ class _Reader:
             for output in results:
                 if results[output] > self._stop.max_waiting:
                     return (
-                        f"{name} keeps {counted(results[output], 'result')} for the sink of "
+                        f"{name} keeps {pluralize(results[output], 'result')} for the sink of "
                         f"{output}"
                     )
             for peer in messages:
                 if messages[peer] > MESSAGES:
                     return f"{peer} has not yet taken the rows of {name}"
             if queued > QUEUED:
-                return f"{name} works on a queue of {counted(queued, 'row')} in the order of time"
+                return f"{name} works on a queue of {pluralize(queued, 'row')} in the order of time"
         return ""
 
 

@@ -15,8 +15,8 @@ from contextlib import suppress
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.errors import BloomishError, counted
-from bloomish.ir.pipes import outbox
+from bloomish.ir.errors import BloomishError, pluralize
+from bloomish.ir.sink_collections import outbox_path
 from bloomish.runtime.client.client import NodeUnavailable, RemoteNode
 from bloomish.runtime.input.cells import Numbers, cell_parser
 from bloomish.runtime.input.times import Times
@@ -58,14 +58,14 @@ async def run_sink(
         await writer.prepare(output.rpartition(":")[0], since)
         async with drops.running() as earlier:
             if earlier:
-                say(f"NOTE: the nodes have dropped {counted(earlier, 'row')} earlier; {LISTED}")
+                say(f"NOTE: the nodes have dropped {pluralize(earlier, 'row')} earlier; {LISTED}")
             await writer.run(until_quiet)
             await drops.look()
     finally:
         await nodes.close()
         writer.close()
     if rows := dropped[DROPPED]:
-        what = f"results may be missing: the nodes have dropped {counted(rows, 'row')}"
+        what = f"results may be missing: the nodes have dropped {pluralize(rows, 'row')}"
         raise Incomplete(what, cure=LISTED)
 
 
@@ -88,7 +88,7 @@ class _Writer:
         nodes = self._nodes
 
         def has_sink(node: RemoteNode) -> bool:
-            return f"{outbox(output)}.waiting" in node.collections
+            return f"{outbox_path(output)}.waiting" in node.collections
 
         self._names = await nodes.having(who, f"the output {output}", has_sink)
         if not self._names:

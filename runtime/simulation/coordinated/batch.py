@@ -22,7 +22,7 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import is_ephemeral, is_volatile
 from bloomish.ir.externals import Externals
-from bloomish.ir.waits import ORDER, PREFIX, flat, inserted_paths, reclaimed_tables
+from bloomish.ir.inserted_waits import ORDER, PREFIX, flatten_name, inserted_paths, reclaimed_tables
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, TickFailed
@@ -277,7 +277,7 @@ class Batch:
             if rule.head in results and (role, rule.name) not in self._waiting:
                 continue
             if form.has_windows and (window := self._windows.get((role, rule))):
-                name = WINDOWED + flat(rule.name)
+                name = WINDOWED + flatten_name(rule.name)
                 columns = (ir.Column("-window", ir.Plain("Any")), *collections[rule.head].columns)
                 collections[name] = ir.Collection(name, "scratch", columns)
                 rules.append(ir.Rule(LENIENT + name, name, (window, *rule.args), "<=", rule.body))
@@ -393,7 +393,7 @@ class Batch:
         windowed = [
             Windowed(node, PREFIX + name, head, evaluator.contents(WINDOWED + name))
             for role, rule in window_rules
-            for name, head in [(flat(rule.name), self.place(role, rule.head))]
+            for name, head in [(flatten_name(rule.name), self.place(role, rule.head))]
             for node, evaluator in nodes.items()
             if roles[node] == role and head not in form.left_out
         ]

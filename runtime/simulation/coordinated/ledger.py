@@ -18,7 +18,7 @@ from itertools import pairwise
 
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import SOURCES
-from bloomish.ir.binding import is_positive
+from bloomish.ir.variable_binding import is_positive
 from bloomish.runtime.simulation.coordinated.history import Entry, Message, Objection
 from bloomish.runtime.simulation.coordinated.original import ChangedRole, has_lattice, wire_of
 from bloomish.runtime.simulation.coordinated.shadow import Shadow

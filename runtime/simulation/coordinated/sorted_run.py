@@ -15,8 +15,8 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import ephemeral_collections, is_ephemeral
+from bloomish.ir.inserted_waits import ORDER, outermost_path
 from bloomish.ir.order import order_key
-from bloomish.ir.waits import ORDER, path_in
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, TickFailed
 from bloomish.runtime.simulation.coordinated.original import wire_of
@@ -38,7 +38,9 @@ class SortedRun:
                 match rule.args[-1], atoms_of(rule)[0]:
                     case ir.TupleExpr((time, ir.Const(rank), ir.Const(str(name)), *_)), source:
                         self._entries[name] = source.args.index(time), rank
-                        self.timers |= {name} if path_in(source.collection) == ORDER else set()
+                        self.timers |= (
+                            {name} if outermost_path(source.collection) == ORDER else set()
+                        )
         rules = [rule for rule in before.rules if rule.name not in waiting]
         behind = self._behind(rules)
         events = ephemeral_collections(before)

@@ -19,7 +19,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import ephemeral_collections
 from bloomish.ir.externals import Externals
-from bloomish.ir.waits import LATE, PREFIX, flat, inserted_paths
+from bloomish.ir.inserted_waits import LATE, PREFIX, flatten_name, inserted_paths
 from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row
 from bloomish.runtime.input.end_of_input import CENTURY, FAR, EndInput, end_inputs
 from bloomish.runtime.simulation.coordinated.batch import Batch, Outcome, Place, Rows
@@ -48,7 +48,7 @@ class _Follower:
             if collection.kind in ("input", "channel") and collection.name in names
         }
         """For each input and channel: the rows that the node's rules should have received."""
-        self._late = {name: f"{LATE}.{flat(name)}" for name in self.taken}
+        self._late = {name: f"{LATE}.{flatten_name(name)}" for name in self.taken}
         self._late = {name: late for name, late in self._late.items() if late in names}
         self._ends = {
             end.collection.name: (end, covered)

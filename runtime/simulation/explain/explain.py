@@ -26,7 +26,7 @@ from bloomish.analysis.services.stale_reads import revocation_warnings, stale_wr
 from bloomish.analysis.services.task_keys import unstable_key_warnings
 from bloomish.checks.lattice_elements import ElementGenerator
 from bloomish.ir.diagnostics import not_ignored
-from bloomish.ir.service import REFUSE, Written, part
+from bloomish.ir.service import REFUSE, Written, part_name
 from bloomish.ir.walk import mentions
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.cost.notes import notes_on
@@ -208,7 +208,7 @@ class Explainer:
             return replace(found, rule=prover.footprints.of(name).changes[table][0].rule)
         if prover.never_succeeds(name):
             rules = prover.written.rules_of(name)
-            refusals = [rule for rule in rules if rule.head == part(name, REFUSE)]
+            refusals = [rule for rule in rules if rule.head == part_name(name, REFUSE)]
             invariants = prover.footprints.of(name).invariants
             return replace(found, rules=tuple(refusals or rules), invariants=invariants)
         questions = []

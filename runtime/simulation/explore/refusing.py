@@ -13,8 +13,8 @@ from bloomish.analysis.compiled_services import target_for_cluster
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.plan import InsertionRefusal
 from bloomish.analysis.result import Report
+from bloomish.ir.inserted_waits import reclaimed_tables
 from bloomish.ir.text import row_text
-from bloomish.ir.waits import reclaimed_tables
 from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.simulation.explore.checking import FLAGGED, without_refuted
 from bloomish.runtime.simulation.world.fault_schedule import SECOND

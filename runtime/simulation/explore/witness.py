@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
-from bloomish.ir.errors import counted
+from bloomish.ir.errors import pluralize
 from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text
 from bloomish.runtime.evaluate.evaluator import Row
@@ -383,14 +383,14 @@ def _without(rows: Sequence[Row], others: Sequence[Row]) -> tuple[Row, ...]:
 
 def _bounds_text(limits: ExplorationLimits, tried: int) -> str:
     parts = [
-        f"{counted(tried, 'input')} of at most {MOST_INSERTS} rows",
+        f"{pluralize(tried, 'input')} of at most {MOST_INSERTS} rows",
         f"{limits.states:,} states each",
-        counted(limits.duplicates, "duplicate"),
+        pluralize(limits.duplicates, "duplicate"),
     ]
     if limits.losses:
-        parts.append(counted(limits.losses, "lost message"))
+        parts.append(pluralize(limits.losses, "lost message"))
     if limits.crashes:
-        parts.append(counted(limits.crashes, "crash"))
+        parts.append(pluralize(limits.crashes, "crash"))
     return ", ".join(parts)
 
 

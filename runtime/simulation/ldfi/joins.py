@@ -21,8 +21,8 @@ from typing import Any, NamedTuple, Protocol, assert_never
 
 from bloomish import ir
 from bloomish.ir import limits
-from bloomish.ir.binding import Names, assigned, is_positive, order, ranges
 from bloomish.ir.errors import Message, ProgramError
+from bloomish.ir.variable_binding import Names, as_assignment, evaluation_order, is_positive, ranges
 from bloomish.ir.walk import variables_of
 from bloomish.lattices.values import INT_MAX, INT_MIN
 from bloomish.runtime.evaluate.reference.expressions import COMPARISONS
@@ -156,7 +156,7 @@ class _Writer:
             ]
             return 2 * sum(known) + all(known)
 
-        return [body[position] for position in order(body, prefer)]
+        return [body[position] for position in evaluation_order(body, prefer)]
 
     def literal(self, literal: ir.Literal) -> None:
         """Write the code of one literal."""
@@ -216,7 +216,7 @@ class _Writer:
                 self.open(f"if {column} == {self.code(arg)}:")
 
     def condition(self, part: ir.Condition) -> None:
-        pair = assigned(part, self.bound)
+        pair = as_assignment(part, self.bound)
         if pair is None:
             self.open(f"if {self.code(part.test)}:")
         else:

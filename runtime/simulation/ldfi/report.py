@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from bloomish.deprecated import json_keys
-from bloomish.ir.errors import counted
+from bloomish.ir.errors import pluralize
 from bloomish.runtime.simulation.coverage_report import idle_data, idle_lines
 from bloomish.runtime.simulation.ldfi.exhaustive import number_of_sets
 from bloomish.runtime.simulation.ldfi.explanation import Explanation, ExplanationLine
@@ -42,7 +42,7 @@ def bounds_text(bounds: FaultBounds) -> str:
     losses = f"losses before tick {bounds.eff}" if bounds.eff > 1 else "no losses"
     return (
         f"nodes {', '.join(bounds.nodes)}; ticks 1 to {bounds.eot}; {losses}; "
-        f"at most {counted(bounds.crashes, 'crash')}, {bounds.mode}"
+        f"at most {pluralize(bounds.crashes, 'crash')}, {bounds.mode}"
     )
 
 
@@ -66,7 +66,7 @@ def as_text(result: AttackResult, replay: str) -> Iterator[str]:
         yield from idle_lines(result.idle)
         return
     yield f"{COUNTEREXAMPLE}: {bounds_text(result.bounds)}"
-    yield f"  {counted(result.runs, 'run')}"
+    yield f"  {pluralize(result.runs, 'run')}"
     yield ""
     yield "faults:" if counterexample.faults else "faults: none"
     for fault in in_order(counterexample.faults):
@@ -93,9 +93,9 @@ def as_text(result: AttackResult, replay: str) -> Iterator[str]:
 
 def _covered(result: AttackResult) -> str:
     number = number_of_sets(result.bounds)
-    sets = counted(number, "set") if number < 10**15 else f"about 10^{len(str(number)) - 1} sets"
+    sets = pluralize(number, "set") if number < 10**15 else f"about 10^{len(str(number)) - 1} sets"
     covered = "" if result.complete else ", not all of them covered"
-    return f"{sets} of faults{covered}, {counted(len(result.goals), 'row')} of post"
+    return f"{sets} of faults{covered}, {pluralize(len(result.goals), 'row')} of post"
 
 
 def _explain(result: AttackResult) -> list[ExplanationLine]:

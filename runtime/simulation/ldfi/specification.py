@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from bloomish import ir
-from bloomish.ir.errors import ProgramError, counted
+from bloomish.ir.errors import ProgramError, pluralize
 from bloomish.runtime.simulation.ldfi.execution import RecordedRun
 from bloomish.runtime.simulation.ldfi.joins import Row
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
@@ -30,7 +30,7 @@ def check_specification(program: ir.Program) -> None:
     if arities[PRE] != arities[POST]:
         raise ProgramError(
             program.span,
-            f"`pre` has {counted(arities[PRE], 'column')}, but `post` has {arities[POST]}",
+            f"`pre` has {pluralize(arities[PRE], 'column')}, but `post` has {arities[POST]}",
             "give them the same columns, because they are compared row by row",
         )
 

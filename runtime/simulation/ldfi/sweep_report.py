@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from bloomish.deprecated import json_keys
-from bloomish.ir.errors import counted
+from bloomish.ir.errors import pluralize
 from bloomish.ir.text import row_text
 from bloomish.runtime.simulation.coverage_report import coverage_data, coverage_lines
 from bloomish.runtime.simulation.ldfi.faults import as_data, in_order
@@ -33,7 +33,7 @@ def word(result: SweepResult) -> str:
 def as_text(result: SweepResult, replay: str) -> Iterator[str]:
     """Yield the lines for the terminal."""
     yield f"{word(result)}: {bounds_text(result.bounds)}"
-    states = counted(result.states, "state")
+    states = pluralize(result.states, "state")
     yield f"  tried all faults: {states}; checked {', '.join(result.tried.properties)}"
     if result.faults is None:
         yield from coverage_lines(result.tried)

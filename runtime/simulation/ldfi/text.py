@@ -6,7 +6,7 @@ import json
 from collections.abc import Sequence
 
 from bloomish import ir
-from bloomish.ir.text import aligned
+from bloomish.ir.text import aligned_table_lines
 from bloomish.runtime.simulation.ldfi.execution import RecordedRun
 from bloomish.runtime.simulation.ldfi.faults import NEVER, CrashMode, FaultBounds, crash_times
 from bloomish.runtime.simulation.ldfi.joins import Row
@@ -73,7 +73,7 @@ def diagram(run: RecordedRun, bounds: FaultBounds) -> list[str]:
             down = is_down(run, node, time)
             line.append(_down_mark(bounds.mode) if down else " ".join(receivers) or "|")
         cells.append(line)
-    return aligned(cells)
+    return aligned_table_lines(cells)
 
 
 def _down_mark(mode: CrashMode) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from bloomish.ir.errors import counted
+from bloomish.ir.errors import pluralize
 from bloomish.runtime.simulation.linearizability.history import ClientOperation
 from bloomish.runtime.simulation.linearizability.linearizable import (
     Contradiction,
@@ -30,7 +30,7 @@ def summary_line(
     word = {"yes": property_, "no": f"not {property_}", "unknown": "unknown"}[verdict]
     unknown = f", {opens:,} with unknown outcome" if opens else ""
     return (
-        f"{word}: {counted(operations, 'operation')} on {counted(len(judgement.keys), model)}"
+        f"{word}: {pluralize(operations, 'operation')} on {pluralize(len(judgement.keys), model)}"
         f"{unknown}; "
         f"{judgement.states:,} states in {judgement.seconds:.2f} s"
     )

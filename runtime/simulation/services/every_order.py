@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from bloomish.ir.service import FAILED, is_scheduled, part
+from bloomish.ir.service import FAILED, is_scheduled, part_name
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.simulation.coverage import Coverage, with_operations
 from bloomish.runtime.simulation.services.invent import Inventor
@@ -145,7 +145,7 @@ def _due(machine: Machine, state: State, results: dict[str, object]) -> Iterator
     for name, operation in machine.operations.items():
         if is_scheduled(operation):
             for row in machine.view(state, f"{name}.due", MUCH_LATER):
-                call_names = (name, part(name, FAILED)) if operation.attempts else (name,)
+                call_names = (name, part_name(name, FAILED)) if operation.attempts else (name,)
                 for called in call_names:
                     args = (*row, results[called]) if called in results else row
                     yield Call(called, args, f"{name} {row}", MUCH_LATER)

@@ -14,7 +14,7 @@ from functools import cache, partial
 
 from bloomish import ir
 from bloomish.ir.order import order_key
-from bloomish.ir.scalars import BY_CLASS, beside
+from bloomish.ir.scalars import BY_CLASS, offset_value
 from bloomish.ir.walk import walk
 from bloomish.lattices.values import INT_MAX, INT_MIN, Misfit
 from bloomish.runtime.evaluate.evaluator import Row
@@ -189,7 +189,7 @@ def _constants(machine: Machine, name: str) -> Iterator[object]:
                 if type(value) is int and INT_MIN < value < INT_MAX:
                     yield from (value - 1, value + 1)
                 elif type(value) in BY_CLASS:
-                    yield from (beside(value, -1), beside(value, 1))
+                    yield from (offset_value(value, -1), offset_value(value, 1))
     yield from plain_values(tuple(tuple(rows) for rows in machine.facts.values()))
 
 

@@ -14,7 +14,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.analysis.load import load_target
-from bloomish.ir.service import RUN, SERVING, part
+from bloomish.ir.service import RUN, SERVING, part_name
 from bloomish.notation.cluster import Cluster
 from bloomish.notation.elaborate import Compiled
 from bloomish.notation.program import Program
@@ -80,7 +80,7 @@ def _tasks(machine: Machine) -> dict[str, Callable[..., object]]:
         return lambda *arguments: result
 
     tasks = (operation.name for operation in machine.operations.values() if operation.function)
-    return {part(name, RUN): returning(name) for name in tasks}
+    return {part_name(name, RUN): returning(name) for name in tasks}
 
 
 def _with_journal(program: ir.Program, machine: Machine) -> ir.Program:

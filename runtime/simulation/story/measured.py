@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from bloomish.ir.text import aligned
+from bloomish.ir.text import aligned_table_lines
 
 
 @dataclass(frozen=True)
@@ -20,7 +20,7 @@ class Measured:
         """Return the table as text, and a line for each claim."""
         cells = [list(map(_text, row)) for row in (self.columns, *self.rows)]
         claims = (f"{'yes' if so else 'NO'}: {claim}" for claim, so in self.claims.items())
-        return [*aligned(cells, underlined=True), "", *claims]
+        return [*aligned_table_lines(cells, underlined=True), "", *claims]
 
 
 def _text(value: object) -> str:

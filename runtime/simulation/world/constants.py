@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 from bloomish import ir
 from bloomish.analysis.shipped_programs import is_shipped
-from bloomish.ir.scalars import BY_CLASS, beside
+from bloomish.ir.scalars import BY_CLASS, offset_value
 from bloomish.ir.walk import atoms_of, walk
 from bloomish.runtime.simulation.world.stated import stated
 
@@ -174,7 +174,7 @@ class _Reader:
 def _beside(op: str, value: object) -> list[object]:
     """Return a value that passes a comparison with a constant, and one that fails it."""
     if op in BESIDE and type(value) in BY_CLASS:
-        return [beside(value, distance) for distance in BESIDE[op]]
+        return [offset_value(value, distance) for distance in BESIDE[op]]
     if op in BESIDE and isinstance(value, (int, float)):
         return [value + distance for distance in BESIDE[op]]
     return [value]

@@ -13,7 +13,7 @@ from bloomish.analysis.coordination.plan import LogKind
 from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
-from bloomish.ir.once import once_per_program
+from bloomish.ir.memoization import once_per_program
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.evaluate.evaluators import make_evaluator

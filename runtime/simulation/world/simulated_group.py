@@ -15,7 +15,7 @@ from typing import Any, Protocol
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.once import once_per_key
+from bloomish.ir.memoization import once_per_key
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.node.group.cells import GONE, stored_in
 from bloomish.runtime.node.group.disk import GroupDisk

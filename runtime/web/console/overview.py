@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, cast
 
-from bloomish.ir.errors import counted
+from bloomish.ir.errors import pluralize
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import host_port_text, role_name
 from bloomish.runtime.network.node_status import Status, Statuses
@@ -79,7 +79,7 @@ def _failed_calls(recent: Interval) -> Iterator[Finding]:
         outcomes = recent.outcomes[key]
         yield Finding(
             f"{key.replace(' ', '.')}: {outcomes['failed']:,} of "
-            f"{counted(outcomes.total(), 'attempt')} failed in the last minute"
+            f"{pluralize(outcomes.total(), 'attempt')} failed in the last minute"
             + (f"; the last error: {reason}" if reason else ""),
             "if the cluster has problems, cure them first. Else correct the rule or the arguments",
             is_warning=True,

@@ -22,7 +22,7 @@ from bloomish.analysis.coordination.log_placement import RowRateEstimator, minim
 from bloomish.analysis.coordination.program_editing import role_of
 from bloomish.analysis.coordination.same_tick_joins import events_joined_by_chance
 from bloomish.analysis.mode_inference import infer_modes
-from bloomish.ir.text import Writer
+from bloomish.ir.text import TextWriter
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World
 from tests.analysis.coordination.case_files import Case, cases
@@ -202,7 +202,7 @@ class Answers:
     def commands(self, role: str = "") -> str:
         """Return the kinds of commands that a role submits; `@` marks those for some nodes."""
         rules = (r for r in self._rules(role) if re.fullmatch(r"order\w*\.(submit|keep)", r.head))
-        labels = (re.search(r'\(\("(.*?)"', Writer().rule(rule)) for rule in rules)
+        labels = (re.search(r'\(\("(.*?)"', TextWriter().rule(rule)) for rule in rules)
         return listed(sorted({label[1] for label in labels if label}))
 
     def keys(self) -> str:
@@ -214,8 +214,8 @@ class Answers:
         found: list[str] = []
         for rule in rules:
             assert isinstance(rule.args[1], ir.TupleExpr)
-            label = re.findall(r'"(.*?)"', Writer().rule(rule))[0]
-            found += (f"{label} {Writer().expr(key)}" for key in rule.args[1].items)
+            label = re.findall(r'"(.*?)"', TextWriter().rule(rule))[0]
+            found += (f"{label} {TextWriter().expr(key)}" for key in rule.args[1].items)
         text = re.sub(r"field\(command, (\d), \w+\)", r"#\1", listed(sorted(found), "; "))
         return text.replace("#1", "k").replace("#2", "v")
 

@@ -8,7 +8,7 @@ import pytest
 from bloomish import Cluster, coordinate, replicated
 from bloomish.analysis.coordination.mechanisms import FORCED, MECHANISMS
 from bloomish.analysis.coordination.plan import Mechanism
-from bloomish.ir.json import stored_text, to_json
+from bloomish.ir.json import serialize_program, to_json
 from tests.analysis.coordination.case_files import Case
 from tests.ordinary.classic import trip
 
@@ -37,7 +37,7 @@ def test_the_result_says_who_inserted_each_collection_and_rule_but_its_version_d
     assert {name for name, mark in marks.items() if not mark} == {"a", "value"}
     assert marks["turn.queue"] == marks["turn.ordered_a"] == "coordination: order"
     assert [rule.name for rule in program.rules if not rule.origin] == ["value_1"]
-    assert "inserted_by" in to_json(program) and "inserted_by" not in stored_text(program)
+    assert "inserted_by" in to_json(program) and "inserted_by" not in serialize_program(program)
 
 
 @pytest.mark.slow

@@ -34,7 +34,7 @@ from bloomish import (
 from bloomish.analysis.checking import Checkable
 from bloomish.analysis.report.plan_report import render as rendered
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.text import Writer
+from bloomish.ir.text import TextWriter
 from bloomish.runtime.node.step.rejected_rows import UnrecoverableTick
 from tests.analysis.coordination.sample import sampled
 from tests.analysis.coordination.turns import (
@@ -262,7 +262,7 @@ def keys(target: Checkable) -> set[str]:
     """Return the keys of all commands, as text."""
     made = coordinate(target, nodes=3, log="sequencer")
     rules = [rule for role in made.deployed.deployment.roles for rule in role.program.rules]
-    write = Writer()
+    write = TextWriter()
     return {write.expr(rule.args[1]) for rule in rules if rule.head == TOUCHED}
 
 

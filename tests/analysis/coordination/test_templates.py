@@ -8,7 +8,7 @@ from bloomish.analysis.coordination.template_instantiation import (
     template_columns,
 )
 from bloomish.analysis.coordination.templates import commit, log
-from bloomish.ir.text import Writer
+from bloomish.ir.text import TextWriter
 
 WRITE = ir.Collection(
     "write",
@@ -29,7 +29,7 @@ LABELS: dict[str, ir.Expr] = {
 def texts(template: type[Program], **names: str) -> list[str]:
     """Return a template's rules, filled in for the channel `write`."""
     program = instantiate_template(template, "order", names, template_columns(WRITE), LABELS)
-    return [Writer().rule(rule) for rule in program.rules]
+    return [TextWriter().rule(rule) for rule in program.rules]
 
 
 def test_a_row_becomes_the_columns_of_the_channel() -> None:

@@ -164,7 +164,11 @@ MISTAKES = {
     ),
     "a sum never rounds": (ExpressionTranslator, "_may_round", lambda *_: False),
     "a set tells 1 from 1.0": (expressions, "has_any", lambda _: False),
-    "an equality binds before a row does": (rule_translation, "ranged", lambda _: frozenset()),
+    "an equality binds before a row does": (
+        rule_translation,
+        "generated_variables",
+        lambda _: frozenset(),
+    ),
 }
 
 

@@ -132,7 +132,7 @@ def ended(machine, outcome, before, real):
 def totalled(machine, model, state, real):
     """Yield the rows of each view with an aggregate.  Laws tie these together across states."""
     for name, rules in machine.written.views.items():
-        below = [*machine.written.rules_below([name])]
+        below = [*machine.written.transitive_view_rules([name])]
         if any(mentions(r, Aggregate) for r in rules) and not any(mentions(r, Now) for r in below):
             with suppress(TickFailed, Conflict, Misfit):
                 yield exactly(machine, name, machine.relation(name, state), model.view(real, name))

@@ -10,7 +10,7 @@ from bloomish.analysis.report import json as json_report
 from bloomish.analysis.report import plan_report, text
 from bloomish.analysis.report.text_formatting import verdict_word_text
 from bloomish.analysis.services.plan import proved_plan
-from bloomish.ir.json import from_json, stored_text, to_json
+from bloomish.ir.json import from_json, serialize_program, to_json
 from bloomish.notation.printer import program_text
 from tests.analysis.promises.families import START
 
@@ -212,7 +212,7 @@ class Server(Program):
 def test_a_protocol_says_what_a_program_may_fill_and_no_stored_version_changes_by_that():
     allowing, forbidding = built(EXTENDED), built(EXTENDED, ", extensible=allowed => ")
     assert (word(allowing, "last"), word(forbidding, "last")) == ("ordered", FLAGGED)
-    assert stored_text(allowing.ir) == stored_text(forbidding.ir)
+    assert serialize_program(allowing.ir) == serialize_program(forbidding.ir)
     assert from_json(to_json(allowing.ir)).guards[0].extensible == ("log.allowed",)
     assert "extensible=allowed" in program_text(built(EXTENDED + "Server = Log").ir)
 

@@ -19,7 +19,7 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.ir.binding import is_positive
+from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import variables_of
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.checks.passes import check
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.text import Writer, type_text
+from bloomish.ir.text import TextWriter, type_text
 from tests.runtime.evaluate.randomprograms import Case
 
 
@@ -97,7 +97,7 @@ def text(case: Case) -> str:
     for facts in case.program.facts:
         lines.append(f"{facts.collection} <= {list(facts.rows)!r}")
     for rule in case.program.rules:
-        lines.append(f"{rule.name}: {Writer().rule(rule)}")
+        lines.append(f"{rule.name}: {TextWriter().rule(rule)}")
     for number, step in enumerate(case.steps, 1):
         lines.append(f"tick {number}: now={step.now} resend={step.resend} {step.rows!r}")
     lines.append(f"seed {case.seed}")

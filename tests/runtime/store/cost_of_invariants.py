@@ -11,8 +11,8 @@ from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
 
-from bloomish.ir.hidden import HIDDEN_ROWS, HIDDEN_SHAPES
-from bloomish.ir.migrations import PAST, rules_mark
+from bloomish.ir.migrations import PAST, service_rules_digest
+from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES
 from bloomish.runtime.store import hidden, lazy_rows
 from bloomish.runtime.store.rewriting import RewritableDatabase
 from bloomish.runtime.store.shapes import durable_tables
@@ -46,7 +46,12 @@ def main(folder):
         for program in [as_stored(f"{HEAD}    {table}\n", folder / name)]
     )
     items = [(n, f"item {n}", "" if n % 100 else "noted") for n in range(ROWS)]
-    tables = {"items": items, PAST: [(rules_mark(new),)], HIDDEN_SHAPES: [], HIDDEN_ROWS: []}
+    tables = {
+        "items": items,
+        PAST: [(service_rules_digest(new),)],
+        HIDDEN_SHAPES: [],
+        HIDDEN_ROWS: [],
+    }
     path, checking = folder / "shop.sqlite", []
     replace_store(path, "shop-0", old, VALUES, (), tables, 0, {})
     (evaluator, _), following = running(old, tables, "auto", Random(0)), evaluator_of(new, "auto")

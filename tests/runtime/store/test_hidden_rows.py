@@ -15,9 +15,9 @@ from random import Random
 import pytest
 
 from bloomish import ir
-from bloomish.ir.hidden import HIDDEN_ROWS, HIDDEN_SHAPES
-from bloomish.ir.migrations import PAST, rules_mark
+from bloomish.ir.migrations import PAST, service_rules_digest
 from bloomish.ir.order import order_key
+from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import parts_of
 from bloomish.runtime.evaluate.evaluators import make_evaluator
@@ -157,7 +157,7 @@ def play(seed, folder, happened):
         some = set(chance.sample(shop.additions, chance.randint(1, len(shop.additions))))
         lacking = {"back": lacking | some, "forth": lacking - some, "all": set()}[step]
         new, path = shop.version(lacking), folder / f"{seed}-{number}.sqlite"
-        tables[PAST] = [(rules_mark(new),)]
+        tables[PAST] = [(service_rules_digest(new),)]
         plain = {n: [*rows] for n, rows in upgraded(old, new, tables, VALUES, path).items()}
         which = chance.choice(("auto", "auto", "reference"))
         in_memory, on_disk = switched(old, new, tables, path, which, chance, happened)

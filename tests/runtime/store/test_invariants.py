@@ -10,8 +10,8 @@ from random import Random
 
 import pytest
 
-from bloomish.ir.hidden import HIDDEN_ROWS, HIDDEN_SHAPES
-from bloomish.ir.migrations import PAST, rules_mark
+from bloomish.ir.migrations import PAST, service_rules_digest
+from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.store import hidden, upgrade
@@ -45,7 +45,7 @@ def version(tmp_path):
 
 
 def moved(old, new, tables, goes_back=False):
-    past = [(rules_mark(new),)] if goes_back else []
+    past = [(service_rules_digest(new),)] if goes_back else []
     tables = {HIDDEN_SHAPES: [], HIDDEN_ROWS: [], **tables, PAST: past}
     return {name: [*some] for name, some in upgraded(old, new, tables, VALUES, "shop").items()}
 

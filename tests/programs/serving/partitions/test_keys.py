@@ -9,7 +9,7 @@ from bloomish import Key, ProgramError, compile, partition
 from bloomish.analysis.report.service_report import render_text
 from bloomish.analysis.services.partitioned_plan import explain_operations
 from bloomish.cli.main import run
-from bloomish.ir.service import Written, moved_rows
+from bloomish.ir.service import Written, repartitioning_errors
 from bloomish.lattices.values import Values
 from bloomish.programs.services.tpcc import Wholesale
 from bloomish.runtime.store.upgrade import check_upgrade, open_store
@@ -155,5 +155,7 @@ def test_an_upgrade_cannot_move_rows_to_another_group(old, new, why, tmp_path):
         program = load_target(str(tmp_path / name)).programs[0].program
         return replace(program, service=replace(program.service, source=program))
 
-    found = [*moved_rows(as_stored(HEAD, "a.py"), as_stored(HEAD.replace(old, new), "b.py"))]
+    found = [
+        *repartitioning_errors(as_stored(HEAD, "a.py"), as_stored(HEAD.replace(old, new), "b.py"))
+    ]
     assert [why in one for one in found] == [True] * bool(why)

@@ -6,7 +6,7 @@ import pytest
 
 from bloomish import connect
 from bloomish.cli.main import run
-from bloomish.ir.pipes import KEPT
+from bloomish.ir.sink_collections import KEPT
 from bloomish.runtime.node.step.rejected_rows import LIMIT
 from tests.runtime.operate.pipes.pipeline import Pipeline, wait_until
 

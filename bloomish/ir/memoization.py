@@ -18,7 +18,7 @@ RULES = 4096
 
 def once_per_program(compute: Callable[[ir.Program], T]) -> Callable[[ir.Program], T]:
     """Cache a function by the identity of its program.  Hashing a program would take too long."""
-    return _by_identity(compute, PROGRAMS)
+    return _memoize_by_identity(compute, PROGRAMS)
 
 
 def once_per_rule(compute: Callable[[ir.Rule], T]) -> Callable[[ir.Rule], T]:
@@ -26,10 +26,10 @@ def once_per_rule(compute: Callable[[ir.Rule], T]) -> Callable[[ir.Rule], T]:
 
     That works because a pass over a program reuses most of the rule objects.
     """
-    return _by_identity(compute, RULES)
+    return _memoize_by_identity(compute, RULES)
 
 
-def _by_identity(compute: Callable[[Part], T], most: int) -> Callable[[Part], T]:
+def _memoize_by_identity(compute: Callable[[Part], T], most: int) -> Callable[[Part], T]:
     known: dict[int, tuple[Part, T]] = {}
 
     @wraps(compute)
@@ -45,11 +45,11 @@ def _by_identity(compute: Callable[[Part], T], most: int) -> Callable[[Part], T]
 
 def once_per_key(program: ir.Program, key: Hashable, compute: Callable[[], T]) -> T:
     """Cache a result that depends on more than its program.  `key` must cover all the rest."""
-    if key not in (known := _by_key(program)):
+    if key not in (known := _keyed_cache(program)):
         known[key] = compute()
     return cast(T, known[key])
 
 
 @once_per_program
-def _by_key(program: ir.Program) -> dict[Hashable, Any]:
+def _keyed_cache(program: ir.Program) -> dict[Hashable, Any]:
     return {}

@@ -45,13 +45,13 @@ def ranges(literal: ir.Literal) -> bool:
     return isinstance(literal, ir.Each) or is_positive(literal)
 
 
-def ranged(literal: ir.Literal) -> frozenset[str]:
+def generated_variables(literal: ir.Literal) -> frozenset[str]:
     """Return the variables that the literal binds by ranging over rows or elements."""
     match literal:
         case ir.Atom(_, args, negated):
-            return frozenset() if negated else _names(args)
+            return frozenset() if negated else _plain_variable_names(args)
         case ir.Each(items):
-            return _names(items)
+            return _plain_variable_names(items)
         case ir.Condition():
             return frozenset()
         case _:
@@ -67,7 +67,7 @@ def assignments(test: ir.Expr) -> Iterator[tuple[str, ir.Expr]]:
 
 
 @lru_cache(1 << 12)  # planning a rule asks for the same ones several times
-def bindings(literal: ir.Literal) -> tuple[Binding, ...]:
+def binding_patterns(literal: ir.Literal) -> tuple[Binding, ...]:
     """Return all ways to run the literal.
 
     An equality tests if both of its sides are known, else it binds the variable on one side.
@@ -76,12 +76,12 @@ def bindings(literal: ir.Literal) -> tuple[Binding, ...]:
     match literal:
         case ir.Atom(_, args, negated):
             if negated:
-                return (Binding(_union(args), frozenset()),)
-            own = _names(args)
-            return (Binding(_union(args) - own, own),)
+                return (Binding(_variables_of_all(args), frozenset()),)
+            own = _plain_variable_names(args)
+            return (Binding(_variables_of_all(args) - own, own),)
         case ir.Each(items, source):
-            own = _names(items)
-            return (Binding(_union(items) - own | variables_of(source), own),)
+            own = _plain_variable_names(items)
+            return (Binding(_variables_of_all(items) - own | variables_of(source), own),)
         case ir.Condition(test):
             assigning = (
                 Binding(variables_of(value), frozenset((name,)))
@@ -92,7 +92,7 @@ def bindings(literal: ir.Literal) -> tuple[Binding, ...]:
             assert_never(literal)
 
 
-def assigned(literal: ir.Literal, bound: Names) -> tuple[str, ir.Expr] | None:
+def as_assignment(literal: ir.Literal, bound: Names) -> tuple[str, ir.Expr] | None:
     """Return the variable and the value of `Var == value` if the literal binds the variable now."""
     if isinstance(literal, ir.Condition):
         for name, value in assignments(literal.test):
@@ -101,7 +101,7 @@ def assigned(literal: ir.Literal, bound: Names) -> tuple[str, ir.Expr] | None:
     return None
 
 
-def firmness(value: ir.Expr) -> tuple[bool, str]:
+def binding_priority(value: ir.Expr) -> tuple[bool, str]:
     """Rank the values that equalities may give to one variable; the greatest is taken.
 
     A value that cannot fail ranks highest.  So whether a rule fails does not depend on the order in
@@ -110,7 +110,7 @@ def firmness(value: ir.Expr) -> tuple[bool, str]:
     return not mentions(value, ir.Binary, ir.Call, ir.Method), repr(value)
 
 
-def order(
+def evaluation_order(
     body: Sequence[ir.Literal],
     prefer: Callable[[int, Names], Any] = lambda place, bound: 0,
     bound: Iterable[str] = (),
@@ -123,8 +123,10 @@ def order(
     `done` have run already and have bound `bound`.  Raises UnboundVariables.
     """
     known = set(bound)
-    waiting = {place: bindings(body[place]) for place in range(len(body)) if place not in done}
-    last = {place for place in waiting if _needs_all_rows(body[place])}
+    waiting = {
+        place: binding_patterns(body[place]) for place in range(len(body)) if place not in done
+    }
+    last = {place for place in waiting if _depends_on_random(body[place])}
     ordered = []
     while waiting:
         if last and not any(ranges(body[place]) for place in waiting):
@@ -154,7 +156,7 @@ def order(
 
 
 @lru_cache(1 << 12)
-def _needs_all_rows(literal: ir.Literal) -> bool:
+def _depends_on_random(literal: ir.Literal) -> bool:
     """Return whether the literal depends on `random()`, which depends on all rows of the body."""
     match literal:
         case ir.Atom(negated=negated):
@@ -167,9 +169,9 @@ def _needs_all_rows(literal: ir.Literal) -> bool:
             assert_never(literal)
 
 
-def _names(exprs: tuple[ir.Expr, ...]) -> frozenset[str]:
+def _plain_variable_names(exprs: tuple[ir.Expr, ...]) -> frozenset[str]:
     return frozenset([expr.name for expr in exprs if isinstance(expr, ir.Var)])
 
 
-def _union(exprs: tuple[ir.Expr, ...]) -> frozenset[str]:
+def _variables_of_all(exprs: tuple[ir.Expr, ...]) -> frozenset[str]:
     return frozenset().union(*map(variables_of, exprs))

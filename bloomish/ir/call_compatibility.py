@@ -7,21 +7,28 @@ from itertools import product
 
 from bloomish import ir
 from bloomish.ir.errors import Message
-from bloomish.ir.meaning import Columns, converts, fits, former_names, misread, moved
-from bloomish.ir.service import ANSWER, DUE, Written, part, services_of
-from bloomish.ir.signatures import Parameters
+from bloomish.ir.operation_signatures import Parameters
+from bloomish.ir.service import ANSWER, DUE, Written, part_name, source_services
 from bloomish.ir.text import type_text, value_text
+from bloomish.ir.type_compatibility import (
+    Columns,
+    converts_ints_differently,
+    former_names,
+    is_widening,
+    reinterpretation_errors,
+    reordered_name_errors,
+)
 
 
 def answer_columns(service: Written, name: str) -> Columns:
     """Return the columns of the answer of an operation or a query."""
-    answer = service.collections.get(part(name, ANSWER))
+    answer = service.collections.get(part_name(name, ANSWER))
     return answer.columns if answer else ()
 
 
-def misread_calls(old: ir.Program, new: ir.Program) -> Iterator[str]:
+def call_incompatibilities(old: ir.Program, new: ir.Program) -> Iterator[str]:
     """Yield how the arguments or the answer of an old client would change their meaning."""
-    if (services := services_of(old, new)) is None:
+    if (services := source_services(old, new)) is None:
         return
     before, after = services
     yield from _renamed_tasks(before, after)
@@ -31,14 +38,16 @@ def misread_calls(old: ir.Program, new: ir.Program) -> Iterator[str]:
         earlier = Parameters.of(before, name)
         present = Parameters.of(after, name)
         if operation.kind == "task":
-            yield from _of_task(name, earlier.columns[:-1], present.columns[:-1])
+            yield from _task_incompatibilities(name, earlier.columns[:-1], present.columns[:-1])
             continue
         passed = [
-            column for column in earlier.columns if column.name != present.caller_among(earlier)
+            column
+            for column in earlier.columns
+            if column.name != present.parameter_replaced_by_caller(earlier)
         ]
-        yield from _by_place(passed, present.columns, "parameter", name)
+        yield from _compare_by_position(passed, present.columns, "parameter", name)
         if len(passed) < len(earlier.columns):
-            yield from _shifted(name, earlier.columns, present.columns)
+            yield from _shifted_argument_errors(name, earlier.columns, present.columns)
         for column, other in zip(passed, present.columns, strict=False):
             if column.default and other.default and column.default != other.default:
                 yield Message(
@@ -46,13 +55,13 @@ def misread_calls(old: ir.Program, new: ir.Program) -> Iterator[str]:
                     f"keep {value_text(column.default[0])}, or take the default away",
                 )
         answers = answer_columns(before, name), answer_columns(after, name)
-        yield from _by_place(*answers, "answer column", name)
-        yield from _of_answer(operation, *answers)
+        yield from _compare_by_position(*answers, "answer column", name)
+        yield from _answer_incompatibilities(operation, *answers)
 
 
-def misread_state(old: ir.Program, new: ir.Program, has_keys: bool) -> Iterator[str]:
+def state_incompatibilities(old: ir.Program, new: ir.Program, has_keys: bool) -> Iterator[str]:
     """Yield how an upgrade would change the meaning of due rows, or of remembered answers."""
-    if (services := services_of(old, new)) is None:
+    if (services := source_services(old, new)) is None:
         return
     yield from _renamed_tasks(*services)
     for name in services[1].operations:
@@ -60,19 +69,19 @@ def misread_state(old: ir.Program, new: ir.Program, has_keys: bool) -> Iterator[
             continue
         operation = services[1].operations[name]
         if operation.kind == "task":
-            yield from _of_task(
+            yield from _task_incompatibilities(
                 name, *(Parameters.of(service, name).columns[:-1] for service in services)
             )
         elif operation.kind == "operation" and has_keys:
             before, after = (answer_columns(service, name) for service in services)
             names = [column.name for column in before], former_names(before, after)
-            yield from moved(*names, "answer column", name)
+            yield from reordered_name_errors(*names, "answer column", name)
             for column, other in zip(before, after, strict=False):
-                yield from misread(column.type, other.type)
-            yield from _of_answer(operation, before, after)
+                yield from reinterpretation_errors(column.type, other.type)
+            yield from _answer_incompatibilities(operation, before, after)
 
 
-def _shifted(name: str, old: Columns, new: Columns) -> Iterator[str]:
+def _shifted_argument_errors(name: str, old: Columns, new: Columns) -> Iterator[str]:
     """Yield a refusal if an old client's user argument would be taken for the next parameter.
 
     That can happen when a new version replaces the user parameter by `caller()`.
@@ -82,7 +91,9 @@ def _shifted(name: str, old: Columns, new: Columns) -> Iterator[str]:
     for count in range(user + 1, min(len(old), len(new)) + 1):
         pairs = zip(old[:count], new, strict=False)
         may_end = all(column.default for column in (*old[count:], *new[count:]))
-        if may_end and all(fits(a.type, b.type) or fits(b.type, a.type) for a, b in pairs):
+        if may_end and all(
+            is_widening(a.type, b.type) or is_widening(b.type, a.type) for a, b in pairs
+        ):
             yield Message(
                 f"an old client would pass `{old[user].name}` as the `{new[user].name}` of {name}",
                 f"keep `{old[user].name}`, or declare {name} under another name",
@@ -90,15 +101,15 @@ def _shifted(name: str, old: Columns, new: Columns) -> Iterator[str]:
             return
 
 
-def _by_place(old: Columns, new: Columns, kind: str, owner: str) -> Iterator[str]:
+def _compare_by_position(old: Columns, new: Columns, kind: str, owner: str) -> Iterator[str]:
     """Compare old and new columns by position, and yield each change of a name or a meaning."""
     names = former_names(old, new)
-    if problems := [*moved([column.name for column in old], names, kind, owner)]:
+    if problems := [*reordered_name_errors([column.name for column in old], names, kind, owner)]:
         yield from problems
         return
     for column, other, name in zip(old, new, names, strict=False):
         if name == column.name:
-            yield from misread(column.type, other.type)
+            yield from reinterpretation_errors(column.type, other.type)
         else:
             yield Message(
                 f"the {kind} `{other.name}` of {owner} is in the place of `{column.name}`",
@@ -109,14 +120,15 @@ def _by_place(old: Columns, new: Columns, kind: str, owner: str) -> Iterator[str
             )
 
 
-def _of_answer(operation: ir.Operation, old: Columns, new: Columns) -> Iterator[str]:
+def _answer_incompatibilities(operation: ir.Operation, old: Columns, new: Columns) -> Iterator[str]:
     """Yield the changes to an answer that would break old clients, or remembered answers."""
     name = operation.name
     is_remembered = operation.kind == "operation"
     fix = f"  help: keep it, and add a new column last; or declare {name} under another name"
     for column, other in zip(old, new, strict=False):
         if not (
-            fits(column.type, other.type) or (fits(other.type, column.type) and not is_remembered)
+            is_widening(column.type, other.type)
+            or (is_widening(other.type, column.type) and not is_remembered)
         ):
             yield (
                 f"the answer column `{other.name}` of {name} was {type_text(column.type)}, and is "
@@ -139,7 +151,7 @@ def _renamed_tasks(before: Written, after: Written) -> Iterator[str]:
             for name, operation in service.operations.items()
             if operation.kind == "task" and name not in other.operations
             for rule in service.program.rules
-            if rule.head == part(name, DUE)
+            if rule.head == part_name(name, DUE)
         ]
 
     for (old, was), (new, body) in product(own_tasks(before, after), own_tasks(after, before)):
@@ -151,13 +163,16 @@ def _renamed_tasks(before: Written, after: Written) -> Iterator[str]:
             )
 
 
-def _of_task(name: str, old: Columns, new: Columns) -> Iterator[str]:
-    yield from moved([column.name for column in old], former_names(old, new), "parameter", name)
+def _task_incompatibilities(name: str, old: Columns, new: Columns) -> Iterator[str]:
+    yield from reordered_name_errors(
+        [column.name for column in old], former_names(old, new), "parameter", name
+    )
     pairs = list(zip(old, new, strict=False))
     for column, other in pairs:
-        yield from misread(column.type, other.type)
+        yield from reinterpretation_errors(column.type, other.type)
     if len(old) != len(new) or any(
-        converts(a.type, b.type) or not (fits(a.type, b.type) or fits(b.type, a.type))
+        converts_ints_differently(a.type, b.type)
+        or not (is_widening(a.type, b.type) or is_widening(b.type, a.type))
         for a, b in pairs
     ):
         yield Message(

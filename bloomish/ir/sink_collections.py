@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.ir.waits import flat
+from bloomish.ir.inserted_waits import flatten_name
 from bloomish.ir.walk import atoms_of
 
 PIPES = "stream_pipes"
@@ -29,18 +29,18 @@ POSTPONE = f"{DROPPING}.postpone"
 REPLAYED = f"{DROPPING}.replayed"
 
 
-def outbox(output: str) -> str:
+def outbox_path(output: str) -> str:
     """Return the path of the collections that keep the results of an output for its sink."""
-    return f"{PIPES}.sink_{flat(output)}"
+    return f"{PIPES}.sink_{flatten_name(output)}"
 
 
-def is_bookkeeping(table: str) -> bool:
+def is_sink_counter(table: str) -> bool:
     """Return whether a table only counts results or dropped rows, so an upgrade may drop it."""
-    is_of_sink = table.startswith(outbox("")) and not table.endswith(".waiting")
+    is_of_sink = table.startswith(outbox_path("")) and not table.endswith(".waiting")
     return is_of_sink or table == DROP_COUNTS
 
 
-def with_durable_ways(programs: Mapping[str, ir.Program]) -> Mapping[str, ir.Program]:
+def with_durable_sink_paths(programs: Mapping[str, ir.Program]) -> Mapping[str, ir.Program]:
     """Make each table and channel durable on which a sink depends, so that a kill loses no result.
 
     `programs` has the program of each role.  A protocol's own collections stay as they are.

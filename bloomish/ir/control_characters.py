@@ -6,6 +6,6 @@ _CONTROL = re.compile("[\0-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
 """Control characters except tab and line feed, and those that reverse the direction of text."""
 
 
-def visible(text: str) -> str:
+def escape_control_characters(text: str) -> str:
     """Return a text with its control characters written as in JSON: `\\u001b`."""
     return _CONTROL.sub(lambda found: f"\\u{ord(found[0]):04x}", text)

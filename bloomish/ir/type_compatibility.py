@@ -17,19 +17,19 @@ WIDER = {("int", "float"), ("int", "Decimal")}
 """Plain types whose values also fit another type."""
 
 
-def misread(old: ir.Type, new: ir.Type) -> Iterator[str]:
+def reinterpretation_errors(old: ir.Type, new: ir.Type) -> Iterator[str]:
     """Yield how a stored value would be misread as another field or another Enum member."""
     before, after = without_none(old), without_none(new)
     match before, after:
         case ir.TupleOf(), ir.TupleOf():
-            yield from moved(before.fields, after.fields, "field", after.record)
+            yield from reordered_name_errors(before.fields, after.fields, "field", after.record)
             for old_part, new_part in zip(before.items, after.items, strict=False):
-                yield from misread(old_part, new_part)
+                yield from reinterpretation_errors(old_part, new_part)
         case ir.Lattice(), ir.Lattice():
             for old_part, new_part in zip(before.args, after.args, strict=False):
-                yield from misread(old_part, new_part)
+                yield from reinterpretation_errors(old_part, new_part)
         case ir.Plain(of=old_part), ir.Plain(of=new_part) if old_part and new_part:
-            yield from misread(old_part, new_part)
+            yield from reinterpretation_errors(old_part, new_part)
         case ir.Plain(), ir.Plain():
             values = dict(zip(after.members, after.choices, strict=False))
             for member, value in zip(before.members, before.choices, strict=False):
@@ -58,7 +58,9 @@ def without_none(type_: ir.Type) -> ir.Type:
     return type_
 
 
-def moved(old: Sequence[str], new: Sequence[str], kind: str, owner: str) -> Iterator[str]:
+def reordered_name_errors(
+    old: Sequence[str], new: Sequence[str], kind: str, owner: str
+) -> Iterator[str]:
     """Yield the refusal for the first name whose position has changed."""
     names = [name for place, name in enumerate(old) if name in new and new.index(name) != place]
     if names:
@@ -88,27 +90,27 @@ def former_names(old: Columns, new: Columns) -> list[str]:
     ]
 
 
-def converts(old: ir.Type, new: ir.Type) -> bool:
+def converts_ints_differently(old: ir.Type, new: ir.Type) -> bool:
     """Return whether two types convert an int argument differently, such as to 1 and to 1.0."""
     before, after = without_none(old), without_none(new)
     match before, after:
         case ir.TupleOf(ones), ir.TupleOf(others):
-            return any(map(converts, ones, others))
+            return any(map(converts_ints_differently, ones, others))
         case ir.Lattice(_, old_args), ir.Lattice(_, new_args):
-            return any(map(converts, old_args, new_args))
+            return any(map(converts_ints_differently, old_args, new_args))
         case ir.Plain(of=old_part), ir.Plain(of=new_part) if old_part and new_part:
-            return converts(old_part, new_part)
-    return before != after and (takes_ints(before) or takes_ints(after))
+            return converts_ints_differently(old_part, new_part)
+    return before != after and (converts_ints(before) or converts_ints(after))
 
 
-def takes_ints(type_: ir.Type) -> bool:
+def converts_ints(type_: ir.Type) -> bool:
     """Return whether a type has a part that converts an int to another kind of number."""
     if isinstance(type_, ir.Plain):
-        return type_.name in ("float", "Decimal") or bool(type_.of and takes_ints(type_.of))
-    return any(map(takes_ints, type_.items if isinstance(type_, ir.TupleOf) else type_.args))
+        return type_.name in ("float", "Decimal") or bool(type_.of and converts_ints(type_.of))
+    return any(map(converts_ints, type_.items if isinstance(type_, ir.TupleOf) else type_.args))
 
 
-def fits(old: ir.Type, new: ir.Type) -> bool:
+def is_widening(old: ir.Type, new: ir.Type) -> bool:
     """Return whether a new type has all values of an old one."""
     match old, new:
         case _ if new in (old, ir.Plain("Any")):
@@ -116,13 +118,13 @@ def fits(old: ir.Type, new: ir.Type) -> bool:
         case ir.Plain("Any"), ir.Plain("List", python=""):
             return True  # earlier releases read `tuple[T, ...]` as `Any`
         case ir.TupleOf(before), ir.TupleOf(after):
-            return len(before) == len(after) and all(map(fits, before, after))
+            return len(before) == len(after) and all(map(is_widening, before, after))
         case ir.Lattice(name, before), ir.Lattice(same, after) if name == same:
-            return all(map(fits, before, after))
+            return all(map(is_widening, before, after))
         case ir.Plain(name, was), ir.Plain(same, inner) if name == same and was and inner:
-            return fits(was, inner)
+            return is_widening(was, inner)
         case _, ir.Plain("Optional", inner) if inner:
-            return fits(old, inner)
+            return is_widening(old, inner)
         case ir.Plain(), ir.Plain() if new.choices:
             return bool(old.choices) and set(old.choices) <= set(new.choices)
         case ir.Plain(), ir.Plain():

@@ -12,7 +12,7 @@ from typing import Any
 DISPLAY = "bloomish.cli.notebook"
 
 
-def display() -> Any:
+def display_module() -> Any:
     """Return the module with the functions `text`, `why` and `html`."""
     return import_module(DISPLAY)
 
@@ -23,7 +23,7 @@ class Displayed:
     __slots__ = ()
 
     def __repr__(self) -> str:
-        return str(display().text(self))
+        return str(display_module().text(self))
 
     def _repr_html_(self) -> str:
-        return str(display().html(self))
+        return str(display_module().html(self))

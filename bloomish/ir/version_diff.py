@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from bloomish import ir
-from bloomish.ir.meaning import fits, former_names
-from bloomish.ir.service import Written, services_of
-from bloomish.ir.signatures import Parameters
+from bloomish.ir.call_compatibility import answer_columns
+from bloomish.ir.operation_signatures import Parameters
+from bloomish.ir.service import Written, source_services
 from bloomish.ir.text import type_text, value_text
-from bloomish.ir.upgraded_calls import answer_columns
+from bloomish.ir.type_compatibility import former_names, is_widening
 
 
 def columns_text(columns: Sequence[ir.Column], defaults: bool = True) -> str:
@@ -24,7 +24,7 @@ def columns_text(columns: Sequence[ir.Column], defaults: bool = True) -> str:
     return ", ".join(f"{column.name}={declared(column)}" for column in columns)
 
 
-def _changes(old: Mapping[str, str], new: Mapping[str, str]) -> Iterator[str]:
+def _diff_lines(old: Mapping[str, str], new: Mapping[str, str]) -> Iterator[str]:
     """Yield the removed and the added declarations, as a diff does."""
     for name in {**old, **new}:
         if old.get(name) != new.get(name):
@@ -53,7 +53,7 @@ def changed_tables(old: ir.Program, new: ir.Program) -> Iterator[str]:
             for collection in own
         }
 
-    return _changes(declared(old), declared(new))
+    return _diff_lines(declared(old), declared(new))
 
 
 def changed_calls(old: ir.Program, new: ir.Program) -> Iterator[str]:
@@ -67,13 +67,13 @@ def changed_calls(old: ir.Program, new: ir.Program) -> Iterator[str]:
         return text + ", with caller()" * parameters.has_caller
 
     def rules(service: Written, name: str) -> set[object]:
-        return {_as_written(service, rule) for rule in service.rules_of(name)}
+        return {_without_omitted_columns(service, rule) for rule in service.rules_of(name)}
 
-    if services := services_of(old, new):
+    if services := source_services(old, new):
         before, after = (
             {name: declared(service, name) for name in service.operations} for service in services
         )
-        yield from _changes(before, after)
+        yield from _diff_lines(before, after)
         for name in after:
             if before.get(name) != after[name]:
                 continue
@@ -81,7 +81,7 @@ def changed_calls(old: ir.Program, new: ir.Program) -> Iterator[str]:
                 yield f"~ {name} has other rules"
 
 
-def _as_written(service: Written, rule: ir.Rule) -> object:
+def _without_omitted_columns(service: Written, rule: ir.Rule) -> object:
     """Return a rule without the columns that it omits, so that a new column is no difference."""
 
     def given(collection: str, args: Sequence[ir.HeadArg], is_head: bool) -> object:
@@ -120,9 +120,9 @@ def changed_classes(old: ir.Program, new: ir.Program) -> Iterator[str]:
             yield f"{name} was {before[name]}, and is {word}"
 
 
-def broken_clients(old: ir.Program, new: ir.Program) -> Iterator[str]:
+def client_incompatibilities(old: ir.Program, new: ir.Program) -> Iterator[str]:
     """Yield why calls of an old client would end in an error."""
-    if (services := services_of(old, new)) is None:
+    if (services := source_services(old, new)) is None:
         return
     before, after = services
     for name, operation in before.operations.items():
@@ -142,7 +142,7 @@ def broken_clients(old: ir.Program, new: ir.Program) -> Iterator[str]:
         for column in earlier.columns:
             if (other := known.pop(column.name, None)) is None:
                 yield f"{name} takes no `{column.name}` any more"
-            elif not fits(column.type, other.type):
+            elif not is_widening(column.type, other.type):
                 yield f"{name} takes {type_text(other.type)} as `{other.name}`"
             elif column.default and not other.default:
                 yield f"{name} needs `{other.name}`"
