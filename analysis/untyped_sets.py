@@ -10,7 +10,7 @@ from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_relations import type_of_constant
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.walk import atoms_of, walk
-from bloomish.lattices.structure import expand, has_any, leaves
+from bloomish.lattices.composed_types import expand, has_any, leaf_types
 
 
 def may_store_set_in_any(
@@ -64,4 +64,4 @@ def _count_set_types(type_: ir.Type) -> int:
     if isinstance(type_, ir.Lattice):
         core = expand(type_)
         return (core.name in ("SetUnion", "Antichain")) + sum(map(_count_set_types, core.args))
-    return sum(_count_set_types(leaf) for leaf in leaves(type_) if isinstance(leaf, ir.Lattice))
+    return sum(_count_set_types(leaf) for leaf in leaf_types(type_) if isinstance(leaf, ir.Lattice))

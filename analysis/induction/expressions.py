@@ -30,7 +30,7 @@ from bloomish.analysis.induction.values import (
 from bloomish.analysis.logic.formulas import Term, and_, apply, compare, implies, not_, number, or_
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.ir.text import expr_text, type_text
-from bloomish.lattices.structure import has_any
+from bloomish.lattices.composed_types import has_any
 from bloomish.notation.elaborate import Compiled
 
 Bindings = Mapping[str, Value]

@@ -13,7 +13,7 @@ from typing import Literal, TypeAlias, cast
 from bloomish import ir
 from bloomish.analysis.logic.formulas import Sort
 from bloomish.ir.text import type_text
-from bloomish.lattices.structure import has_any
+from bloomish.lattices.composed_types import has_any
 from bloomish.notation.guidance import chain_carrier
 
 NODE = cast(Sort, "Node")

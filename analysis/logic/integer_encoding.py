@@ -21,8 +21,8 @@ from bloomish.analysis.logic.formulas import (
 from bloomish.analysis.logic.values import SymbolicValue, ValueEncoder, carrier, is_ordered
 from bloomish.checks.type_relations import ANY, BOOL, INT, STR
 from bloomish.ir.service import split_constant_prefix
+from bloomish.lattices.composed_types import is_optional
 from bloomish.lattices.plain_methods import ENUMERATED
-from bloomish.lattices.structure import is_optional
 
 ZERO = number(0, "Int")
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from bloomish import ir
 from bloomish.analysis.logic.values import carrier
 from bloomish.checks.type_relations import ANY, DECIMAL, FLOAT, INT, plain_type
-from bloomish.lattices.structure import item_of
+from bloomish.lattices.composed_types import item_of
 
 
 def is_identity_cast(value: ir.Type, column: ir.Type) -> bool:

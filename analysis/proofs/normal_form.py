@@ -34,7 +34,7 @@ from bloomish.checks.ephemeral_collections import SOURCES, ephemeral_collections
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of
-from bloomish.lattices.structure import has_any
+from bloomish.lattices.composed_types import has_any
 from bloomish.notation.layout import INSERTED
 
 REMOVING = ("<-", "<+-")

@@ -42,7 +42,7 @@ from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.checks.type_relations import ADDRESS, INT, STR
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import mentions, walk
-from bloomish.lattices.structure import has_any
+from bloomish.lattices.composed_types import has_any
 
 State = Callable[[Place], SymbolicRelation]
 Barred = tuple[str, Sequence[Term]]

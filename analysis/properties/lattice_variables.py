@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
 from bloomish.checks.monotonicity import MonotonicityChecker, Position, Uncertainty
-from bloomish.lattices.structure import BOOL, INT
+from bloomish.lattices.composed_types import BOOL, INT
 
 ACCEPTED = Uncertainty.CORNER
 """The highest `Uncertainty` at which the inference still treats a use of a lattice value as

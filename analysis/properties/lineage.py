@@ -15,7 +15,7 @@ from bloomish.analysis.analysis_graph import SOURCES, AnalysisGraph, BodyAtom, R
 from bloomish.analysis.modes import CONST, SEQ, Mode
 from bloomish.analysis.proofs.protocol_promises import ONE_SLOT
 from bloomish.ir.walk import variables_of, walk
-from bloomish.lattices.structure import is_chain
+from bloomish.lattices.composed_types import is_chain
 
 Columns = Mapping[int, frozenset[int]]
 """Maps each column of a collection to its origins: the columns of another collection that it always

@@ -18,8 +18,8 @@ from bloomish.ir.scalars import BY_NAME, scalar_of
 from bloomish.ir.service import CALL_ID, ID, SECRET, Written, part_name
 from bloomish.ir.variable_binding import assignments, is_positive
 from bloomish.ir.walk import atoms_of, group_by_columns
+from bloomish.lattices.composed_types import expand
 from bloomish.lattices.plain_methods import ENUMERATED
-from bloomish.lattices.structure import expand
 
 ARGUMENTS = ir.Var("arguments")
 """The variable for the tuple of a call's arguments."""

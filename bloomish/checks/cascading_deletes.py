@@ -19,7 +19,7 @@ from bloomish import ir
 from bloomish.checks.blind_deletes import blind_delete_body
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.service import Written
-from bloomish.lattices.structure import is_optional
+from bloomish.lattices.composed_types import is_optional
 
 ORIGIN = "cascade"
 Matches = tuple[tuple[ir.Expr, ...], tuple[ir.Literal, ...]]

@@ -12,8 +12,8 @@ from bloomish.ir.errors import location_text
 from bloomish.ir.service import ADD, part_name
 from bloomish.ir.text import expr_text, literal_text
 from bloomish.ir.variable_binding import is_positive
+from bloomish.lattices.composed_types import item_of
 from bloomish.lattices.plain_methods import ENUMERATED
-from bloomish.lattices.structure import item_of
 
 
 def merged_items(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterable[Diagnostic]:

@@ -33,10 +33,10 @@ from bloomish.ir.errors import ProgramError, pluralize
 from bloomish.ir.scalars import AMOUNTS, ARITHMETIC
 from bloomish.ir.schema import Schema, schema_of
 from bloomish.ir.text import expr_text, type_text, value_text
+from bloomish.lattices.composed_types import ARITY, expand, is_optional, item_of, leaf_types
 from bloomish.lattices.methods import NoSuchMethod, method_of
 from bloomish.lattices.plain_methods import OF_TEXT, plain_methods
-from bloomish.lattices.structure import ARITY, expand, is_optional, item_of, leaves
-from bloomish.lattices.values import Misfit, Values
+from bloomish.lattices.values import Values, ValueTypeError
 
 COMPARISONS = ("==", "!=", "<", "<=", ">", ">=")
 _AMOUNTS = tuple(map(ir.Plain, AMOUNTS))
@@ -255,7 +255,7 @@ class ExpressionChecker:
                 is_none or self.mismatched_type_text(other, type_, variables) is None
             ):
                 if is_none or is_optional(side_type) or is_optional(two):
-                    has_lattice = any(isinstance(part, ir.Lattice) for part in leaves(type_))
+                    has_lattice = any(isinstance(part, ir.Lattice) for part in leaf_types(type_))
                     return ANY if has_lattice else ir.Plain("Optional", type_)
                 return type_
         return join(side_type, two)
@@ -413,7 +413,7 @@ class ExpressionChecker:
         if isinstance(expr, ir.Const):
             try:
                 self.values.lift(expr.value, column)
-            except Misfit:
+            except ValueTypeError:
                 return "no value" if expr.value is None else type_text(type_of_constant(expr.value))
             return None
         if isinstance(expr, ir.TupleExpr) and not isinstance(column, ir.Lattice):

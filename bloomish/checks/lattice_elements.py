@@ -10,7 +10,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.order import order_key
 from bloomish.ir.scalars import BY_NAME
-from bloomish.lattices.structure import ARITY, expand
+from bloomish.lattices.composed_types import ARITY, expand
 from bloomish.lattices.values import Values
 
 _SMALL: dict[str, tuple[Any, ...]] = {

@@ -19,9 +19,9 @@ from bloomish import ir
 from bloomish.checks.lattice_elements import ElementGenerator
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.externals import Externals
+from bloomish.lattices.composed_types import ARITY
 from bloomish.lattices.methods import LatticeMethod, OutOfDomain, method_of, methods_of
-from bloomish.lattices.operations import Operations, same
-from bloomish.lattices.structure import ARITY
+from bloomish.lattices.operations import LatticeOperations, are_identical
 from bloomish.lattices.values import Values
 
 RANDOM_TRIALS = 300
@@ -101,7 +101,7 @@ _MERGE_FIXES = {
 
 
 def _check_merge_laws(
-    operations: Operations, elements: ElementGenerator, rng: random.Random, span: ir.Span
+    operations: LatticeOperations, elements: ElementGenerator, rng: random.Random, span: ir.Span
 ) -> Iterator[LawViolation]:
     name = operations.type.name
     merge = operations.merge
@@ -111,27 +111,27 @@ def _check_merge_laws(
         return LawViolation(name, law, what, used, _MERGE_FIXES[law], span)
 
     def idempotent(a: Any) -> LawViolation | None:
-        if same(merge(a, a), a):
+        if are_identical(merge(a, a), a):
             return None
         text = f"merge({a!r}, {a!r}) = {merge(a, a)!r}, not {a!r}"
         return broken("idempotent", f"merge is not idempotent: {text}", a)
 
     def has_bottom(a: Any) -> LawViolation | None:
-        if same(merge(bottom, a), a):
+        if are_identical(merge(bottom, a), a):
             return None
         text = f"merge(bottom, {a!r}) = merge({bottom!r}, {a!r}) = {merge(bottom, a)!r}"
         return broken("bottom", f"bottom is not neutral: {text}, not {a!r}", a)
 
     def commutative(a: Any, b: Any) -> LawViolation | None:
         first, second = merge(a, b), merge(b, a)
-        if same(first, second):
+        if are_identical(first, second):
             return None
         text = f"merge({a!r}, {b!r}) = {first!r}, but merge({b!r}, {a!r}) = {second!r}"
         return broken("commutative", f"merge is not commutative: {text}", a, b)
 
     def associative(a: Any, b: Any, c: Any) -> LawViolation | None:
         first, second = merge(merge(a, b), c), merge(a, merge(b, c))
-        if same(first, second):
+        if are_identical(first, second):
             return None
         text = (
             f"merge(merge({a!r}, {b!r}), {c!r}) = {first!r}, "
@@ -234,7 +234,7 @@ def _check_method_laws(
                     )
                 if method.kind == "morphism":
                     apart = into.merge(low, apply(b, args))
-                    if not same(apart, high):
+                    if not are_identical(apart, high):
                         return broken(
                             f"{_call_text(method, top, args)} = {high!r}, but merging the results "
                             f"for {a!r} and {b!r} gives {apart!r}",
@@ -253,7 +253,7 @@ def _check_argument_laws(
     method: LatticeMethod,
     parameters: tuple[ir.Type, ...],
     tried: list[tuple[Any, ...]],
-    into: Operations,
+    into: LatticeOperations,
     apply: Callable[[Any, tuple[Any, ...]], Any],
     values: Values,
     elements: ElementGenerator,

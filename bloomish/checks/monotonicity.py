@@ -31,9 +31,17 @@ from bloomish.ir.variable_binding import (
     is_positive,
 )
 from bloomish.ir.walk import conjuncts, variables_of, walk
-from bloomish.lattices.direction import DOWN, FIXED, UNKNOWN, UP, Direction, either, opposite
+from bloomish.lattices.composed_types import expand, has_any, is_chain
+from bloomish.lattices.direction import (
+    DOWN,
+    FIXED,
+    UNKNOWN,
+    UP,
+    Direction,
+    combine_directions,
+    reverse_direction,
+)
 from bloomish.lattices.methods import TRUTH, NoSuchMethod, method_of
-from bloomish.lattices.structure import expand, has_any, is_chain
 
 MIXING = ("intersect", "difference", "group_count")
 """Methods that treat 1, 1.0 and True as one value, and may keep any one of them."""
@@ -310,7 +318,7 @@ class MonotonicityChecker:
             doubt = Uncertainty.NONE
         else:
             doubt = _as_plain(motion).doubt if is_chain(type_) else Uncertainty.TYPES
-        way = opposite(motion.way) if type_.name == "Min" else motion.way
+        way = reverse_direction(motion.way) if type_.name == "Min" else motion.way
         return motion._replace(way=way, doubt=max(motion.doubt, doubt))
 
     def _trend_of(self, expr: ir.Expr) -> ValueTrend:
@@ -322,7 +330,7 @@ class MonotonicityChecker:
                 return self._moving[name]
             case ir.Unary(_, operand):
                 inner = _as_plain(self._trend_of(operand))
-                return inner._replace(way=opposite(inner.way))
+                return inner._replace(way=reverse_direction(inner.way))
             case ir.Binary("|", left, right):
                 parts = [part for part in map(self._trend_of, (left, right)) if part.cells]
                 used = self._type_of(expr)
@@ -364,7 +372,7 @@ class MonotonicityChecker:
             lattice = TRUTH if own == other == TRUTH else None
         elif op in (">", ">=", "<", "<="):
             high, low = (left, right) if op[0] == ">" else (right, left)
-            way = either(high.way, opposite(low.way))
+            way = combine_directions(high.way, reverse_direction(low.way))
             # Lattices of `Any` are excluded.  A merge ranks a Decimal above every int, but `>`
             # compares the two as numbers.
             if own and other and all(side.name in ("Max", "Min") for side in (own, other)):
@@ -372,12 +380,16 @@ class MonotonicityChecker:
                 lattice = TRUTH if is_alike and own.args != (ANY,) else None
         elif op in ("==", "!="):
             if isinstance(constant, ir.Const) and isinstance(constant.value, bool):
-                way = parts[0].way if constant.value is (op == "==") else opposite(parts[0].way)
+                way = (
+                    parts[0].way
+                    if constant.value is (op == "==")
+                    else reverse_direction(parts[0].way)
+                )
         elif op == "+":
             way = _combined_direction(parts)
             lattice = own
         elif op == "-":
-            way = either(left.way, opposite(right.way))
+            way = combine_directions(left.way, reverse_direction(right.way))
             lattice = None if right.cells else own
         elif len(parts) == 1 and (op == "*" or (op in ("/", "//", "div") and left.cells)):
             factor = constant.value if isinstance(constant, ir.Const) else None
@@ -385,7 +397,7 @@ class MonotonicityChecker:
                 way = parts[0].way
                 lattice = own if factor and op != "div" else None
             elif isinstance(factor, (int, float)):
-                way = opposite(parts[0].way)
+                way = reverse_direction(parts[0].way)
         is_odd = op in ("+", "-", "*", "/", "//", "div") and not is_number
         doubt = Uncertainty.TYPES if is_odd else Uncertainty.NONE
         parts = parts if lattice and not is_odd else [*map(_as_plain, parts)]
@@ -409,7 +421,7 @@ class MonotonicityChecker:
         for i, arg in enumerate((expr.receiver, *expr.args)):
             part = self._argument_trend(arg, types[i]) if signs.get(i, "0") != "0" else None
             if part and part.cells and (signs[i] == "-") != self._is_misread(arg, types[i]):
-                part = _derived_trend(opposite(part.way), None, [part])
+                part = _derived_trend(reverse_direction(part.way), None, [part])
             parts.append(self._trend_in_type(arg, BOOL) if part is None else part)
         result = method.result(own, tuple(map(self._type_of, expr.args)))
         is_whole = method.kind != "morphism" or sum(bool(part.cells) for part in parts) > 1
@@ -513,7 +525,7 @@ def _result_trend(
 ) -> ValueTrend:
     """Return the motion of a result that moves in the direction `way` in the order of `type_`."""
     lattice = type_ if isinstance(type_, ir.Lattice) else None
-    way = opposite(way) if lattice and lattice.name == "Min" else way
+    way = reverse_direction(way) if lattice and lattice.name == "Min" else way
     return _derived_trend(way, lattice, parts, doubt, is_whole)
 
 
@@ -530,7 +542,7 @@ def _as_plain(motion: ValueTrend) -> ValueTrend:
 
 def _combined_direction(parts: Sequence[ValueTrend]) -> Direction:
     """Return the direction of a value that moves with each of its parts."""
-    return reduce(either, (part.way for part in parts), FIXED)
+    return reduce(combine_directions, (part.way for part in parts), FIXED)
 
 
 def _growth_direction(lattice: ir.Lattice) -> Direction:

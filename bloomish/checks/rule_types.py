@@ -23,7 +23,7 @@ from bloomish.checks.type_relations import (
 from bloomish.ir.schema import Schema
 from bloomish.ir.text import expr_text, type_text, value_text
 from bloomish.ir.variable_binding import as_assignment, evaluation_order, is_positive
-from bloomish.lattices.structure import expand
+from bloomish.lattices.composed_types import expand
 
 AssignType = Callable[[str, ir.Type, str], None]
 """Takes a variable, its type, and the place in the rule that gives it this type."""

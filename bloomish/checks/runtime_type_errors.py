@@ -12,7 +12,7 @@ from bloomish import ir
 from bloomish.checks.type_relations import ANY, BOOL, plain_type
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import Node, child_expressions, variables_of, walk
-from bloomish.lattices.structure import is_optional, item_of
+from bloomish.lattices.composed_types import is_optional, item_of
 
 _Sources = Mapping[ir.HeadArg, set[ir.Type]]
 """For each variable of a rule: the types of the columns that bind it."""

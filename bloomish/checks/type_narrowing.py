@@ -16,8 +16,8 @@ from bloomish.ir.schema import Schema
 from bloomish.ir.text import expr_text, type_text
 from bloomish.ir.variable_binding import assignments, is_positive
 from bloomish.ir.walk import child_expressions, conjuncts
+from bloomish.lattices.composed_types import is_optional, item_of, takes_none
 from bloomish.lattices.plain_methods import plain_methods
-from bloomish.lattices.structure import is_optional, item_of, takes_none
 
 NonNullExpressions = frozenset[ir.Expr]
 """Expressions that are not None."""

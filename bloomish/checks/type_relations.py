@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.ir.scalars import BY_CLASS
-from bloomish.lattices.structure import expand, is_optional, item_of
+from bloomish.lattices.composed_types import expand, is_optional, item_of
 
 ANY = ir.Plain("Any")
 INT = ir.Plain("int")

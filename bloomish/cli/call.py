@@ -17,7 +17,7 @@ from bloomish.cli.result_formatting import FORMS, json_text, print_answer
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import REPLY
 from bloomish.ir.text import row_text, type_text, value_text
-from bloomish.lattices.structure import is_optional
+from bloomish.lattices.composed_types import is_optional
 from bloomish.lattices.values import Values
 from bloomish.runtime.client.client import OutcomeUnknown, RemoteNode, RowsRejected
 from bloomish.runtime.client.service.answers import Failed, Refused

@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Iterator, Sequence
 from bloomish import ir
 from bloomish.analysis.shipped_programs import is_protocol_internal
 from bloomish.ir.errors import BloomishError, pluralize
-from bloomish.lattices.values import Misfit, Values
+from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
 from bloomish.runtime.inspect.why.values import written_value
@@ -95,7 +95,14 @@ def parse_input_line(line: str, declared: Roles) -> tuple[Sequence[str], str, Ro
     schema = CollectionSchema(collection, Values(role.program.lattices, role.externals.lattices))
     try:
         row = schema.row(_parse_values(found["values"], collection))
-    except (Misfit, SyntaxError, ValueError, TypeError, ArithmeticError, RecursionError) as fault:
+    except (
+        ValueTypeError,
+        SyntaxError,
+        ValueError,
+        TypeError,
+        ArithmeticError,
+        RecursionError,
+    ) as fault:
         what = fault.msg if isinstance(fault, SyntaxError) else fault
         raise BloomishError(
             what, cure=f"write {_input_signature(collection)} as in Python, with texts in quotes"

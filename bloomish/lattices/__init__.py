@@ -1,6 +1,6 @@
 """Lattices: values that only grow, and that merge to the same result in any order.
 
-- `structure`: what the built-in lattices are made of
+- `expand_fully`: what the built-in lattices are made of
 - `operations`: how they merge
 - `values`: which values a type has
 - `methods`: what rules can ask of a value, and whether the answer only grows
@@ -8,8 +8,8 @@
 
 from __future__ import annotations
 
+from bloomish.lattices.composed_types import expand_fully
 from bloomish.lattices.methods import METHODS, LatticeMethod, NoSuchMethod, method_of, methods_of
-from bloomish.lattices.structure import structure
 
 __all__ = [
     "METHODS",
@@ -17,5 +17,5 @@ __all__ = [
     "NoSuchMethod",
     "method_of",
     "methods_of",
-    "structure",
+    "expand_fully",
 ]

@@ -17,12 +17,12 @@ class Direction(IntEnum):
 FIXED, UP, DOWN, UNKNOWN = Direction
 
 
-def either(first: Direction, second: Direction) -> Direction:
+def combine_directions(first: Direction, second: Direction) -> Direction:
     """Return the direction of a value that is monotone in two parts, given their directions."""
     return Direction(first | second)
 
 
-def opposite(direction: Direction) -> Direction:
+def reverse_direction(direction: Direction) -> Direction:
     """Swap UP and DOWN.  The other directions stay as they are."""
     return _OPPOSITES[direction]
 

@@ -25,9 +25,18 @@ from typing import Any, Literal, Protocol
 from bloomish import ir
 from bloomish.ir.order import order_key
 from bloomish.ir.sets import set_of, union
-from bloomish.lattices.operations import Operations, above, sorted_pairs
+from bloomish.lattices.composed_types import (
+    ADDRESS,
+    ANY,
+    ARITY,
+    BOOL,
+    FLOAT,
+    INT,
+    expand,
+    lattice_type,
+)
+from bloomish.lattices.operations import LatticeOperations, is_greater, sorted_pairs
 from bloomish.lattices.records import with_records
-from bloomish.lattices.structure import ADDRESS, ANY, ARITY, BOOL, FLOAT, INT, expand, lattice
 
 Polarity = Literal["+", "-", "0"]
 Function = Callable[..., Any]
@@ -36,7 +45,7 @@ Function = Callable[..., Any]
 class Domain(Protocol):
     """The part of `Values` that implementations of methods use."""
 
-    def operations(self, type_: ir.Lattice) -> Operations: ...
+    def operations(self, type_: ir.Lattice) -> LatticeOperations: ...
 
     def lattice_class(self, name: str) -> type[Any]: ...
 
@@ -72,8 +81,8 @@ class NoSuchMethod(LookupError):
         self.fix = fix
 
 
-TRUTH = lattice("Bool")
-NUMBER_OF = lattice("Max", INT)
+TRUTH = lattice_type("Bool")
+NUMBER_OF = lattice_type("Max", INT)
 
 METHODS: dict[str, dict[str, LatticeMethod]] = {name: {} for name in ARITY}
 """Lattice name -> method name -> method.  `methods_of` adds the methods that follow from a
@@ -85,7 +94,9 @@ def methods_of(type_: ir.Lattice) -> dict[str, LatticeMethod]:
     core = expand(type_)
     inherited = {}
     if core != type_:
-        inherited = {name: _on_structure(method) for name, method in METHODS[core.name].items()}
+        inherited = {
+            name: _adapt_to_composed_lattice(method) for name, method in METHODS[core.name].items()
+        }
     methods = inherited | METHODS[type_.name]
     return {name: method for name, method in methods.items() if method.applies(type_)}
 
@@ -106,7 +117,7 @@ def method_of(
     return methods[name]
 
 
-def _on_structure(method: LatticeMethod) -> LatticeMethod:
+def _adapt_to_composed_lattice(method: LatticeMethod) -> LatticeMethod:
     """Adapt a method of the underlying primitive lattice to a composed one, such as GCounter."""
     return LatticeMethod(
         method.name,
@@ -145,7 +156,7 @@ def _declared_methods(decl: ir.LatticeDecl) -> dict[str, LatticeMethod]:
 _Type = ir.Type | Callable[..., ir.Type]
 
 
-def _method(
+def _register_method(
     of: str,
     name: str,
     kind: ir.MethodClass,
@@ -171,7 +182,7 @@ def _method(
                 (mine,) = type_.args
                 other = args[0] if args else ANY
                 theirs = other.args[0] if isinstance(other, ir.Lattice) and other.args else ANY
-                return lattice("SetUnion", ir.TupleOf((mine, theirs)))
+                return lattice_type("SetUnion", ir.TupleOf((mine, theirs)))
             return settle(result, type_.args)
 
         METHODS[of][name] = LatticeMethod(
@@ -188,7 +199,7 @@ def _method(
     return register
 
 
-def _simple(function: Function) -> Callable[[Domain, ir.Lattice], Function]:
+def _type_independent(function: Function) -> Callable[[Domain, ir.Lattice], Function]:
     return lambda domain, type_: function
 
 
@@ -200,11 +211,11 @@ def _is_tuple(a: ir.Type) -> bool:
     return isinstance(a, ir.TupleOf)
 
 
-def _first(a: ir.Type, *rest: ir.Type) -> ir.Type:
+def _first_parameter_type(a: ir.Type, *rest: ir.Type) -> ir.Type:
     return a
 
 
-def _second(a: ir.Type, b: ir.Type) -> ir.Type:
+def _second_parameter_type(a: ir.Type, b: ir.Type) -> ir.Type:
     return b
 
 
@@ -214,128 +225,149 @@ def _PRODUCT(*args: ir.Type) -> ir.Type:
 
 
 def _max_of_first(a: ir.Type) -> ir.Type:
-    return lattice("Max", a)
+    return lattice_type("Max", a)
 
 
 def _min_of_first(a: ir.Type) -> ir.Type:
-    return lattice("Min", a)
+    return lattice_type("Min", a)
 
 
 def _set_of_first(a: ir.Type, *rest: ir.Type) -> ir.Type:
-    return lattice("SetUnion", a)
+    return lattice_type("SetUnion", a)
 
 
 def _map_of_both(k: ir.Type, v: ir.Type) -> ir.Type:
-    return lattice("MapUnion", k, v)
+    return lattice_type("MapUnion", k, v)
 
 
-def _known(compare: Callable[[Any, Any], bool]) -> Function:
+def _false_on_bottom(compare: Callable[[Any, Any], bool]) -> Function:
     """Wrap a comparison so that it is false if either side is None, the lattice's bottom."""
     return lambda a, n: a is not None and n is not None and compare(a, n)
 
 
-def _moved(sign: int) -> Function:
+def _shift_by(sign: int) -> Function:
     return lambda a, n: None if a is None or n is None else a + sign * n
 
 
 # Max, Min: a threshold in the direction of growth is a morphism
-_GREATER = _simple(_known(above))
-_GREATER_EQ = _simple(_known(lambda a, n: not above(n, a)))
-_LESS = _simple(_known(lambda a, n: above(n, a)))
-_LESS_EQ = _simple(_known(lambda a, n: not above(a, n)))
+_GREATER = _type_independent(_false_on_bottom(is_greater))
+_GREATER_EQ = _type_independent(_false_on_bottom(lambda a, n: not is_greater(n, a)))
+_LESS = _type_independent(_false_on_bottom(lambda a, n: is_greater(n, a)))
+_LESS_EQ = _type_independent(_false_on_bottom(lambda a, n: not is_greater(a, n)))
 for _of, _up, _itself in (("Max", True, _max_of_first), ("Min", False, _min_of_first)):
     _toward: ir.MethodClass = "morphism" if _up else "plain"
     _away: ir.MethodClass = "plain" if _up else "morphism"
-    _method(_of, "gt", _toward, "+-" if _up else "-+", (_first,), TRUTH if _up else BOOL)(_GREATER)
-    _method(_of, "gt_eq", _toward, "+-" if _up else "-+", (_first,), TRUTH if _up else BOOL)(
-        _GREATER_EQ
-    )
-    _method(_of, "lt", _away, "-+" if _up else "++", (_first,), BOOL if _up else TRUTH)(_LESS)
-    _method(_of, "lt_eq", _away, "-+" if _up else "++", (_first,), BOOL if _up else TRUTH)(_LESS_EQ)
+    _register_method(
+        _of, "gt", _toward, "+-" if _up else "-+", (_first_parameter_type,), TRUTH if _up else BOOL
+    )(_GREATER)
+    _register_method(
+        _of,
+        "gt_eq",
+        _toward,
+        "+-" if _up else "-+",
+        (_first_parameter_type,),
+        TRUTH if _up else BOOL,
+    )(_GREATER_EQ)
+    _register_method(
+        _of, "lt", _away, "-+" if _up else "++", (_first_parameter_type,), BOOL if _up else TRUTH
+    )(_LESS)
+    _register_method(
+        _of, "lt_eq", _away, "-+" if _up else "++", (_first_parameter_type,), BOOL if _up else TRUTH
+    )(_LESS_EQ)
     for _name, _sign in (("plus", 1), ("minus", -1)):
         _with = "++" if _up == (_sign == 1) else "+-"
-        _method(_of, _name, "morphism", _with, (_first,), _itself, _is_number)(
-            _simple(_moved(_sign))
-        )
-    _method(_of, "value", "plain", "+" if _up else "-", (), _first)(_simple(lambda a: a))
+        _register_method(
+            _of, _name, "morphism", _with, (_first_parameter_type,), _itself, _is_number
+        )(_type_independent(_shift_by(_sign)))
+    _register_method(_of, "value", "plain", "+" if _up else "-", (), _first_parameter_type)(
+        _type_independent(lambda a: a)
+    )
 
 
-@_method("Max", "min_of", "morphism", "++", (_first,), _max_of_first)
+@_register_method("Max", "min_of", "morphism", "++", (_first_parameter_type,), _max_of_first)
 def _min_of(domain: Domain, type_: ir.Lattice) -> Function:
-    return lambda a, n: None if a is None or n is None else (n if above(a, n) else a)
+    return lambda a, n: None if a is None or n is None else (n if is_greater(a, n) else a)
 
 
-@_method("Min", "max_of", "morphism", "+-", (_first,), _min_of_first)
+@_register_method("Min", "max_of", "morphism", "+-", (_first_parameter_type,), _min_of_first)
 def _max_of(domain: Domain, type_: ir.Lattice) -> Function:
-    return lambda a, n: None if a is None or n is None else (n if above(n, a) else a)
+    return lambda a, n: None if a is None or n is None else (n if is_greater(n, a) else a)
 
 
 # Bool
-_method("Bool", "when_true", "morphism", "+", (), TRUTH)(_simple(lambda a: a))
-_method("Bool", "both", "morphism", "++", (TRUTH,), TRUTH)(_simple(lambda a, b: a and b))
-_method("Bool", "value", "plain", "+", (), BOOL)(_simple(lambda a: a))
+_register_method("Bool", "when_true", "morphism", "+", (), TRUTH)(_type_independent(lambda a: a))
+_register_method("Bool", "both", "morphism", "++", (TRUTH,), TRUTH)(
+    _type_independent(lambda a, b: a and b)
+)
+_register_method("Bool", "value", "plain", "+", (), BOOL)(_type_independent(lambda a: a))
 
 # SetUnion
-_method("SetUnion", "contains", "morphism", "+0", (_first,), TRUTH)(_simple(lambda a, x: x in a))
-_method("SetUnion", "intersect", "morphism", "++", (_set_of_first,), _set_of_first)(
-    _simple(lambda a, b: a & b)
+_register_method("SetUnion", "contains", "morphism", "+0", (_first_parameter_type,), TRUTH)(
+    _type_independent(lambda a, x: x in a)
 )
-_method("SetUnion", "difference", "morphism", "+-", (_set_of_first,), _set_of_first)(
-    _simple(lambda a, b: a - b)
+_register_method("SetUnion", "intersect", "morphism", "++", (_set_of_first,), _set_of_first)(
+    _type_independent(lambda a, b: a & b)
 )
-_method("SetUnion", "union", "monotone", "++", (_set_of_first,), _set_of_first)(_simple(union))
-_method("SetUnion", "add", "monotone", "+0", (_first,), _set_of_first)(
-    _simple(lambda a, x: union(a, frozenset({x})))
+_register_method("SetUnion", "difference", "morphism", "+-", (_set_of_first,), _set_of_first)(
+    _type_independent(lambda a, b: a - b)
 )
-_method("SetUnion", "contains_all", "monotone", "+-", (_set_of_first,), TRUTH)(
-    _simple(lambda a, b: a >= b)
+_register_method("SetUnion", "union", "monotone", "++", (_set_of_first,), _set_of_first)(
+    _type_independent(union)
 )
-_method("SetUnion", "size", "monotone", "+", (), NUMBER_OF)(_simple(len))
-_method("SetUnion", "is_empty", "plain", "-", (), BOOL)(_simple(lambda a: not a))
-_method("SetUnion", "elements", "plain", "0", (), ANY)(
-    _simple(lambda a: tuple(sorted(a, key=order_key)))
+_register_method("SetUnion", "add", "monotone", "+0", (_first_parameter_type,), _set_of_first)(
+    _type_independent(lambda a, x: union(a, frozenset({x})))
+)
+_register_method("SetUnion", "contains_all", "monotone", "+-", (_set_of_first,), TRUTH)(
+    _type_independent(lambda a, b: a >= b)
+)
+_register_method("SetUnion", "size", "monotone", "+", (), NUMBER_OF)(_type_independent(len))
+_register_method("SetUnion", "is_empty", "plain", "-", (), BOOL)(_type_independent(lambda a: not a))
+_register_method("SetUnion", "elements", "plain", "0", (), ANY)(
+    _type_independent(lambda a: tuple(sorted(a, key=order_key)))
 )
 
 
-ANY_SET = lattice("SetUnion", ANY)
+ANY_SET = lattice_type("SetUnion", ANY)
 
 
-@_method("SetUnion", "product", "morphism", "++", (ANY_SET,), _PRODUCT)
+@_register_method("SetUnion", "product", "morphism", "++", (ANY_SET,), _PRODUCT)
 def _product(domain: Domain, type_: ir.Lattice) -> Function:
     return lambda a, b: set_of((x, y) for x in a for y in b)
 
 
-def _place(x: Any, i: int) -> Any:
+def _tuple_item(x: Any, i: int) -> Any:
     if not isinstance(x, tuple) or not 0 <= i < len(x):
         raise OutOfDomain(f"{x!r} has no place {i}")
     return x[i]
 
 
-@_method("SetUnion", "eqjoin", "morphism", "++00", (ANY_SET, INT, INT), _PRODUCT, _is_tuple)
+@_register_method(
+    "SetUnion", "eqjoin", "morphism", "++00", (ANY_SET, INT, INT), _PRODUCT, _is_tuple
+)
 def _eqjoin(domain: Domain, type_: ir.Lattice) -> Function:
     """Join two sets of tuples where item i of one equals item j of the other."""
 
     def eqjoin(a: Any, b: Any, i: int, j: int) -> Any:
         theirs: dict[Any, list[Any]] = {}
         for y in b:
-            theirs.setdefault(order_key(_place(y, j)), []).append(y)
-        return set_of((x, y) for x in a for y in theirs.get(order_key(_place(x, i)), ()))
+            theirs.setdefault(order_key(_tuple_item(y, j)), []).append(y)
+        return set_of((x, y) for x in a for y in theirs.get(order_key(_tuple_item(x, i)), ()))
 
     return eqjoin
 
 
-@_method("SetUnion", "project", "morphism", "+0", (INT,), ANY_SET, _is_tuple)
+@_register_method("SetUnion", "project", "morphism", "+0", (INT,), ANY_SET, _is_tuple)
 def _project(domain: Domain, type_: ir.Lattice) -> Function:
-    return lambda a, i: set_of(_place(x, i) for x in a)
+    return lambda a, i: set_of(_tuple_item(x, i) for x in a)
 
 
-@_method(
+@_register_method(
     "SetUnion",
     "group_count",
     "monotone",
     "+0",
     (INT,),
-    lattice("MapUnion", ANY, NUMBER_OF),
+    lattice_type("MapUnion", ANY, NUMBER_OF),
     _is_tuple,
 )
 def _group_count(domain: Domain, type_: ir.Lattice) -> Function:
@@ -344,13 +376,13 @@ def _group_count(domain: Domain, type_: ir.Lattice) -> Function:
     def group_count(a: Any, i: int) -> Any:
         counts: dict[Any, int] = {}
         for x in a:
-            counts[_place(x, i)] = counts.get(x[i], 0) + 1
+            counts[_tuple_item(x, i)] = counts.get(x[i], 0) + 1
         return sorted_pairs(counts)
 
     return group_count
 
 
-@_method("SetUnion", "positive_sum", "monotone", "+", (), _max_of_first, _is_number)
+@_register_method("SetUnion", "positive_sum", "monotone", "+", (), _max_of_first, _is_number)
 def _positive_sum(domain: Domain, type_: ir.Lattice) -> Function:
     """Add up the different numbers above zero (Bud's LPSet)."""
     return lambda a: sum(sorted(x for x in a if x > 0))
@@ -362,33 +394,35 @@ def _lookup(pairs: Any, key: Any, absent: Any) -> Any:
     return next((value for entry_key, value in pairs if order_key(entry_key) == sought), absent)
 
 
-@_method("MapUnion", "at", "morphism", "+0", (_first,), _second)
+@_register_method(
+    "MapUnion", "at", "morphism", "+0", (_first_parameter_type,), _second_parameter_type
+)
 def _at(domain: Domain, type_: ir.Lattice) -> Function:
-    bottom = _part(domain, type_, 1).bottom
+    bottom = _component_operations(domain, type_, 1).bottom
     return lambda a, key: _lookup(a, key, bottom)
 
 
 _ABSENT = object()
-_method("MapUnion", "contains_key", "morphism", "+0", (_first,), TRUTH)(
-    _simple(lambda a, key: _lookup(a, key, _ABSENT) is not _ABSENT)
+_register_method("MapUnion", "contains_key", "morphism", "+0", (_first_parameter_type,), TRUTH)(
+    _type_independent(lambda a, key: _lookup(a, key, _ABSENT) is not _ABSENT)
 )
-_method("MapUnion", "key_set", "morphism", "+", (), _set_of_first)(
-    _simple(lambda a: set_of(key for key, _ in a))
+_register_method("MapUnion", "key_set", "morphism", "+", (), _set_of_first)(
+    _type_independent(lambda a: set_of(key for key, _ in a))
 )
-_method("MapUnion", "size", "monotone", "+", (), NUMBER_OF)(_simple(len))
-_method("MapUnion", "items", "plain", "0", (), ANY)(_simple(lambda a: a))
+_register_method("MapUnion", "size", "monotone", "+", (), NUMBER_OF)(_type_independent(len))
+_register_method("MapUnion", "items", "plain", "0", (), ANY)(_type_independent(lambda a: a))
 
 
-@_method("MapUnion", "filter", "morphism", "+", (), _set_of_first, lambda k, v: v == TRUTH)
+@_register_method("MapUnion", "filter", "morphism", "+", (), _set_of_first, lambda k, v: v == TRUTH)
 def _filter(domain: Domain, type_: ir.Lattice) -> Function:
     """Return the keys whose value, a Bool, is true."""
     return lambda a: set_of(key for key, value in a if value is True)
 
 
-@_method("MapUnion", "merged", "morphism", "+", (), _second)
+@_register_method("MapUnion", "merged", "morphism", "+", (), _second_parameter_type)
 def _merged(domain: Domain, type_: ir.Lattice) -> Function:
     """Merge all values into one."""
-    inner = _part(domain, type_, 1)
+    inner = _component_operations(domain, type_, 1)
 
     def merged(a: Any) -> Any:
         result = inner.bottom
@@ -399,10 +433,10 @@ def _merged(domain: Domain, type_: ir.Lattice) -> Function:
     return merged
 
 
-@_method("MapUnion", "intersect", "morphism", "++", (_map_of_both,), _map_of_both)
+@_register_method("MapUnion", "intersect", "morphism", "++", (_map_of_both,), _map_of_both)
 def _intersect(domain: Domain, type_: ir.Lattice) -> Function:
     """Return the keys that both maps have, with merged values."""
-    inner = _part(domain, type_, 1)
+    inner = _component_operations(domain, type_, 1)
 
     def intersect(a: Any, b: Any) -> Any:
         theirs = dict(b)
@@ -411,32 +445,36 @@ def _intersect(domain: Domain, type_: ir.Lattice) -> Function:
     return intersect
 
 
-@_method("MapUnion", "restrict", "morphism", "++", (_set_of_first,), _map_of_both)
+@_register_method("MapUnion", "restrict", "morphism", "++", (_set_of_first,), _map_of_both)
 def _restrict(domain: Domain, type_: ir.Lattice) -> Function:
     """Return the entries whose keys are in a set."""
     return lambda a, keys: tuple((key, value) for key, value in a if key in keys)
 
 
 # Pair, Lex, Antichain
-_method("Pair", "first", "morphism", "+", (), _first)(_simple(lambda a: a[0]))
-_method("Pair", "second", "morphism", "+", (), _second)(_simple(lambda a: a[1]))
+_register_method("Pair", "first", "morphism", "+", (), _first_parameter_type)(
+    _type_independent(lambda a: a[0])
+)
+_register_method("Pair", "second", "morphism", "+", (), _second_parameter_type)(
+    _type_independent(lambda a: a[1])
+)
 
 
-@_method("Lex", "version", "morphism", "+", (), _first)
+@_register_method("Lex", "version", "morphism", "+", (), _first_parameter_type)
 def _version(domain: Domain, type_: ir.Lattice) -> Function:
     return lambda a: None if a is None else a[0]
 
 
-@_method("Lex", "value", "plain", "0", (), _second)
+@_register_method("Lex", "value", "plain", "0", (), _second_parameter_type)
 def _lex_value(domain: Domain, type_: ir.Lattice) -> Function:
-    bottom = _part(domain, type_, 1).bottom
+    bottom = _component_operations(domain, type_, 1).bottom
     return lambda a: bottom if a is None else a[1]
 
 
-@_method("Antichain", "top", "morphism", "+", (), _first)
+@_register_method("Antichain", "top", "morphism", "+", (), _first_parameter_type)
 def _top(domain: Domain, type_: ir.Lattice) -> Function:
     """Merge all versions into one, which covers everything that has been seen."""
-    versions = _part(domain, type_, 0)
+    versions = _component_operations(domain, type_, 0)
 
     def top(a: Any) -> Any:
         result = versions.bottom
@@ -447,39 +485,39 @@ def _top(domain: Domain, type_: ir.Lattice) -> Function:
     return top
 
 
-_method("Antichain", "values", "plain", "0", (), lambda v, t: lattice("SetUnion", t))(
-    _simple(lambda a: set_of(value for _, value in a))
+_register_method("Antichain", "values", "plain", "0", (), lambda v, t: lattice_type("SetUnion", t))(
+    _type_independent(lambda a: set_of(value for _, value in a))
 )
-_method("Antichain", "versions", "plain", "0", (), lambda v, t: lattice("SetUnion", v))(
-    _simple(lambda a: frozenset(version for version, _ in a))
-)
-_method("Antichain", "size", "plain", "0", (), INT)(_simple(len))
+_register_method(
+    "Antichain", "versions", "plain", "0", (), lambda v, t: lattice_type("SetUnion", v)
+)(_type_independent(lambda a: frozenset(version for version, _ in a)))
+_register_method("Antichain", "size", "plain", "0", (), INT)(_type_independent(len))
 
 # VectorClock, GCounter, PNCounter
-CLOCK = lattice("VectorClock")
-COUNTER = lattice("GCounter")
+CLOCK = lattice_type("VectorClock")
+COUNTER = lattice_type("GCounter")
 
 
-@_method("VectorClock", "dominates", "monotone", "+-", (CLOCK,), TRUTH)
+@_register_method("VectorClock", "dominates", "monotone", "+-", (CLOCK,), TRUTH)
 def _dominates(domain: Domain, type_: ir.Lattice) -> Function:
     """Return whether this clock has seen everything that the other has seen."""
     leq = domain.operations(type_).leq
     return lambda a, b: leq(b, a)
 
 
-@_method("VectorClock", "before", "plain", "-+", (CLOCK,), BOOL)
+@_register_method("VectorClock", "before", "plain", "-+", (CLOCK,), BOOL)
 def _before(domain: Domain, type_: ir.Lattice) -> Function:
     leq = domain.operations(type_).leq
     return lambda a, b: leq(a, b) and not leq(b, a)
 
 
-@_method("VectorClock", "concurrent", "plain", "00", (CLOCK,), BOOL)
+@_register_method("VectorClock", "concurrent", "plain", "00", (CLOCK,), BOOL)
 def _concurrent(domain: Domain, type_: ir.Lattice) -> Function:
     leq = domain.operations(type_).leq
     return lambda a, b: not leq(a, b) and not leq(b, a)
 
 
-def _add(a: Any, key: Any, n: int) -> Any:
+def _increment_count(a: Any, key: Any, n: int) -> Any:
     if n < 0:
         raise OutOfDomain(f"a count never falls, and {n} is below zero")
     counts = dict(a)
@@ -487,60 +525,76 @@ def _add(a: Any, key: Any, n: int) -> Any:
     return sorted_pairs(counts)
 
 
-_method("VectorClock", "tick", "monotone", "+0", (ADDRESS,), CLOCK)(
-    _simple(lambda a, key: _add(a, key, 1))
+_register_method("VectorClock", "tick", "monotone", "+0", (ADDRESS,), CLOCK)(
+    _type_independent(lambda a, key: _increment_count(a, key, 1))
 )
-_method("GCounter", "increment", "monotone", "+0+", (ADDRESS, INT), COUNTER)(_simple(_add))
+_register_method("GCounter", "increment", "monotone", "+0+", (ADDRESS, INT), COUNTER)(
+    _type_independent(_increment_count)
+)
 
 
-def _total(a: Any) -> int:
+def _sum_counts(a: Any) -> int:
     """Add up the counts of all nodes; a count below zero is ignored."""
     return sum(n for _, n in a if n > 0)
 
 
-_method("GCounter", "value", "monotone", "+", (), NUMBER_OF)(_simple(_total))
-_method("PNCounter", "value", "plain", "0", (), INT)(_simple(lambda a: _total(a[0]) - _total(a[1])))
-_method("PNCounter", "increments", "morphism", "+", (), COUNTER)(_simple(lambda a: a[0]))
-_method("PNCounter", "decrements", "morphism", "+", (), COUNTER)(_simple(lambda a: a[1]))
+_register_method("GCounter", "value", "monotone", "+", (), NUMBER_OF)(
+    _type_independent(_sum_counts)
+)
+_register_method("PNCounter", "value", "plain", "0", (), INT)(
+    _type_independent(lambda a: _sum_counts(a[0]) - _sum_counts(a[1]))
+)
+_register_method("PNCounter", "increments", "morphism", "+", (), COUNTER)(
+    _type_independent(lambda a: a[0])
+)
+_register_method("PNCounter", "decrements", "morphism", "+", (), COUNTER)(
+    _type_independent(lambda a: a[1])
+)
 
 # LWWRegister, MVRegister, ORSet
-_method("LWWRegister", "value", "plain", "0", (), _first)(
-    _simple(lambda a: None if a is None else a[1])
+_register_method("LWWRegister", "value", "plain", "0", (), _first_parameter_type)(
+    _type_independent(lambda a: None if a is None else a[1])
 )
-_method(
+_register_method(
     "LWWRegister",
     "stamp",
     "morphism",
     "+",
     (),
-    lattice("Max", ir.TupleOf((ANY, ADDRESS))),
-)(_simple(lambda a: None if a is None else a[0]))
-_method("MVRegister", "clock", "morphism", "+", (), CLOCK)(
+    lattice_type("Max", ir.TupleOf((ANY, ADDRESS))),
+)(_type_independent(lambda a: None if a is None else a[0]))
+_register_method("MVRegister", "clock", "morphism", "+", (), CLOCK)(
     lambda domain, type_: _top(domain, expand(type_))
 )
 
 
-def _tagged(element: ir.Type) -> ir.Type:
-    return lattice("SetUnion", ir.TupleOf((element, ANY)))
+def _tagged_set_type(element: ir.Type) -> ir.Type:
+    return lattice_type("SetUnion", ir.TupleOf((element, ANY)))
 
 
-_method("ORSet", "contains", "plain", "00", (_first,), BOOL)(
-    _simple(lambda a, x: any(order_key(y) == order_key(x) for y, _ in a[0] - a[1]))
+_register_method("ORSet", "contains", "plain", "00", (_first_parameter_type,), BOOL)(
+    _type_independent(lambda a, x: any(order_key(y) == order_key(x) for y, _ in a[0] - a[1]))
 )
-_method("ORSet", "elements", "plain", "0", (), _set_of_first)(
-    _simple(lambda a: set_of(x for x, _ in a[0] - a[1]))
+_register_method("ORSet", "elements", "plain", "0", (), _set_of_first)(
+    _type_independent(lambda a: set_of(x for x, _ in a[0] - a[1]))
 )
-_method("ORSet", "size", "plain", "0", (), INT)(
-    _simple(lambda a: len({order_key(x) for x, _ in a[0] - a[1]}))
+_register_method("ORSet", "size", "plain", "0", (), INT)(
+    _type_independent(lambda a: len({order_key(x) for x, _ in a[0] - a[1]}))
 )
-_method("ORSet", "adds", "morphism", "+", (), _tagged)(_simple(lambda a: a[0]))
-_method("ORSet", "removes", "morphism", "+", (), _tagged)(_simple(lambda a: a[1]))
-_method("ORSet", "tags", "morphism", "+0", (_first,), _tagged)(
-    _simple(lambda a, x: set_of(pair for pair in a[0] if order_key(pair[0]) == order_key(x)))
+_register_method("ORSet", "adds", "morphism", "+", (), _tagged_set_type)(
+    _type_independent(lambda a: a[0])
+)
+_register_method("ORSet", "removes", "morphism", "+", (), _tagged_set_type)(
+    _type_independent(lambda a: a[1])
+)
+_register_method("ORSet", "tags", "morphism", "+0", (_first_parameter_type,), _tagged_set_type)(
+    _type_independent(
+        lambda a, x: set_of(pair for pair in a[0] if order_key(pair[0]) == order_key(x))
+    )
 )
 
 
-def _part(domain: Domain, type_: ir.Lattice, place: int) -> Operations:
+def _component_operations(domain: Domain, type_: ir.Lattice, place: int) -> LatticeOperations:
     part = expand(type_).args[place]
     assert isinstance(part, ir.Lattice)
     return domain.operations(part)

@@ -14,14 +14,14 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.order import order_key
 from bloomish.ir.sets import set_of, union
-from bloomish.lattices.structure import expand, has_any
+from bloomish.lattices.composed_types import expand, has_any
 
 Merge = Callable[[Any, Any], Any]
 Normalise = Callable[[Any], Any]
 
 
 @dataclass(frozen=True, slots=True)
-class Operations:
+class LatticeOperations:
     """What can be done with the carriers of one lattice.
 
     `normalise` returns the normal form of a carrier whose parts have the right types.  It removes
@@ -35,19 +35,19 @@ class Operations:
 
     def leq(self, a: Any, b: Any) -> bool:
         """Return whether a <= b in the lattice's order."""
-        return same(self.merge(a, b), b)
+        return are_identical(self.merge(a, b), b)
 
     def is_bottom(self, a: Any) -> bool:
-        return same(a, self.bottom)
+        return are_identical(a, self.bottom)
 
 
-Parts = Callable[[ir.Lattice], Operations]
+Parts = Callable[[ir.Lattice], LatticeOperations]
 """A function that returns the operations of a nested lattice, which may be a user's lattice."""
 
 _COMPARABLE = (int, str, float, bytes)
 
 
-def same(a: Any, b: Any) -> bool:
+def are_identical(a: Any, b: Any) -> bool:
     """Return whether two values are equal and of one kind: 1, 1.0 and True differ."""
     if type(a) is not type(b):
         return False
@@ -56,65 +56,65 @@ def same(a: Any, b: Any) -> bool:
     return order_key(a) == order_key(b)
 
 
-def above(a: Any, b: Any) -> bool:
+def is_greater(a: Any, b: Any) -> bool:
     """Return whether a comes after b in the order of values."""
     if type(a) is type(b) and type(a) in _COMPARABLE:
         return bool(a > b)
     return order_key(a) > order_key(b)
 
 
-def unchanged(value: Any) -> Any:
+def identity(value: Any) -> Any:
     return value
 
 
-def primitive(type_: ir.Lattice, parts: Parts) -> Operations:
+def primitive_operations(type_: ir.Lattice, parts: Parts) -> LatticeOperations:
     """Return the operations of a built-in lattice, given the operations of its parts."""
     core = expand(type_)
     build = _BUILDERS[core.name]
     bottom, merge, normalise = build(core, parts)
-    return Operations(type_, bottom, merge, normalise)
+    return LatticeOperations(type_, bottom, merge, normalise)
 
 
 _Built = tuple[Any, Merge, Normalise]
 
 
-def _argument(type_: ir.Lattice, place: int, parts: Parts) -> Operations:
+def _argument_operations(type_: ir.Lattice, place: int, parts: Parts) -> LatticeOperations:
     argument = type_.args[place]
     if not isinstance(argument, ir.Lattice):
         raise TypeError(f"{type_.name}: argument {place + 1} must be a lattice")
     return parts(argument)
 
 
-def _max(type_: ir.Lattice, parts: Parts) -> _Built:
+def _max_operations(type_: ir.Lattice, parts: Parts) -> _Built:
     def merge(a: Any, b: Any) -> Any:
-        return b if above(b, a) else a
+        return b if is_greater(b, a) else a
 
-    return None, merge, unchanged
+    return None, merge, identity
 
 
-def _min(type_: ir.Lattice, parts: Parts) -> _Built:
+def _min_operations(type_: ir.Lattice, parts: Parts) -> _Built:
     def merge(a: Any, b: Any) -> Any:
         if a is None:
             return b
-        if b is None or above(b, a):
+        if b is None or is_greater(b, a):
             return a
         return b
 
-    return None, merge, unchanged
+    return None, merge, identity
 
 
-def _bool(type_: ir.Lattice, parts: Parts) -> _Built:
+def _bool_operations(type_: ir.Lattice, parts: Parts) -> _Built:
     def merge(a: Any, b: Any) -> Any:
         return a or b
 
-    return False, merge, unchanged
+    return False, merge, identity
 
 
-def _set_union(type_: ir.Lattice, parts: Parts) -> _Built:
+def _set_union_operations(type_: ir.Lattice, parts: Parts) -> _Built:
     def merge(a: Any, b: Any) -> Any:
         return a | b
 
-    return frozenset(), union if has_any(type_) else merge, unchanged
+    return frozenset(), union if has_any(type_) else merge, identity
 
 
 def sorted_pairs(items: dict[Any, Any]) -> tuple[tuple[Any, Any], ...]:
@@ -122,8 +122,8 @@ def sorted_pairs(items: dict[Any, Any]) -> tuple[tuple[Any, Any], ...]:
     return tuple(sorted(items.items(), key=lambda pair: order_key(pair[0])))
 
 
-def _map_union(type_: ir.Lattice, parts: Parts) -> _Built:
-    inner = _argument(type_, 1, parts)
+def _map_union_operations(type_: ir.Lattice, parts: Parts) -> _Built:
+    inner = _argument_operations(type_, 1, parts)
 
     def normalise(pairs: Any) -> Any:
         merged: dict[Any, Any] = {}
@@ -141,22 +141,22 @@ def _map_union(type_: ir.Lattice, parts: Parts) -> _Built:
     return (), merge, normalise
 
 
-def _pair(type_: ir.Lattice, parts: Parts) -> _Built:
-    first, second = _argument(type_, 0, parts), _argument(type_, 1, parts)
+def _pair_operations(type_: ir.Lattice, parts: Parts) -> _Built:
+    first, second = _argument_operations(type_, 0, parts), _argument_operations(type_, 1, parts)
 
     def merge(a: Any, b: Any) -> Any:
         return (first.merge(a[0], b[0]), second.merge(a[1], b[1]))
 
-    return (first.bottom, second.bottom), merge, unchanged
+    return (first.bottom, second.bottom), merge, identity
 
 
-def _lex(type_: ir.Lattice, parts: Parts) -> _Built:
+def _lex_operations(type_: ir.Lattice, parts: Parts) -> _Built:
     """Keep the value of the greater version; merge the values of equal versions.
 
     This is a lattice because versions form a chain.
     """
-    chain = _argument(type_, 0, parts)
-    inner = _argument(type_, 1, parts)
+    chain = _argument_operations(type_, 0, parts)
+    inner = _argument_operations(type_, 1, parts)
     if expand(chain.type).name not in ("Max", "Min"):
         raise TypeError("Lex: the first argument must be a chain, Max or Min")
 
@@ -168,22 +168,25 @@ def _lex(type_: ir.Lattice, parts: Parts) -> _Built:
     def merge(a: Any, b: Any) -> Any:
         if a is None or b is None:
             return b if a is None else a
-        if same(a[0], b[0]):
+        if are_identical(a[0], b[0]):
             return (a[0], inner.merge(a[1], b[1]))
         return b if chain.leq(a[0], b[0]) else a
 
     return None, merge, normalise
 
 
-def _antichain(type_: ir.Lattice, parts: Parts) -> _Built:
+def _antichain_operations(type_: ir.Lattice, parts: Parts) -> _Built:
     """Keep values with their versions; drop those that a greater version has overtaken."""
-    versions = _argument(type_, 0, parts)
+    versions = _argument_operations(type_, 0, parts)
 
     def normalise(pairs: Any) -> Any:
         known = {version for version, _ in pairs}
 
         def overtaken(version: Any) -> bool:
-            return any(not same(version, other) and versions.leq(version, other) for other in known)
+            return any(
+                not are_identical(version, other) and versions.leq(version, other)
+                for other in known
+            )
 
         dropped = {version for version in known if overtaken(version)}
         return set_of(pair for pair in pairs if pair[0] not in dropped)
@@ -195,12 +198,12 @@ def _antichain(type_: ir.Lattice, parts: Parts) -> _Built:
 
 
 _BUILDERS: dict[str, Callable[[ir.Lattice, Parts], _Built]] = {
-    "Max": _max,
-    "Min": _min,
-    "Bool": _bool,
-    "SetUnion": _set_union,
-    "MapUnion": _map_union,
-    "Pair": _pair,
-    "Lex": _lex,
-    "Antichain": _antichain,
+    "Max": _max_operations,
+    "Min": _min_operations,
+    "Bool": _bool_operations,
+    "SetUnion": _set_union_operations,
+    "MapUnion": _map_union_operations,
+    "Pair": _pair_operations,
+    "Lex": _lex_operations,
+    "Antichain": _antichain_operations,
 }

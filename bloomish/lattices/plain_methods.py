@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from bloomish import ir
 from bloomish.ir.order import order_key
 from bloomish.ir.scalars import BY_NAME, EPOCH, EXACT, SECOND
-from bloomish.lattices.structure import FLOAT, INT, item_of, leaves
+from bloomish.lattices.composed_types import FLOAT, INT, item_of, leaf_types
 
 _ANY = ir.Plain("Any")
 _BOOL = ir.Plain("bool")
@@ -107,10 +107,10 @@ _OF_NUMBERS = {
 }
 
 
-def _item(type_: ir.Type) -> ir.Type:
+def _common_item_type(type_: ir.Type) -> ir.Type:
     """Return the type that all items of a list or a tuple have."""
     if isinstance(type_, ir.TupleOf) and len(set(type_.items)) == 1:
-        is_plain = all(isinstance(part, ir.Plain) for part in leaves(type_))
+        is_plain = all(isinstance(part, ir.Plain) for part in leaf_types(type_))
         return type_.items[0] if is_plain else _ANY
     return item_of(type_) or _ANY
 
@@ -120,7 +120,7 @@ def plain_methods(type_: ir.Type) -> dict[str, PlainMethod]:
     if type_ in (_STR, ir.Plain("Address")):
         return OF_TEXT
     if isinstance(type_, ir.TupleOf) or type_ == _ANY or item_of(type_):
-        pairs = ir.Plain("List", ir.TupleOf((INT, _item(type_))))
+        pairs = ir.Plain("List", ir.TupleOf((INT, _common_item_type(type_))))
         enumerated = PlainMethod(_enumerated, (), pairs, total=type_ != _ANY)
         return {"contains": CONTAINS, ENUMERATED: enumerated}
     if not isinstance(type_, ir.Plain):

@@ -15,7 +15,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.sets import set_of
-from bloomish.lattices.structure import ARITY, expand
+from bloomish.lattices.composed_types import ARITY, expand
 
 Naming = Callable[[Any], Any]
 
@@ -23,7 +23,7 @@ _classes: dict[tuple[str, tuple[object, ...]], type[Any]] = {}
 """Maps a name and its fields to the record or Enum class that this process has declared last."""
 
 
-class _List(list[Any]):
+class _HashableList(list[Any]):
     """The value of a `list[T]` column.  Rows are kept in sets, so it has a hash."""
 
     def __hash__(self) -> int:  # type: ignore[override]
@@ -37,22 +37,22 @@ def fields_of(cls: type[Any]) -> tuple[str, ...] | None:
     return getattr(cls, "_fields", None) if issubclass(cls, tuple) else None
 
 
-def _names(cls: type[Any]) -> tuple[object, ...] | None:
+def _member_names(cls: type[Any]) -> tuple[object, ...] | None:
     if issubclass(cls, Enum):
         return tuple((member.name, member.value) for member in cls)
     return fields_of(cls)
 
 
-def declare(cls: type[Any]) -> None:
+def register_class(cls: type[Any]) -> None:
     """Remember a user's record or Enum, so that values become instances of that very class."""
-    _classes[cls.__name__, _names(cls) or ()] = cls
+    _classes[cls.__name__, _member_names(cls) or ()] = cls
 
 
 def _class_of(
     name: str, names: tuple[Any, ...], near: Mapping[str, Any], make: Callable[..., Any]
 ) -> type[Any]:
     own = near.get(name)
-    if isinstance(own, type) and _names(own) == names:
+    if isinstance(own, type) and _member_names(own) == names:
         return own
     if (name, names) not in _classes:
         _classes[name, names] = make(name, names)
@@ -63,7 +63,7 @@ def _record_class(type_: ir.TupleOf, near: Mapping[str, Any]) -> type[Any]:
     return _class_of(type_.record, type_.fields, near, partial(namedtuple, rename=True))
 
 
-def _maker(type_: ir.TupleOf, near: Mapping[str, Any]) -> Naming:
+def _record_constructor(type_: ir.TupleOf, near: Mapping[str, Any]) -> Naming:
     """Return the function that makes a record of its items."""
     cls = _record_class(type_, near)
     if issubclass(cls, tuple):
@@ -84,27 +84,27 @@ def named_tuple_of(type_: ir.Type) -> type[Any] | None:
         return None
     cls = _record_class(type_, {})
     is_plain = issubclass(cls, tuple) and not any(
-        naming(item_type, {}, {}) for item_type in type_.items
+        class_converter(item_type, {}, {}) for item_type in type_.items
     )
     return cls if is_plain else None
 
 
-def _plain_naming(type_: ir.Plain, near: Mapping[str, Any]) -> Naming | None:
+def _plain_type_converter(type_: ir.Plain, near: Mapping[str, Any]) -> Naming | None:
     if type_.members:
         members = tuple(zip(type_.members, type_.choices, strict=True))
         cls = _class_of(type_.python, members, near, StrEnum if type_.name == "str" else IntEnum)
         return lambda value: None if value is None else cls(value)
-    inner = naming(type_.of, {}, near) if type_.of else None
+    inner = class_converter(type_.of, {}, near) if type_.of else None
     if inner is None and not type_.python:
         return None
-    part = inner or _same
-    make = _List if type_.python else tuple
+    part = inner or _identity
+    make = _HashableList if type_.python else tuple
     if type_.name == "Optional":
         return lambda value: None if value is None else part(value)
     return lambda value: None if value is None else make(map(part, value))
 
 
-def naming(
+def class_converter(
     type_: ir.Type, lattices: Mapping[str, ir.LatticeDecl], near: Mapping[str, Any]
 ) -> Naming | None:
     """Return a function that turns plain values into their record and Enum classes.
@@ -113,18 +113,18 @@ def naming(
     that gets the value.  A class found there is preferred.
     """
     if isinstance(type_, ir.Plain):
-        return _plain_naming(type_, near)
+        return _plain_type_converter(type_, near)
     if isinstance(type_, ir.Lattice) and type_.name not in ARITY:
         decl = lattices.get(type_.name)
-        return naming(decl.carrier, lattices, near) if decl else None
+        return class_converter(decl.carrier, lattices, near) if decl else None
     core = expand(type_) if isinstance(type_, ir.Lattice) else type_
     inner = core.args if isinstance(core, ir.Lattice) else core.items
-    found = [naming(part, lattices, near) for part in inner]
+    found = [class_converter(part, lattices, near) for part in inner]
     is_record = isinstance(core, ir.TupleOf) and bool(core.record)
     if not is_record and not any(found):
         return None
-    parts = [part or _same for part in found]
-    make = _maker(core, near) if isinstance(core, ir.TupleOf) and is_record else tuple
+    parts = [part or _identity for part in found]
+    make = _record_constructor(core, near) if isinstance(core, ir.TupleOf) and is_record else tuple
 
     if not any(found):
         return lambda value: None if value is None else make(value)
@@ -146,7 +146,7 @@ def naming(
     return items
 
 
-def _same(value: Any) -> Any:
+def _identity(value: Any) -> Any:
     return value
 
 
@@ -155,12 +155,12 @@ def with_records(
 ) -> Callable[..., Any]:
     """Wrap a user's function so that its arguments arrive as their annotated classes."""
     near = getattr(function, "__globals__", {})
-    found = [naming(param, lattices, near) for param in params]
+    found = [class_converter(param, lattices, near) for param in params]
     if not any(found):
         return function
 
     def call(*args: Any) -> Any:
-        named = [(name or _same)(arg) for name, arg in zip(found, args, strict=False)]
+        named = [(name or _identity)(arg) for name, arg in zip(found, args, strict=False)]
         return function(*named, *args[len(named) :])
 
     return call

@@ -18,9 +18,9 @@ from bloomish.ir.order import bare, order_key
 from bloomish.ir.scalars import TABLE, Scalar, scalar_of
 from bloomish.ir.sets import set_of
 from bloomish.ir.text import type_text, value_text
-from bloomish.lattices.operations import Operations, primitive
+from bloomish.lattices.composed_types import ARITY, expand
+from bloomish.lattices.operations import LatticeOperations, primitive_operations
 from bloomish.lattices.records import with_records
-from bloomish.lattices.structure import ARITY, expand
 
 INT_MIN, INT_MAX = -(1 << 63), (1 << 63) - 1
 MANY = 32
@@ -31,7 +31,7 @@ DEPTH = 64
 Conform = Callable[[object], Any]
 
 
-class Misfit(ValueError):
+class ValueTypeError(ValueError):
     """A value does not fit its type."""
 
 
@@ -49,21 +49,21 @@ class Values:
     ) -> None:
         self.declared = {decl.name: decl for decl in declared}
         self._classes = dict(classes or {})
-        self._operations: dict[ir.Lattice, Operations] = {}
+        self._operations: dict[ir.Lattice, LatticeOperations] = {}
         self._conform: dict[ir.Type, Conform] = {}
 
     def with_lattices(self, declared: Iterable[ir.LatticeDecl]) -> Values:
         """Return a copy that also knows another version's lattices, but not their classes."""
         return Values((*declared, *self.declared.values()), self._classes)
 
-    def operations(self, type_: ir.Lattice) -> Operations:
+    def operations(self, type_: ir.Lattice) -> LatticeOperations:
         """Return merge, bottom and normal form of a lattice."""
         operations = self._operations.get(type_)
         if operations is None:
             if type_.name in ARITY:
-                operations = primitive(type_, self.operations)
+                operations = primitive_operations(type_, self.operations)
             else:
-                operations = self._users(type_)
+                operations = self._user_lattice_operations(type_)
             self._operations[type_] = operations
         return operations
 
@@ -74,7 +74,7 @@ class Values:
         except KeyError:
             raise TypeError(f"no lattice {type_.name!r} is declared") from None
 
-    def _users(self, type_: ir.Lattice) -> Operations:
+    def _user_lattice_operations(self, type_: ir.Lattice) -> LatticeOperations:
         self.declaration(type_)
         cls = self.lattice_class(type_.name)
         conform = self.conform(type_)
@@ -85,9 +85,9 @@ class Values:
                 return conform(merged(a, b))
             except Exception as error:
                 what = f"{type_.name}.merge({a!r}, {b!r})"
-                raise Misfit(f"{what}: {type(error).__name__}: {error}") from error
+                raise ValueTypeError(f"{what}: {type(error).__name__}: {error}") from error
 
-        return Operations(type_, conform(cls.bottom), merge, lambda value: value)
+        return LatticeOperations(type_, conform(cls.bottom), merge, lambda value: value)
 
     def lattice_class(self, name: str) -> type[Any]:
         """Return the Python class of a user's lattice."""
@@ -100,49 +100,49 @@ class Values:
         """Return the function that brings a value into the form of `type_`, or raises Misfit."""
         conform = self._conform.get(type_)
         if conform is None:
-            conform = self._conform[type_] = self._conforming(type_)
+            conform = self._conform[type_] = self._build_conformer(type_)
         return conform
 
     def lift(self, value: object, type_: ir.Type) -> Any:
         """Return one value in the form of `type_`; raise Misfit."""
         return self.conform(type_)(value)
 
-    def _conforming(self, type_: ir.Type) -> Conform:
+    def _build_conformer(self, type_: ir.Type) -> Conform:
         if isinstance(type_, ir.Plain):
             if type_.of is not None:
-                return self._around(type_, self.conform(type_.of))
-            return partial(_choice, type_) if type_.choices else _PLAIN[type_.name]
+                return self._container_conformer(type_, self.conform(type_.of))
+            return partial(_conform_choice, type_) if type_.choices else _PLAIN[type_.name]
         if isinstance(type_, ir.TupleOf):
-            return self._tuple(type_)
+            return self._tuple_conformer(type_)
         if type_.name not in ARITY:
             return self.conform(self.declaration(type_).carrier)
-        return self._lattice(type_)
+        return self._lattice_conformer(type_)
 
-    def _around(self, type_: ir.Plain, inner: Conform) -> Conform:
+    def _container_conformer(self, type_: ir.Plain, inner: Conform) -> Conform:
         def optional(value: object) -> Any:
             return None if value is None else inner(value)
 
         def listed(value: object) -> Any:
             if isinstance(value, (frozenset, set)):
-                value = sorted(_any(value), key=order_key)
+                value = sorted(_conform_any(value), key=order_key)
             if not isinstance(value, (tuple, list)):
-                raise _misfit(value, type_)
+                raise _type_error(value, type_)
             return tuple(map(inner, value))
 
         return optional if type_.name == "Optional" else listed
 
-    def _tuple(self, type_: ir.TupleOf) -> Conform:
+    def _tuple_conformer(self, type_: ir.TupleOf) -> Conform:
         places = tuple(self.conform(item) for item in type_.items)
 
         def conform(value: object) -> Any:
             items = value if isinstance(value, (tuple, list)) else bare(value)
             if not isinstance(items, (tuple, list)) or len(items) != len(places):
-                raise _misfit(value, type_)
+                raise _type_error(value, type_)
             return tuple(place(part) for place, part in zip(places, items, strict=True))
 
         return conform
 
-    def _lattice(self, type_: ir.Lattice) -> Conform:
+    def _lattice_conformer(self, type_: ir.Lattice) -> Conform:
         core = expand(type_)
         parts = tuple(self.conform(arg) for arg in core.args)
         normalise = self.operations(type_).normalise
@@ -152,26 +152,26 @@ class Values:
 
         def boolean(value: object) -> Any:
             if not isinstance(value, bool):
-                raise _misfit(value, type_)
+                raise _type_error(value, type_)
             return value
 
         def set_union(value: object) -> Any:
-            return set_of(map(parts[0], _elements(value, type_)))
+            return set_of(map(parts[0], _require_iterable(value, type_)))
 
         def map_union(value: object) -> Any:
-            pairs = value.items() if isinstance(value, dict) else _elements(value, type_)
+            pairs = value.items() if isinstance(value, dict) else _require_iterable(value, type_)
             return normalise([two(pair) for pair in pairs])
 
         def two(value: object) -> Any:
             if not isinstance(value, (tuple, list)) or len(value) != 2:
-                raise _misfit(value, type_)
+                raise _type_error(value, type_)
             return (parts[0](value[0]), parts[1](value[1]))
 
         def lex(value: object) -> Any:
             return None if value is None else normalise(two(value))
 
         def antichain(value: object) -> Any:
-            return normalise(set_of(two(pair) for pair in _elements(value, type_)))
+            return normalise(set_of(two(pair) for pair in _require_iterable(value, type_)))
 
         shapes: dict[str, Conform] = {
             "Max": chain,
@@ -186,86 +186,88 @@ class Values:
         return shapes[core.name]
 
 
-def _misfit(value: object, type_: ir.Type, why: str = "") -> Misfit:
+def _type_error(value: object, type_: ir.Type, why: str = "") -> ValueTypeError:
     reason = f": {why}" if why else ""
     name = type(value).__name__
-    return Misfit(f"{shortened(value)} ({name}) is not of type {type_text(type_)}{reason}")
+    return ValueTypeError(
+        f"{truncated_repr(value)} ({name}) is not of type {type_text(type_)}{reason}"
+    )
 
 
-def shortened(value: object) -> str:
+def truncated_repr(value: object) -> str:
     """Return a value as text for an error message, cut to 200 characters."""
     shown = repr(value)
     return shown if len(shown) <= 200 else shown[:197] + "..."
 
 
-def _elements(value: object, type_: ir.Lattice) -> Iterable[object]:
+def _require_iterable(value: object, type_: ir.Lattice) -> Iterable[object]:
     if not isinstance(value, (frozenset, set, tuple, list)):
-        raise _misfit(value, type_)
+        raise _type_error(value, type_)
     return value
 
 
-def _int(value: object) -> Any:
+def _conform_int(value: object) -> Any:
     if type(value) is not int:
-        raise _misfit(value, ir.Plain("int"))
+        raise _type_error(value, ir.Plain("int"))
     if not INT_MIN <= value <= INT_MAX:
-        raise _misfit(value, ir.Plain("int"), "an int has 64 bits")
+        raise _type_error(value, ir.Plain("int"), "an int has 64 bits")
     return value
 
 
-def _float(value: object) -> Any:
+def _conform_float(value: object) -> Any:
     if type(value) is int:
-        value = float(_int(value))
+        value = float(_conform_int(value))
     if type(value) is not float:
-        raise _misfit(value, ir.Plain("float"))
+        raise _type_error(value, ir.Plain("float"))
     if value != value:
-        raise _misfit(value, ir.Plain("float"), "NaN is not a value")
+        raise _type_error(value, ir.Plain("float"), "NaN is not a value")
     return value + 0.0  # turns -0.0 into 0.0
 
 
-def _text(name: ir.PlainName) -> Conform:
+def _text_conformer(name: ir.PlainName) -> Conform:
     def conform(value: object) -> Any:
         if not isinstance(value, str):
-            raise _misfit(value, ir.Plain(name))
+            raise _type_error(value, ir.Plain(name))
         if not value.isascii():
             try:
                 value.encode()
             except UnicodeEncodeError:
-                raise _misfit(value, ir.Plain(name), "it has no UTF-8 encoding") from None
+                raise _type_error(value, ir.Plain(name), "it has no UTF-8 encoding") from None
         return value if type(value) is str else str(value)
 
     return conform
 
 
-def _bytes(value: object) -> Any:
+def _conform_bytes(value: object) -> Any:
     if not isinstance(value, bytes):
-        raise _misfit(value, ir.Plain("bytes"))
+        raise _type_error(value, ir.Plain("bytes"))
     return bytes(value)
 
 
-def _bool(value: object) -> Any:
+def _conform_bool(value: object) -> Any:
     if type(value) is not bool:
-        raise _misfit(value, ir.Plain("bool"))
+        raise _type_error(value, ir.Plain("bool"))
     return value
 
 
-def _choice(type_: ir.Plain, value: object) -> Any:
+def _conform_choice(type_: ir.Plain, value: object) -> Any:
     plain = bare(value)
     if type(plain) is type(type_.choices[0]) and plain in type_.choices:
         return plain
     listed = ", ".join(map(value_text, type_.choices))
-    raise Misfit(f"{shortened(value)} is not one of {listed}")
+    raise ValueTypeError(f"{truncated_repr(value)} is not one of {listed}")
 
 
-def _scalar(scalar: Scalar, value: object) -> Any:
+def _conform_scalar(scalar: Scalar, value: object) -> Any:
     if type(value) is int and scalar.cls is Decimal:
-        value = Decimal(_int(value))
+        value = Decimal(_conform_int(value))
     if type(value) is not scalar.cls and scalar_of(value) is not scalar:
         example = scalar.source(scalar.example(1))
-        raise _misfit(value, ir.Plain(scalar.name), f"such a value is `{example}`")
+        raise _type_error(value, ir.Plain(scalar.name), f"such a value is `{example}`")
     try:
         return scalar.normal(value)
     except ValueError as fault:
-        raise _misfit(value, ir.Plain(scalar.name), str(fault)) from None
+        raise _type_error(value, ir.Plain(scalar.name), str(fault)) from None
 
 
 def are_simple(values: Sequence[Any]) -> bool:
@@ -276,38 +278,38 @@ def are_simple(values: Sequence[Any]) -> bool:
     return kinds == {str} and all(map(str.isascii, values))
 
 
-def _columns(rows: Sequence[Any]) -> list[Sequence[Any]]:
+def _transpose_rows(rows: Sequence[Any]) -> list[Sequence[Any]]:
     """Transpose `rows` into columns if all are tuples of the same length; otherwise return []."""
     is_table = {*map(type, rows)} == {tuple} and len({*map(len, rows)}) == 1
     return [*zip(*rows, strict=True)] if is_table else []
 
 
-def _any(value: object, depth: int = 0) -> Any:
+def _conform_any(value: object, depth: int = 0) -> Any:
     if value is None or type(value) is bool:
         return value
     conform = _ANY.get(type(value))
     if conform is not None:
         return conform(value)
     if depth == DEPTH:
-        raise Misfit(f"a value is nested deeper than {DEPTH}")
+        raise ValueTypeError(f"a value is nested deeper than {DEPTH}")
     if isinstance(value, (tuple, list)):
-        if len(value) >= MANY and depth == 0 and (columns := _columns(value)):
+        if len(value) >= MANY and depth == 0 and (columns := _transpose_rows(value)):
             cells = (
-                column if are_simple(column) else [_any(cell, depth + 2) for cell in column]
+                column if are_simple(column) else [_conform_any(cell, depth + 2) for cell in column]
                 for column in columns
             )
             return tuple(zip(*cells, strict=True))
-        return tuple(_any(part, depth + 1) for part in value)
+        return tuple(_conform_any(part, depth + 1) for part in value)
     if isinstance(value, (frozenset, set)):
-        return set_of(_any(part, depth + 1) for part in value)
+        return set_of(_conform_any(part, depth + 1) for part in value)
     if (inside := bare(value)) is not value:
-        return _any(inside, depth)
+        return _conform_any(inside, depth)
     for kind in (str, bytes):
         if isinstance(value, kind):
             return _ANY[kind](value)
     if scalar := scalar_of(value):
-        return _scalar(scalar, value)
-    raise _misfit(
+        return _conform_scalar(scalar, value)
+    raise _type_error(
         value,
         ir.Plain("Any"),
         "it may be text, bytes, a number, a bool, None, or a tuple or set of these\n"
@@ -315,16 +317,21 @@ def _any(value: object, depth: int = 0) -> Any:
     )
 
 
-_str = _text("str")
-_ANY: dict[type, Conform] = {int: _int, float: _float, str: _str, bytes: _bytes}
-_ANY |= {scalar.cls: partial(_scalar, scalar) for scalar in TABLE}
+_str = _text_conformer("str")
+_ANY: dict[type, Conform] = {
+    int: _conform_int,
+    float: _conform_float,
+    str: _str,
+    bytes: _conform_bytes,
+}
+_ANY |= {scalar.cls: partial(_conform_scalar, scalar) for scalar in TABLE}
 _PLAIN: dict[str, Conform] = {
-    "int": _int,
-    "float": _float,
+    "int": _conform_int,
+    "float": _conform_float,
     "str": _str,
-    "bytes": _bytes,
-    "bool": _bool,
-    "Address": _text("Address"),
-    "Any": _any,
+    "bytes": _conform_bytes,
+    "bool": _conform_bool,
+    "Address": _text_conformer("Address"),
+    "Any": _conform_any,
     **{scalar.name: _ANY[scalar.cls] for scalar in TABLE},
 }

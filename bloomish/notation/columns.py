@@ -16,8 +16,8 @@ from bloomish.ir.order import bare
 from bloomish.ir.scalars import TABLE
 from bloomish.ir.text import type_text
 from bloomish.lattices import records
-from bloomish.lattices.structure import is_optional, leaves
-from bloomish.lattices.values import Misfit, Values
+from bloomish.lattices.composed_types import is_optional, leaf_types
+from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.notation.source import fail
 
 T = TypeVar("T")
@@ -154,7 +154,7 @@ def column_type(written: Any) -> ir.Type:
 def _inside(written: Any, whole: object) -> ir.Type:
     """Return the `T` of `T | None` or `list[T]`."""
     type_ = column_type(written)
-    if any(isinstance(part, ir.Lattice) for part in leaves(type_)):
+    if any(isinstance(part, ir.Lattice) for part in leaf_types(type_)):
         fail("COL07", f"{whole} has a lattice in it", "give the lattice a column of its own")
     return type_
 
@@ -190,7 +190,7 @@ def _enum(cls: type[Enum]) -> ir.Plain:
         fix = "use an Enum, and a list or a SetUnion of its members"
         fail("COL07", f"{cls.__name__} is not a column type, because it is a Flag", fix)
     type_ = _choices(tuple(member.value for member in cls), cls.__name__)
-    records.declare(cls)
+    records.register_class(cls)
     return replace(type_, python=cls.__name__, members=tuple(member.name for member in cls))
 
 
@@ -238,7 +238,7 @@ def _record(cls: Any) -> ir.TupleOf:
         items = tuple(map(annotated_type, _field_types(cls)))
     finally:
         _open.remove(cls)
-    records.declare(cls)
+    records.register_class(cls)
     return ir.TupleOf(items, cls.__name__, names)
 
 
@@ -284,7 +284,7 @@ def column(name: str, written: Any) -> ir.Column:
 def _fits(value: object, type_: ir.Plain) -> bool:
     try:
         Values().conform(type_)(value)
-    except Misfit:
+    except ValueTypeError:
         return False
     return True
 

@@ -18,8 +18,8 @@ from bloomish.ir.embedding import embedded_program, merge_programs
 from bloomish.ir.errors import ProgramError, pluralize
 from bloomish.ir.externals import Externals
 from bloomish.ir.walk import walk
-from bloomish.lattices.structure import expand
-from bloomish.lattices.values import Misfit, Values
+from bloomish.lattices.composed_types import expand
+from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.notation.builtins import Lattices
 from bloomish.notation.collections import Collection
 from bloomish.notation.columns import lattice_classes
@@ -343,7 +343,7 @@ def _only_one(
 def _check_bottom(decl: ir.LatticeDecl, cls: type[Any], values: Values) -> None:
     try:
         values.conform(decl.carrier)(cls.bottom)
-    except Misfit as misfit:
+    except ValueTypeError as misfit:
         raise ProgramError(
             decl.span,
             f"the `bottom` of the lattice {decl.name} does not fit its `carrier`: {misfit}",
@@ -378,7 +378,7 @@ def _row(
     for column, value in zip(collection.columns, row, strict=True):
         try:
             found.append(values.lift(value, column.type))
-        except Misfit as misfit:
+        except ValueTypeError as misfit:
             raise ProgramError(
                 span,
                 f"the fact {tuple(row)!r} does not fit the column `{column.name}` of "

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple, Self
 from bloomish import ir
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.text import type_text
-from bloomish.lattices.structure import has_any
+from bloomish.lattices.composed_types import has_any
 from bloomish.notation import scope
 from bloomish.notation.collections import Collection
 from bloomish.notation.columns import column_type

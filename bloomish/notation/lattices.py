@@ -29,7 +29,7 @@ from bloomish import ir
 from bloomish.deprecated import former_keywords
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.text import type_text
-from bloomish.lattices.structure import ARITY
+from bloomish.lattices.composed_types import ARITY
 from bloomish.notation.columns import column_type
 from bloomish.notation.source import definition, fail
 

@@ -18,7 +18,7 @@ from bloomish.checks.type_relations import ADDRESS, ANY, FLOAT, INT, STR, type_o
 from bloomish.ir.errors import ProgramError, pluralize
 from bloomish.ir.variable_binding import assignments, generated_variables
 from bloomish.ir.walk import variables_of
-from bloomish.lattices.values import Misfit, Values
+from bloomish.lattices.values import Values, ValueTypeError
 
 Place = tuple[str, int] | tuple[int, str]
 """Either a collection and the index of a column, or the index of a rule and a variable."""
@@ -187,7 +187,7 @@ def _joined(
                 raise ProgramError(fact.span, f"{what} {len(row)}", fix, code="FAC04")
             try:
                 lifted = tuple(map(values.lift, row, types))
-            except Misfit as misfit:
+            except ValueTypeError as misfit:
                 raise ProgramError(fact.span, str(misfit), code="FAC05") from None
             rows.setdefault((fact.collection, fact.at), {}).setdefault(lifted, fact.span)
     return tuple(

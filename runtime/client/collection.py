@@ -14,8 +14,8 @@ from typing import Any, cast
 from bloomish import ir
 from bloomish.ir.json import decode_value
 from bloomish.ir.service import ANSWER, SERVING
-from bloomish.lattices.records import named_tuple_of, naming
-from bloomish.lattices.structure import structure
+from bloomish.lattices.composed_types import expand_fully
+from bloomish.lattices.records import class_converter, named_tuple_of
 from bloomish.lattices.values import Conform, Values
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.framing import REQUEST
@@ -146,7 +146,7 @@ def _type(plain: Any) -> ir.Type:
 
 def _form(type_: ir.Type) -> Conform | None:
     """Return the function that converts a received value to this type, if one is needed."""
-    named = naming(type_, {}, {})
+    named = class_converter(type_, {}, {})
     if not _holds(type_, *_SETS):
         return named
     conform = Values().conform(type_)
@@ -159,7 +159,7 @@ def _holds(type_: ir.Type, *lattices: str) -> bool:
         return type_.of is not None and _holds(type_.of, *lattices)
     if isinstance(type_, ir.TupleOf):
         return any(_holds(item, *lattices) for item in type_.items)
-    core = structure(type_)
+    core = expand_fully(type_)
     return core.name in lattices or any(_holds(part, *lattices) for part in core.args)
 
 

@@ -17,7 +17,7 @@ from bloomish.ir.service import ANSWER, Written, part_name
 from bloomish.ir.text import plain_type_text, value_text
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import variables_of
-from bloomish.lattices.structure import structure
+from bloomish.lattices.composed_types import expand_fully
 from bloomish.runtime.client.hidden_names import with_aliases
 from bloomish.runtime.client.service.wire import cursor_option
 from bloomish.runtime.network.framing import REQUEST
@@ -341,7 +341,7 @@ class _Types:
                 return f"tuple[{', '.join(items)}]"
             body = map(_field, _fields(type_.fields), items)
             return self._class(type_.record, "typing", "NamedTuple", body)
-        core = structure(type_)
+        core = expand_fully(type_)
         arguments = ", ".join(map(self.annotation, core.args))
         match core.name:
             case "SetUnion" if given:
@@ -405,7 +405,7 @@ class _Types:
 
     def _own(self, type_: ir.Type, value: str) -> str:
         """Return the expression that converts a received value to the generated classes."""
-        match structure(type_) if isinstance(type_, ir.Lattice) else type_:
+        match expand_fully(type_) if isinstance(type_, ir.Lattice) else type_:
             case ir.Plain(members=members) if members:
                 return f"{self.annotation(type_)}({value}.value)"
             case ir.TupleOf(items, record, fields) if record:

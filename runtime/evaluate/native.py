@@ -14,7 +14,7 @@ from functools import partial
 
 from bloomish import _engine, ir
 from bloomish.ir.externals import Externals
-from bloomish.lattices.values import Misfit
+from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.evaluator import (
     Arrival,
     LeftOut,
@@ -72,7 +72,7 @@ class Hooks:
             raise RowRefused(f"{collection} is {kind}: rows go into an input")
         try:
             return [schema.row(row) for row in rows]
-        except (Misfit, TypeError) as error:
+        except (ValueTypeError, TypeError) as error:
             raise RowRefused(str(error)) from None
 
     def odd_frame(self, engine: _engine.Node, frame: bytes) -> Received:
@@ -219,7 +219,7 @@ class NativeEvaluator:
                         self.engine.take_over(name, other.engine, held.collection, *shape)
                     else:
                         self.engine.load({name: part}, self._converted)
-        except (Misfit, ValueError) as error:
+        except (ValueTypeError, ValueError) as error:
             raise RowRefused(str(error)) from None
 
     def _converted(self, table: str, rows: Sequence[Row]) -> list[Row]:

@@ -16,8 +16,8 @@ from bloomish import ir
 from bloomish.ir.errors import Message
 from bloomish.ir.scalars import BY_NAME, from_tagged
 from bloomish.ir.sets import set_of
-from bloomish.lattices.structure import is_optional
-from bloomish.lattices.values import DEPTH, shortened
+from bloomish.lattices.composed_types import is_optional
+from bloomish.lattices.values import DEPTH, truncated_repr
 from bloomish.runtime.input.json_values import FLOAT, INFINITIES, SET, shape
 from bloomish.runtime.input.times import Times
 
@@ -97,7 +97,7 @@ class Numbers:
         except ValueError:
             number = self._read(cell, "an int")
         if number != number.to_integral_value() or number.adjusted() > 18:
-            raise ValueError(f"{shortened(cell)} is not an int")
+            raise ValueError(f"{truncated_repr(cell)} is not an int")
         if number.adjusted() > 10 and int(number.as_tuple().exponent) > 0:
             raise ValueError(
                 Message(
@@ -125,7 +125,7 @@ class Numbers:
     def _read(self, cell: str, kind: str) -> Decimal:
         readings = _readings(cell)
         if not readings:
-            raise ValueError(f"{shortened(cell)} is not {kind}")
+            raise ValueError(f"{truncated_repr(cell)} is not {kind}")
         if "." not in cell and "," not in cell and len(readings) == 2:
             return readings["."]
         self.learn(cell)
@@ -143,8 +143,8 @@ class Numbers:
         if self._mark not in readings:
             raise ValueError(
                 Message(
-                    f"{shortened(cell)} does not go with {self._example!r}, which was read with a "
-                    f"decimal {_MARKS[self._mark]}",
+                    f"{truncated_repr(cell)} does not go with {self._example!r}, which was read "
+                    f"with a decimal {_MARKS[self._mark]}",
                     "write all numbers in one way",
                 )
             )
@@ -291,7 +291,7 @@ def _bool(cell: str) -> bool:
     try:
         return _BOOLS[cell.strip().lower()]
     except KeyError:
-        raise ValueError(f"{shortened(cell)} is not true or false") from None
+        raise ValueError(f"{truncated_repr(cell)} is not true or false") from None
 
 
 def _any(cell: str) -> object:
@@ -306,14 +306,14 @@ def _json(cell: str, type_: ir.Type, times: Times | None) -> object:
     try:
         return typed_json(parse_json(cell), type_, times)
     except ValueError as fault:
-        raise ValueError(f"{shortened(cell)} cannot be read as JSON: {fault}") from None
+        raise ValueError(f"{truncated_repr(cell)} cannot be read as JSON: {fault}") from None
 
 
 def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     found = dict(pairs)
     if len(found) < len(pairs):
         twice = next(key for key, _ in pairs if found.pop(key, found) is found)
-        raise ValueError(f"an object has the key {shortened(twice)} twice")
+        raise ValueError(f"an object has the key {truncated_repr(twice)} twice")
     return found
 
 
@@ -363,7 +363,7 @@ def typed_json(value: object, type_: ir.Type | None, times: Times | None = None)
     elif isinstance(value, dict) and isinstance(type_, ir.Lattice) and type_.name == "MapUnion":
         value = [*value.items()]
     elif isinstance(value, dict) and isinstance(type_, ir.Plain):
-        raise ValueError(f"{shortened(value)} is not an array")
+        raise ValueError(f"{truncated_repr(value)} is not an array")
     if isinstance(value, (list, tuple)):
         if kind == "tuple" and len(value) == len(parts):
             return tuple(map(typed_json, value, parts, repeat(times)))
@@ -412,7 +412,7 @@ def from_json(value: object, depth: int = 0) -> object:
                 return bytes.fromhex(value["bytes"])
             except ValueError:
                 raise ValueError(
-                    f"{shortened(value['bytes'])} is not bytes in hexadecimal"
+                    f"{truncated_repr(value['bytes'])} is not bytes in hexadecimal"
                 ) from None
         if set(value) == {SET} and isinstance(value[SET], list):
             return set_of(from_json(item, depth + 1) for item in value[SET])

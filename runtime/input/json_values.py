@@ -11,7 +11,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.order import bare, order_key
 from bloomish.ir.scalars import BY_NAME, scalar_of, to_tagged
-from bloomish.lattices.structure import ARITY, expand, is_optional
+from bloomish.lattices.composed_types import ARITY, expand, is_optional
 from bloomish.lattices.values import INT_MAX, INT_MIN
 
 _ANY = ir.Plain("Any")

@@ -8,7 +8,7 @@ from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass
 
 from bloomish.ir.errors import Message, pluralize
-from bloomish.lattices.values import shortened
+from bloomish.lattices.values import truncated_repr
 from bloomish.runtime.input.records import Dialect, Line, Record
 
 _SEPARATORS = {",": "commas", ";": "semicolons", "\t": "tabs", "|": "bars"}
@@ -190,8 +190,8 @@ def _without_header(
         first, second = (_SEPARATORS[separator] for separator in best[:2])
         raise Unclear(
             head[0][0],
-            f"{shortened(head[0][1].rstrip())} has {pluralize(width, 'cell')} between {first}, and "
-            f"also between {second}",
+            f"{truncated_repr(head[0][1].rstrip())} has {pluralize(width, 'cell')} between "
+            f"{first}, and also between {second}",
             "add a first line that names the columns",
         )
     return dialects[best[0]]

@@ -18,7 +18,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.errors import Message, pluralize
 from bloomish.ir.scalars import BY_NAME
-from bloomish.lattices.values import INT_MAX, INT_MIN, shortened
+from bloomish.lattices.values import INT_MAX, INT_MIN, truncated_repr
 from bloomish.runtime.input.cells import parse_json, typed_json
 from bloomish.runtime.input.json_values import FLOAT, SET, shape
 from bloomish.runtime.input.layout import ABSENT, listed
@@ -216,7 +216,7 @@ def _array(text: str) -> list[Any]:
         elif found[3]:
             open_[-1].append(None if found[3] == "NULL" else found[3])
     if at < len(text) or len(open_) > 1 or not text.startswith("{"):
-        raise ValueError(f"{shortened(text)} is not an array")
+        raise ValueError(f"{truncated_repr(text)} is not an array")
     (array,) = open_[0]
     return list(array)
 
@@ -231,7 +231,7 @@ def _choice(spelled: Mapping[str, object], cell: str) -> object:
 
 def _bool(cell: str) -> bool:
     if cell not in _BOOLS:
-        raise ValueError(f"{shortened(cell)} is not true or false")
+        raise ValueError(f"{truncated_repr(cell)} is not true or false")
     return _BOOLS[cell]
 
 
@@ -246,12 +246,12 @@ def _bytea(cell: str) -> bytes:
     try:
         return bytes.fromhex(cell[2:]) if cell.startswith("\\x") else _BYTE.sub(byte, cell.encode())
     except ValueError:
-        raise ValueError(f"{shortened(cell)} is not a bytea") from None
+        raise ValueError(f"{truncated_repr(cell)} is not a bytea") from None
 
 
 def _int(cell: str) -> int:
     if not _NUMBER.fullmatch(cell):
-        raise ValueError(f"{shortened(cell)} is not an int")
+        raise ValueError(f"{truncated_repr(cell)} is not an int")
     number = Decimal(cell)
     if not INT_MIN <= number <= INT_MAX or number != number.to_integral_value():
         raise _would_change(cell, "an int")
@@ -263,7 +263,7 @@ def _float(cell: str) -> float:
     if cell in ("Infinity", "-Infinity", "NaN"):
         return float(cell)
     if not _NUMBER.fullmatch(cell):
-        raise ValueError(f"{shortened(cell)} is not a float")
+        raise ValueError(f"{truncated_repr(cell)} is not a float")
     value = float(cell)
     number = Decimal(cell)
     digits = len(number.as_tuple().digits)
@@ -275,7 +275,7 @@ def _float(cell: str) -> float:
 def _would_change(number: str, kind: str) -> ValueError:
     return ValueError(
         Message(
-            f"{shortened(number)} does not fit into {kind} unchanged",
+            f"{truncated_repr(number)} does not fit into {kind} unchanged",
             "declare a `Decimal` for this number, or the column as `str`",
         )
     )
@@ -291,7 +291,7 @@ def _json(type_: ir.Type, times: Times, cell: str) -> object:
     except ValueError as fault:
         raise ValueError(
             Message(
-                f"{shortened(cell)} cannot be read as JSON: {fault}",
+                f"{truncated_repr(cell)} cannot be read as JSON: {fault}",
                 "declare the column as `str`, or dump `to_jsonb(x)` in its place",
             )
         ) from None

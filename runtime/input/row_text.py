@@ -22,7 +22,7 @@ from typing import Any, Literal, NamedTuple
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.ir.text import type_text
-from bloomish.lattices.values import Conform, Values, are_simple, shortened
+from bloomish.lattices.values import Conform, Values, are_simple, truncated_repr
 from bloomish.readers.text import lines as text_lines
 from bloomish.readers.text import suffix, unpacked
 from bloomish.runtime.evaluate.evaluator import Row
@@ -272,7 +272,7 @@ class RowReader:
             data = self._in_order(line, data)
         elif not isinstance(data, list | tuple):
             if len(names) != 1:
-                raise ValueError(f"{shortened(data)} is neither an array nor an object")
+                raise ValueError(f"{truncated_repr(data)} is neither an array nor an object")
             data = [data]
         if len(data) != len(names):
             raise ValueError(f"{len(data)} values for {len(names)} columns")

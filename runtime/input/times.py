@@ -14,7 +14,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from bloomish.ir.errors import Message
 from bloomish.ir.scalars import BY_NAME, EPOCH, EXACT
-from bloomish.lattices.values import shortened
+from bloomish.lattices.values import truncated_repr
 
 UNITS = {"s": 6, "ms": 3, "us": 0, "ns": -3}
 """The length of each unit, as a power of ten of microseconds."""
@@ -54,7 +54,7 @@ def zone_named(name: str) -> tzinfo:
             return ZoneInfo(name)
     raise ValueError(
         Message(
-            f"{shortened(name)} is no zone, or may mean several",
+            f"{truncated_repr(name)} is no zone, or may mean several",
             "write an offset such as +01:00, or a name such as Europe/Berlin",
         )
     )
@@ -77,13 +77,13 @@ class Times:
             return _certain(text, moment).astimezone(UTC)
         except OverflowError:
             fix = "\n  help: check the unit that `--time-unit` names" * bool(self.unit)
-            raise ValueError(f"{shortened(text)}: it is out of range{fix}") from None
+            raise ValueError(f"{truncated_repr(text)}: it is out of range{fix}") from None
 
     def _counted(self, text: str) -> datetime:
         if self.unit is None:
             raise ValueError(
                 Message(
-                    f"{shortened(text)} is not a datetime",
+                    f"{truncated_repr(text)} is not a datetime",
                     "if it counts seconds or "
                     "milliseconds since 1970, add `--time-unit s` or `--time-unit ms`",
                 )
@@ -94,7 +94,7 @@ class Times:
         if self.zone is None:
             raise ValueError(
                 Message(
-                    f"{shortened(text)}: it has no time zone",
+                    f"{truncated_repr(text)}: it has no time zone",
                     "add `Z` or `+02:00` to the time, or name the zone with `--time-zone`",
                 )
             )
@@ -106,7 +106,7 @@ def _certain(text: str, moment: datetime) -> datetime:
     if moment.tzinfo is not UTC and moment.utcoffset() != moment.replace(fold=1).utcoffset():
         raise ValueError(
             Message(
-                f"{shortened(text)} is skipped or repeated when the clocks of {moment.tzinfo} "
+                f"{truncated_repr(text)} is skipped or repeated when the clocks of {moment.tzinfo} "
                 "change",
                 "add the offset to this time, such as +02:00",
             )

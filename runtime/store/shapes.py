@@ -19,7 +19,7 @@ from bloomish.ir.type_compatibility import (
     without_none,
 )
 from bloomish.ir.version_diff import columns_text
-from bloomish.lattices.values import Misfit, Values
+from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.lazy_rows import rearranged
@@ -189,7 +189,7 @@ def rounded_cells(
     for place, column in widened(old, new):
         conform = Values().conform(column.type)
         for value in map(itemgetter(place), rows):
-            with suppress(Misfit):
+            with suppress(ValueTypeError):
                 if conform(value) == value:
                     continue
             yield column, value
@@ -242,7 +242,7 @@ def converted(
             tuple(retyped[at](value) if at in retyped else value for at, value in enumerate(row))
             for row in moved
         ]
-    except Misfit as misfit:
+    except ValueTypeError as misfit:
         raise UpgradeRefused(
             f"a row of {new.name} does not fit its columns: {misfit}",
             cure="declare that column as `Any`",

@@ -27,7 +27,7 @@ from bloomish import ir
 from bloomish.ir.order import order_key
 from bloomish.ir.scalars import TABLE, from_tagged, to_tagged
 from bloomish.ir.sets import set_of
-from bloomish.lattices.structure import is_optional
+from bloomish.lattices.composed_types import is_optional
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.evaluators import engine_built

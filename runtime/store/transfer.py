@@ -32,7 +32,7 @@ from bloomish.ir.service import (
     VERSION,
 )
 from bloomish.ir.text import row_text
-from bloomish.lattices.values import Misfit, Values
+from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.records import json_records
 from bloomish.runtime.store.format2 import read_format_2
@@ -290,7 +290,7 @@ def _row(table: ir.Collection, values: Values, cells: dict[str, Any]) -> Row:
             raise ValueError(f"the row of {table.name} has no `{column.name}`")
         try:
             row.append(values.conform(column.type)(value))
-        except Misfit as fault:
+        except ValueTypeError as fault:
             raise ValueError(f"`{column.name}` of {table.name}: {fault}") from fault
     if cells:
         raise ValueError(f"{table.name} has no column `{next(iter(cells))}`")

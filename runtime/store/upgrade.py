@@ -31,7 +31,7 @@ from bloomish.ir.operation_signatures import (
 )
 from bloomish.ir.service import FEATURE_TABLES, PENDING_CALLS, SERVING, repartitioning_errors
 from bloomish.ir.sink_collections import is_sink_counter
-from bloomish.lattices.values import Misfit, Values
+from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.programs.log.interface import LOCAL_ORDER
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluator import Row
@@ -231,7 +231,7 @@ def _migrate(
     old = read_format_2(path, program)
     try:
         rows = upgraded(old.program, program, old.rows, values, path) if old.number else None
-    except Misfit as fault:
+    except ValueTypeError as fault:
         raise UpgradeRefused(
             f"{path} was written by another version of the program: {fault}",
             cure="start the program that wrote it once, and change it afterwards",

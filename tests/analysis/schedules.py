@@ -17,7 +17,7 @@ from bloomish import ir
 from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.modes import CONST, DET, EVENT, FLUX, GROW, PART
 from bloomish.ir.externals import Externals
-from bloomish.lattices.operations import Operations
+from bloomish.lattices.operations import LatticeOperations
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
@@ -199,7 +199,7 @@ class Judge:
         self.inference = inference
         self.program = program
         values = Values(program.lattices, externals.lattices)
-        self.columns: dict[str, list[tuple[int, Operations]]] = {
+        self.columns: dict[str, list[tuple[int, LatticeOperations]]] = {
             c.name: [
                 (i, values.operations(column.type))
                 for i, column in enumerate(c.columns)

@@ -13,39 +13,39 @@ from bloomish.checks.lattice_elements import ElementGenerator
 from bloomish.checks.lattice_laws import LawViolation, check_laws, law_violations
 from bloomish.ir.externals import Externals
 from bloomish.lattices import methods_of
-from bloomish.lattices.operations import same
-from bloomish.lattices.structure import ARITY, lattice, structure
+from bloomish.lattices.composed_types import ARITY, expand_fully, lattice_type
+from bloomish.lattices.operations import are_identical
 from bloomish.lattices.values import Values
 
 INT, STR, ANY = ir.Plain("int"), ir.Plain("str"), ir.Plain("Any")
 PAIR = ir.TupleOf((INT, STR))
-SETS = lattice("SetUnion", STR)
+SETS = lattice_type("SetUnion", STR)
 
 SHIPPED = [
-    lattice("Max", INT),
-    lattice("Max", STR),
-    lattice("Max", PAIR),
-    lattice("Max", ANY),
-    lattice("Min", INT),
-    lattice("Min", ir.Plain("float")),
-    lattice("Bool"),
+    lattice_type("Max", INT),
+    lattice_type("Max", STR),
+    lattice_type("Max", PAIR),
+    lattice_type("Max", ANY),
+    lattice_type("Min", INT),
+    lattice_type("Min", ir.Plain("float")),
+    lattice_type("Bool"),
     SETS,
-    lattice("SetUnion", INT),
-    lattice("MapUnion", STR, lattice("Max", INT)),
-    lattice("MapUnion", INT, SETS),
-    lattice("MapUnion", STR, lattice("Bool")),
-    lattice("MapUnion", STR, lattice("MapUnion", INT, lattice("Min", INT))),
-    lattice("Pair", lattice("Max", INT), SETS),
-    lattice("Lex", lattice("Max", INT), SETS),
-    lattice("Lex", lattice("Min", INT), lattice("Max", STR)),
-    lattice("Antichain", SETS, INT),
-    lattice("Antichain", lattice("VectorClock"), STR),
-    lattice("VectorClock"),
-    lattice("LWWRegister", STR),
-    lattice("MVRegister", STR),
-    lattice("GCounter"),
-    lattice("PNCounter"),
-    lattice("ORSet", STR),
+    lattice_type("SetUnion", INT),
+    lattice_type("MapUnion", STR, lattice_type("Max", INT)),
+    lattice_type("MapUnion", INT, SETS),
+    lattice_type("MapUnion", STR, lattice_type("Bool")),
+    lattice_type("MapUnion", STR, lattice_type("MapUnion", INT, lattice_type("Min", INT))),
+    lattice_type("Pair", lattice_type("Max", INT), SETS),
+    lattice_type("Lex", lattice_type("Max", INT), SETS),
+    lattice_type("Lex", lattice_type("Min", INT), lattice_type("Max", STR)),
+    lattice_type("Antichain", SETS, INT),
+    lattice_type("Antichain", lattice_type("VectorClock"), STR),
+    lattice_type("VectorClock"),
+    lattice_type("LWWRegister", STR),
+    lattice_type("MVRegister", STR),
+    lattice_type("GCounter"),
+    lattice_type("PNCounter"),
+    lattice_type("ORSet", STR),
 ]
 VALUES = Values()
 ELEMENTS = ElementGenerator(VALUES)
@@ -77,23 +77,25 @@ def test_merge_is_the_least_upper_bound_of_the_order_that_it_defines(
     assert leq(operations.bottom, a)
     assert leq(a, top) and leq(b, top)
     if leq(a, b) and leq(b, a):
-        assert same(a, b)
+        assert are_identical(a, b)
     if leq(a, b) and leq(b, c):
         assert leq(a, c)
     upper = merge(top, c)  # any upper bound of a and b; their merge is never above it
     assert leq(top, upper)
     # a carrier is a normal form: conform changes nothing, and merge gives conformed values
-    assert same(VALUES.lift(top, type_), top)
+    assert are_identical(VALUES.lift(top, type_), top)
 
 
 @pytest.mark.parametrize("type_", SHIPPED, ids=str)
 def test_named_lattices_are_their_structure(type_: ir.Lattice) -> None:
-    core = structure(type_)
-    assert structure(core) == core
+    core = expand_fully(type_)
+    assert expand_fully(core) == core
     rng = random.Random(1)
     for _ in range(30):
         a, b = ELEMENTS.random_element(type_, rng), ELEMENTS.random_element(type_, rng)
-        assert same(VALUES.operations(type_).merge(a, b), VALUES.operations(core).merge(a, b))
+        assert are_identical(
+            VALUES.operations(type_).merge(a, b), VALUES.operations(core).merge(a, b)
+        )
 
 
 @pytest.mark.parametrize("type_", SHIPPED, ids=str)

@@ -13,21 +13,21 @@ from bloomish.checks.rule_types import RuleChecker
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.externals import Externals
 from bloomish.ir.text import rule_text
+from bloomish.lattices.composed_types import INT, lattice_type
 from bloomish.lattices.methods import methods_of
-from bloomish.lattices.structure import INT, lattice
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
 from tests.analysis.nearmiss.shape import compiled
 
-MAX, MIN, TRUTH = lattice("Max", INT), lattice("Min", INT), lattice("Bool")
+MAX, MIN, TRUTH = lattice_type("Max", INT), lattice_type("Min", INT), lattice_type("Bool")
 VALUES = {
     MAX: (None, -2, 0, 1, 3),
     MIN: (None, -2, 0, 1, 3),
     TRUTH: (False, True),
-    lattice("SetUnion", INT): tuple(map(frozenset, ((), (1,), (2,), (-1, 2)))),
-    lattice("MapUnion", INT, MAX): ((), ((1, 0),), ((1, 3),), ((2, 1),)),
-    lattice("Pair", MAX, MIN): ((None, None), (0, 3), (3, None), (1, -2)),
+    lattice_type("SetUnion", INT): tuple(map(frozenset, ((), (1,), (2,), (-1, 2)))),
+    lattice_type("MapUnion", INT, MAX): ((), ((1, 0),), ((1, 3),), ((2, 1),)),
+    lattice_type("Pair", MAX, MIN): ((None, None), (0, 3), (3, None), (1, -2)),
 }
 A, B, K, X, Y = map(ir.Var, "abkxy")
 OPERATORS = ("+", "-", "*", "//", ">", ">=", "<", "<=", "==", "|", "and", "or")

@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 from bloomish import ir
 from bloomish.ir.order import order_key
 from bloomish.ir.text import type_text
-from bloomish.lattices.structure import lattice
-from bloomish.lattices.values import DEPTH, MANY, Misfit, Values
+from bloomish.lattices.composed_types import lattice_type
+from bloomish.lattices.values import DEPTH, MANY, Values, ValueTypeError
 
 INT, FLOAT, STR, ANY = (ir.Plain("int"), ir.Plain("float"), ir.Plain("str"), ir.Plain("Any"))
 VALUES = Values()
@@ -71,7 +71,7 @@ def test_many_rows_in_one_value_get_the_form_that_each_gets_alone():
     def outcome(form, rows):
         try:
             return repr(form(rows))
-        except Misfit:
+        except ValueTypeError:
             return "misfit"
 
     for cell in odd:
@@ -87,25 +87,33 @@ FORMS: list[tuple[ir.Type, Any, Any]] = [
     (FLOAT, -0.0, 0.0),
     (ir.TupleOf((INT, STR)), [1, "a"], (1, "a")),
     (ANY, [1, [2]], (1, (2,))),
-    (lattice("Max", INT), None, None),
-    (lattice("SetUnion", STR), ["b", "a", "b"], frozenset({"a", "b"})),
-    (lattice("SetUnion", STR), {"a"}, frozenset({"a"})),
-    (lattice("MapUnion", STR, lattice("Max", INT)), {"b": 1, "a": 2}, (("a", 2), ("b", 1))),
+    (lattice_type("Max", INT), None, None),
+    (lattice_type("SetUnion", STR), ["b", "a", "b"], frozenset({"a", "b"})),
+    (lattice_type("SetUnion", STR), {"a"}, frozenset({"a"})),
     (
-        lattice("MapUnion", STR, lattice("Max", INT)),
+        lattice_type("MapUnion", STR, lattice_type("Max", INT)),
+        {"b": 1, "a": 2},
+        (("a", 2), ("b", 1)),
+    ),
+    (
+        lattice_type("MapUnion", STR, lattice_type("Max", INT)),
         [("a", 1), ("b", None), ("a", 3)],
         (("a", 3),),
     ),
-    (lattice("Pair", lattice("Max", INT), lattice("Bool")), [1, True], (1, True)),
-    (lattice("Lex", lattice("Max", INT), lattice("SetUnion", INT)), (None, []), None),
+    (lattice_type("Pair", lattice_type("Max", INT), lattice_type("Bool")), [1, True], (1, True)),
     (
-        lattice("Antichain", lattice("SetUnion", INT), STR),
+        lattice_type("Lex", lattice_type("Max", INT), lattice_type("SetUnion", INT)),
+        (None, []),
+        None,
+    ),
+    (
+        lattice_type("Antichain", lattice_type("SetUnion", INT), STR),
         [({1}, "old"), ({1, 2}, "new"), ({3}, "other")],
         frozenset({(frozenset({1, 2}), "new"), (frozenset({3}), "other")}),
     ),
-    (lattice("GCounter"), {"node-1": 2}, (("node-1", 2),)),
+    (lattice_type("GCounter"), {"node-1": 2}, (("node-1", 2),)),
     (
-        lattice("PNCounter"),
+        lattice_type("PNCounter"),
         ({"node-1": 2}, {}),
         ((("node-1", 2),), ()),
     ),
@@ -131,15 +139,19 @@ MISFITS: list[tuple[ir.Type, Any, str]] = [
     (ir.TupleOf((INT, STR)), (1,), "is not of type (int, str)"),
     (ir.TupleOf((INT,)), ("a",), "'a' (str) is not of type int"),
     (ANY, {"a": 1}, "is not of type Any: it may be text"),
-    (lattice("SetUnion", INT), 1, "1 (int) is not of type SetUnion(int)"),
-    (lattice("MapUnion", STR, lattice("Bool")), {1: True}, "1 (int) is not of type str"),
-    (lattice("Pair", lattice("Bool"), lattice("Bool")), (True,), "Pair(Bool(), Bool())"),
+    (lattice_type("SetUnion", INT), 1, "1 (int) is not of type SetUnion(int)"),
+    (lattice_type("MapUnion", STR, lattice_type("Bool")), {1: True}, "1 (int) is not of type str"),
+    (
+        lattice_type("Pair", lattice_type("Bool"), lattice_type("Bool")),
+        (True,),
+        "Pair(Bool(), Bool())",
+    ),
 ]
 
 
 @pytest.mark.parametrize(("type_", "value", "message"), MISFITS, ids=lambda p: str(p)[:40])
 def test_a_misfit_says_what_is_wrong(type_: ir.Type, value: Any, message: str) -> None:
-    with pytest.raises(Misfit) as misfit:
+    with pytest.raises(ValueTypeError) as misfit:
         VALUES.lift(value, type_)
     assert message in str(misfit.value)
 
@@ -149,16 +161,16 @@ def test_values_do_not_nest_without_end() -> None:
     for _ in range(DEPTH):
         deep = (deep,)
     assert VALUES.lift(deep, ANY) == deep
-    with pytest.raises(Misfit):
+    with pytest.raises(ValueTypeError):
         VALUES.lift((deep,), ANY)
 
 
 def test_a_long_value_is_shown_short() -> None:
-    with pytest.raises(Misfit) as misfit:
+    with pytest.raises(ValueTypeError) as misfit:
         VALUES.lift("x" * 100_000, INT)
     assert len(str(misfit.value)) < 300
 
 
 def test_types_as_text() -> None:
-    type_ = lattice("MapUnion", STR, lattice("Max", ir.TupleOf((INT, STR))))
+    type_ = lattice_type("MapUnion", STR, lattice_type("Max", ir.TupleOf((INT, STR))))
     assert type_text(type_) == "MapUnion(str, Max((int, str)))"

@@ -23,7 +23,7 @@ from bloomish.analysis.services.compiler import protocol_binding
 from bloomish.analysis.services.compiler import service as service_compiler
 from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
-from bloomish.lattices.values import Misfit
+from bloomish.lattices.values import ValueTypeError
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.client.service.answers import Ok
 from bloomish.runtime.simulation.services import clients as clients_module
@@ -56,7 +56,7 @@ def _constants(machine, type_):
     if type_ not in _FITTING:
         conform, found = machine.values.conform(type_), []
         for value in VALUES:
-            with suppress(Misfit):
+            with suppress(ValueTypeError):
                 found.append(conform(value))
         is_any = getattr(type_, "name", "") == "Any"
         _FITTING[type_] = [eval(one) for one in grammar.CONSTANTS["Any"]] if is_any else found

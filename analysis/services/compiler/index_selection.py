@@ -20,7 +20,7 @@ from bloomish.ir.scalars import BY_NAME
 from bloomish.ir.service import Written
 from bloomish.ir.variable_binding import assignments, is_positive, ranges
 from bloomish.ir.walk import atoms_of, group_by_columns, mentions, variables_of
-from bloomish.lattices.structure import is_optional
+from bloomish.lattices.composed_types import is_optional
 
 SORTABLE = tuple(map(ir.Plain, ("int", "float", "str", "Address", *BY_NAME)))
 

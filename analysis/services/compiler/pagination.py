@@ -37,7 +37,7 @@ from bloomish.ir.early_termination import with_head
 from bloomish.ir.service import ANSWER, Written, part_name, sort_columns, sort_places
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, variables_of
-from bloomish.lattices.structure import has_any
+from bloomish.lattices.composed_types import has_any
 from bloomish.programs.serving.functions import (
     page_prefix_between,
     page_prefix_in_order,

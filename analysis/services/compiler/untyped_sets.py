@@ -13,7 +13,7 @@ from bloomish.analysis.services.compiler.builder import ANY, tuple_fields
 from bloomish.analysis.services.compiler.view_materialization import aggregates_of
 from bloomish.ir.memoization import once_per_program
 from bloomish.ir.walk import mentions
-from bloomish.lattices.structure import leaves
+from bloomish.lattices.composed_types import leaf_types
 from bloomish.programs.serving.functions import has_an_untyped_set
 
 # Functions of the log, which every replica has.
@@ -27,7 +27,7 @@ def may_store_untyped_sets(program: ir.Program) -> bool:
     """Return whether a service can produce a set, and has a table with a column of type `Any`."""
     tables = (collection for collection in program.collections if collection.kind == "table")
     return may_have_sets(program) and any(
-        ANY in leaves(column.type) for table in tables for column in table.columns
+        ANY in leaf_types(column.type) for table in tables for column in table.columns
     )
 
 
@@ -36,7 +36,7 @@ def may_have_sets(program: ir.Program) -> bool:
     """Return whether a service can produce a set anywhere."""
     types = [column.type for collection in program.collections for column in collection.columns]
     return bool(
-        any(isinstance(leaf, ir.Lattice) for type_ in types for leaf in leaves(type_))
+        any(isinstance(leaf, ir.Lattice) for type_ in types for leaf in leaf_types(type_))
         or any("collect" in aggregates_of(rule) for rule in program.rules)
         or any(mentions(rule, ir.SetExpr) for rule in program.rules)
         or any(has_an_untyped_set.__wrapped__(facts.rows) for facts in program.facts)
@@ -49,7 +49,9 @@ def with_sets_as_tuples(
 ) -> tuple[ir.Expr, ...]:
     """Return a row as a client gets it: sets in columns of `Any` become sorted tuples."""
     return tuple(
-        _cast_to(ir.Call(AS_SENT, (value,)), column.type) if ANY in leaves(column.type) else value
+        _cast_to(ir.Call(AS_SENT, (value,)), column.type)
+        if ANY in leaf_types(column.type)
+        else value
         for value, column in zip(row, columns, strict=True)
     )
 
@@ -57,7 +59,7 @@ def with_sets_as_tuples(
 def with_set_marks(row: Sequence[ir.Expr], columns: Sequence[ir.Column]) -> tuple[ir.Expr, ...]:
     """Return a row with marks for the sets in its columns of `Any`."""
     return tuple(
-        ir.Call(_MARK, (value,)) if ANY in leaves(column.type) else value
+        ir.Call(_MARK, (value,)) if ANY in leaf_types(column.type) else value
         for value, column in zip(row, columns, strict=True)
     )
 
@@ -71,7 +73,7 @@ def without_set_marks(
         return _cast_to(ir.Call(_UNMARK, (ir.Field(whole, item.place, ANY),)), item.type)
 
     items = tuple_fields(whole, columns, start)
-    return tuple(restored(item) if ANY in leaves(item.type) else item for item in items)
+    return tuple(restored(item) if ANY in leaf_types(item.type) else item for item in items)
 
 
 def _cast_to(value: ir.Expr, type_: ir.Type) -> ir.Expr:

@@ -33,7 +33,7 @@ from bloomish.ir.column_updates import set_column_indices
 from bloomish.ir.service import ID, Written, part_name
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import variables_of
-from bloomish.lattices.structure import leaves
+from bloomish.lattices.composed_types import leaf_types
 from bloomish.programs.serving.functions import has_an_untyped_set
 
 Body = list[ir.Literal]
@@ -304,7 +304,7 @@ class WriteCompiler:
         untyped = [
             variable
             for variable, column in zip(row, self._columns, strict=True)
-            if ANY in leaves(column.type)
+            if ANY in leaf_types(column.type)
         ]
         for rows, values in written:
             if tested := tuple(variable for variable in values if variable in untyped):

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, Protocol
 from bloomish import ir
 from bloomish.ir.json import from_json
 from bloomish.ir.service import GROUPS, REPLY, SERVING, Written
-from bloomish.lattices.values import shortened
+from bloomish.lattices.values import truncated_repr
 from bloomish.programs.serving.records import BLOCK
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.errors import QueryTooBig, RequestFailed
@@ -85,7 +85,7 @@ def _places(cursor: object) -> list[_Place]:
         if kind == 1 and parts and all([*map(type, part)] == [str, int, int] for part in parts):
             return [_Place(*part) for part in parts]
     raise RequestFailed(
-        f"{shortened(cursor)} is no cursor of a feed",
+        f"{truncated_repr(cursor)} is no cursor of a feed",
         cure="pass the `cursor` of a change or of a snapshot",
     )
 

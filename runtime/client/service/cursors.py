@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 
 from bloomish import ir
 from bloomish.ir.service import boundary_input, page_input, sort_places, sorted_input
-from bloomish.lattices.values import DEPTH, Values, shortened
+from bloomish.lattices.values import DEPTH, Values, truncated_repr
 from bloomish.programs.serving.functions import compared_places, page_prefix_in_order
 from bloomish.programs.serving.records import Boundary, Prefix
 from bloomish.runtime.client.collection import CollectionInfo
@@ -120,8 +120,8 @@ class Pages:
                         types = (self._row.items[place] for place in self._places)
                         return self._at([*map(self._typed, values, types)], is_inclusive)
         raise BadCall(
-            f"{self._query}: {shortened(cursor)} is no cursor of this query, with these arguments "
-            "and this order",
+            f"{self._query}: {truncated_repr(cursor)} is no cursor of this query, with these "
+            "arguments and this order",
             cure="pass the `cursor` of an earlier answer to the same arguments, "
             "or none for the first page",
         )

@@ -16,7 +16,7 @@ from bloomish.ir.operation_signatures import EARLIER, CallVariant, Parameters, S
 from bloomish.ir.order import bare, order_key
 from bloomish.ir.service import ANSWER, REPLY, SERVING, page_input, part_name
 from bloomish.ir.type_compatibility import converts_ints
-from bloomish.lattices.values import Misfit, Values, shortened
+from bloomish.lattices.values import Values, ValueTypeError, truncated_repr
 from bloomish.programs.serving import records
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown
@@ -138,7 +138,7 @@ class Signature:
         try:
             for form, value in zip(self._forms, values, strict=True):
                 found.append(form(value) if type(value) in _SIMPLE else _plain(form(_plain(value))))
-        except Misfit as misfit:
+        except ValueTypeError as misfit:
             name = self._names[len(found)]
             raise BadCall(f"{self.name}: the argument `{name}`: {misfit}") from None
         return tuple(found)
@@ -240,8 +240,8 @@ class Signature:
         if limit is None or (type(limit) is int and limit > 0):
             return limit
         raise BadCall(
-            f"{self.name}: `{self.limit_option}` is {shortened(limit)}, but a page has at least "
-            "one row",
+            f"{self.name}: `{self.limit_option}` is {truncated_repr(limit)}, but a page has at "
+            "least one row",
             cure="pass a whole number above 0, or leave it out",
         )
 
@@ -284,7 +284,7 @@ def _plain(value: Any, levels: int = limits.ARGUMENT) -> Any:
         if not isinstance(value, _COMPOUND):
             return value
     if levels == 0:
-        raise Misfit(
+        raise ValueTypeError(
             f"it is nested deeper than {limits.ARGUMENT} levels\n  help: pass it as JSON text"
         )
     parts = value.items() if isinstance(value, dict) else value

@@ -14,7 +14,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.service import ANSWER, REFUSE, Written, part_name
-from bloomish.lattices.structure import is_optional
+from bloomish.lattices.composed_types import is_optional
 from bloomish.runtime.client.service.wire import cursor_option
 from bloomish.runtime.evaluate.reference.calls import REPEATED
 from bloomish.runtime.input.json_values import shape

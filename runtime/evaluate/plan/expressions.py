@@ -12,7 +12,7 @@ from typing import assert_never
 from bloomish import ir
 from bloomish.ir.variable_binding import Names
 from bloomish.ir.walk import mentions, variables_of
-from bloomish.lattices.structure import structure
+from bloomish.lattices.composed_types import expand_fully
 from bloomish.runtime.evaluate.plan.callbacks import CallbackTable, Function
 from bloomish.runtime.evaluate.plan.data import Data
 from bloomish.runtime.evaluate.plan.types import type_data
@@ -175,7 +175,7 @@ class Compiler:
             return None
         place = ("version", "value").index(name)
         part = lattice.args[place]
-        if not isinstance(part, ir.Lattice) or structure(part).name not in ("Max", "Min"):
+        if not isinstance(part, ir.Lattice) or expand_fully(part).name not in ("Max", "Min"):
             return None  # the bottom of this part is not None, unlike the bottom of the Lex
         number = self._callbacks.misfit(self._rule, name, part)
         data = type_data(self._callbacks.values, part)
@@ -224,7 +224,7 @@ class Compiler:
         if self._callbacks.expressions.is_optional(of, self._types):
             is_none = ("binary", "==", self(of), ("const", None))
             return ("when", is_none, ("const", None), ("size", self(of)))
-        if lattice is None or structure(lattice).name in MEASURED:
+        if lattice is None or expand_fully(lattice).name in MEASURED:
             return ("size", self(of))
         return self._python("size", ir.Size(ir.Var("_0")), (of,))
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from bloomish import ir
 from bloomish.ir.service import SUMS
 from bloomish.ir.walk import LEAVES
-from bloomish.lattices.structure import leaves, takes_none
+from bloomish.lattices.composed_types import leaf_types, takes_none
 from bloomish.runtime.evaluate.plan.data import HeadValue
 from bloomish.runtime.evaluate.plan.expressions import ANY
 from bloomish.runtime.evaluate.plan.rule import PlannedRule
@@ -75,7 +75,7 @@ def _has_form(planned: PlannedRule, arg: ir.Expr, type_: ir.Type) -> bool:
 
 def never_converts(type_: ir.Type) -> bool:
     """Return whether a column takes values as they are.  Float and Decimal columns convert ints."""
-    parts = leaves(type_)
+    parts = leaf_types(type_)
     return all(
         isinstance(part, ir.Plain) and part.name not in ("float", "Decimal") for part in parts
     )

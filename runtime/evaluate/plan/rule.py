@@ -10,7 +10,7 @@ from bloomish import ir
 from bloomish.ir.early_termination import stopping_atom_index
 from bloomish.ir.variable_binding import as_assignment, generated_variables, is_positive
 from bloomish.ir.walk import mentions, variables_of
-from bloomish.lattices.values import Misfit, Values
+from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.plan.callbacks import CallbackTable
 from bloomish.runtime.evaluate.plan.data import Data, RelationPlan, RelationRule
 from bloomish.runtime.evaluate.plan.expressions import ANY, Compiler
@@ -193,5 +193,5 @@ class PlannedRule:
         """Return a constant, converted to a column's type if it fits that type."""
         try:
             return ("const", self._values.conform(type_)(value))
-        except Misfit:
+        except ValueTypeError:
             return ("const", self._values.conform(ANY)(value))

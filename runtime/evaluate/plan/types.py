@@ -6,7 +6,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.scalars import BY_NAME
-from bloomish.lattices.structure import ARITY, structure
+from bloomish.lattices.composed_types import ARITY, expand_fully
 from bloomish.lattices.values import Values
 
 PLAIN = {
@@ -36,5 +36,5 @@ def type_data(values: Values, type_: ir.Type) -> tuple[Any, ...]:
         number = list(values.declared).index(decl.name)
         bottom = values.operations(type_).bottom
         return ("user", number, bottom, type_data(values, decl.carrier))
-    core = structure(type_)
+    core = expand_fully(type_)
     return (core.name, *(type_data(values, arg) for arg in core.args))

@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 
 from bloomish import ir
 from bloomish.ir.order import order_key
-from bloomish.lattices.structure import leaves
-from bloomish.lattices.values import Misfit
+from bloomish.lattices.composed_types import leaf_types
+from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
 
@@ -60,7 +60,7 @@ class KeyWrites:
             before = sum(map(amount_of, stays))
             total = before + sum(map(amount_of, self.added))
             if abs(total) > max(COUNTER_LIMIT, abs(before)):
-                raise Misfit(f"the counter {schema.name} would go beyond 2**62")
+                raise ValueTypeError(f"the counter {schema.name} would go beyond 2**62")
             return [(*self.added[0][:-1], total)]
         if merged:
             return stays + merged
@@ -131,7 +131,7 @@ def answer_of(
 
 def _as_in_a_page(row: Row, schema: CollectionSchema) -> Row:
     types = (column.type for column in schema.collection.columns)
-    is_untyped = [ir.Plain("Any") in leaves(type_) for type_ in types]
+    is_untyped = [ir.Plain("Any") in leaf_types(type_) for type_ in types]
     if not any(is_untyped):
         return row
     pairs = zip(row, is_untyped, strict=True)

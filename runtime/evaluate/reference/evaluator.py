@@ -33,7 +33,7 @@ from bloomish.ir.order import order_key
 from bloomish.ir.service import CALL_ID, TIMED
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import LEAVES, walk
-from bloomish.lattices.values import Misfit, Values
+from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.budget import budget_of
 from bloomish.runtime.evaluate.evaluator import (
     FRAME_LIMIT,
@@ -213,7 +213,7 @@ class ReferenceEvaluator:
             raise RowRefused(f"{collection} is {kind}: rows go into an input")
         try:
             conformed = [schema.row(row) for row in rows]
-        except (Misfit, TypeError) as error:
+        except (ValueTypeError, TypeError) as error:
             raise RowRefused(str(error)) from None
         self._arrive(schema, conformed)
 
@@ -254,7 +254,7 @@ class ReferenceEvaluator:
                 raise RowRefused(f"{name} is not a durable table of this program")
             try:
                 loaded[name] = Relation(self._schemas[name], map(self._schemas[name].row, rows))
-            except (Misfit, Conflict) as error:
+            except (ValueTypeError, Conflict) as error:
                 raise RowRefused(str(error)) from None
         self._state = replace(self._state, loaded=True, tables=loaded, contents=dict(loaded))
 
@@ -537,7 +537,7 @@ class TickRun:
                 new = relation.insert(row)
             except Conflict as conflict:
                 raise self._conflict(schema, conflict, origin, span) from None
-            except Misfit as misfit:
+            except ValueTypeError as misfit:
                 raise TickFailed(origin, [(schema.name, row)], str(misfit), span) from None
             if new:
                 changed = True

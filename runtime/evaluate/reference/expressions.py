@@ -26,11 +26,11 @@ from bloomish.ir.order import order_key
 from bloomish.ir.service import SCANNING, TIMED
 from bloomish.ir.sets import set_of, union
 from bloomish.ir.text import expr_text, type_text
+from bloomish.lattices.composed_types import is_optional
 from bloomish.lattices.methods import method_of
 from bloomish.lattices.plain_methods import PlainMethod, plain_methods
 from bloomish.lattices.records import with_records
-from bloomish.lattices.structure import is_optional
-from bloomish.lattices.values import INT_MAX, INT_MIN, Misfit, Values, shortened
+from bloomish.lattices.values import INT_MAX, INT_MIN, Values, ValueTypeError, truncated_repr
 from bloomish.runtime.evaluate.machine_faults import ERRORS, WATCH, Cause, Unfinished
 
 Match = tuple[Any, ...]
@@ -274,14 +274,14 @@ class Expressions:
         def field(value: Any) -> Any:
             if value is None and lattice:
                 return None
-            call = f"field({shortened(value)}, {place}, {type_text(type_)})"
+            call = f"field({truncated_repr(value)}, {place}, {type_text(type_)})"
             if not isinstance(value, tuple):
                 raise Failure(f"{call}: it is not a tuple")
             if place >= len(value):
                 raise Failure(f"{call}: its length is {len(value)}")
             try:
                 return conform(value[place])
-            except Misfit as misfit:
+            except ValueTypeError as misfit:
                 raise Failure(f"{call}: {misfit}") from None
 
         return field
@@ -309,7 +309,7 @@ class Expressions:
             value = _call(name, partial(watch.run, name, function) if watch else function, *args)
             try:
                 return result(value)
-            except Misfit as misfit:
+            except ValueTypeError as misfit:
                 raise Failure(f"{name} returned {misfit}") from None
 
         return call
@@ -400,7 +400,7 @@ def _revealed(name: str, conform: Callable[[object], Any], value: Any) -> Any:
         return None
     try:
         return conform(value)
-    except Misfit as misfit:
+    except ValueTypeError as misfit:
         raise Failure(f"{name} returned {misfit}") from None
 
 

@@ -12,7 +12,7 @@ from typing import Any
 import msgpack
 
 from bloomish.ir.scalars import from_extension
-from bloomish.lattices.values import Misfit
+from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, FRAME_VERSION, Refusal, Row
 from bloomish.runtime.evaluate.reference.expressions import pack
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
@@ -140,11 +140,11 @@ def _channel(
     for row in rows:
         try:
             if not isinstance(row, tuple):
-                raise Misfit("a row is not an array")
+                raise ValueTypeError("a row is not an array")
             conformed = schema.row(row)
             if conformed[0] != node:
-                raise Misfit(f"addressed to {conformed[0]!r}, this node is {node!r}")
-        except Misfit as misfit:
+                raise ValueTypeError(f"addressed to {conformed[0]!r}, this node is {node!r}")
+        except ValueTypeError as misfit:
             refused.append(Refusal(str(misfit), wire, 1, row))
             continue
         taken.append((schema.name, conformed))

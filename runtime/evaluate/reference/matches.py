@@ -22,8 +22,8 @@ from bloomish.ir.variable_binding import (
     is_positive,
 )
 from bloomish.ir.walk import mentions, variables_of
-from bloomish.lattices.structure import has_any
-from bloomish.lattices.values import Misfit
+from bloomish.lattices.composed_types import has_any
+from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.reference.expressions import (
     Compiled,
@@ -255,7 +255,7 @@ class BodyPlan:
             computed_value = compiled(match)
             try:
                 return conform(computed_value)
-            except Misfit:
+            except ValueTypeError:
                 return computed_value
 
         return value

@@ -8,8 +8,8 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.order import order_key
-from bloomish.lattices.structure import has_any
-from bloomish.lattices.values import Misfit, Values
+from bloomish.lattices.composed_types import has_any
+from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
 
 EMPTY = 0
@@ -58,15 +58,17 @@ class CollectionSchema:
         """Return the row in the form of the columns; raise Misfit."""
         cells = tuple(values)
         if len(cells) != len(self._conform):
-            raise Misfit(f"{self.name} has {len(self._conform)} columns, the row has {len(cells)}")
+            raise ValueTypeError(
+                f"{self.name} has {len(self._conform)} columns, the row has {len(cells)}"
+            )
         row = []
         for conform, value, column in zip(
             self._conform, cells, self.collection.columns, strict=True
         ):
             try:
                 row.append(conform(value))
-            except Misfit as misfit:
-                raise Misfit(f"{self.name}.{column.name}: {misfit}") from None
+            except ValueTypeError as misfit:
+                raise ValueTypeError(f"{self.name}.{column.name}: {misfit}") from None
         return tuple(row)
 
     def key(self, row: Row) -> Any:

@@ -21,8 +21,8 @@ from bloomish.ir import limits
 from bloomish.ir.order import order_key
 from bloomish.ir.service import SUMS
 from bloomish.ir.walk import mentions
-from bloomish.lattices.structure import takes_none
-from bloomish.lattices.values import Misfit
+from bloomish.lattices.composed_types import takes_none
+from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.evaluate.reference.expressions import (
     Compiled,
@@ -156,7 +156,7 @@ class RuleEvaluator:
                 return None
         try:
             return self.head.row(values)
-        except Misfit as misfit:
+        except ValueTypeError as misfit:
             raise self.failed(Failure(str(misfit)), plan, match) from None
 
     def _grouped(self, plan: BodyPlan, matches: list[Match]) -> list[Row]:

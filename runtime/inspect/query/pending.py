@@ -12,7 +12,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.order import order_key
 from bloomish.ir.service import SERVING, Written
-from bloomish.lattices.structure import has_any
+from bloomish.lattices.composed_types import has_any
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema

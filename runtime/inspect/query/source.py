@@ -12,7 +12,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.json import from_json
 from bloomish.ir.service import SERVING, Written
-from bloomish.lattices.values import Misfit, Values
+from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.errors import NodeUnavailable, QueryTooBig, RequestFailed
 from bloomish.runtime.evaluate.evaluator import Row
@@ -156,7 +156,7 @@ class Source:
         place, declared = self.column(collection, column)
         try:
             return Comparison(place, op, Values(self.program.lattices).lift(value, declared.type))
-        except Misfit as misfit:
+        except ValueTypeError as misfit:
             raise BloomishError(f"{collection}.{column}: {misfit}") from None
 
     def column(self, collection: str, name: str) -> tuple[int, ir.Column]:

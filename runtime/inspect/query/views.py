@@ -19,8 +19,8 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, conjuncts, group_by_columns, walk
-from bloomish.lattices.structure import has_any
-from bloomish.lattices.values import Misfit, Values
+from bloomish.lattices.composed_types import has_any
+from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import MIB, Row, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.evaluate.selection import AMONG, Comparison, Selection
@@ -254,7 +254,7 @@ def comparison(
         return None  # 1 and 1.0 compare as equal, but are different values
     try:
         lifted = values.lift(value, column.type)
-    except Misfit:
+    except ValueTypeError:
         return None
     return Comparison(place, op, lifted) if lifted == value else None
 

@@ -14,7 +14,7 @@ from bloomish.ir.order import order_key
 from bloomish.ir.service import ANSWER, DUE, HASHED, ID, REFUSE, SECRET, Written, part_name
 from bloomish.ir.text import row_text
 from bloomish.ir.walk import atoms_of
-from bloomish.lattices.values import Misfit
+from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.reference.calls import NOT_DUE, REPEATED, KeyWrites, answer_of
 from bloomish.runtime.evaluate.reference.relation import Conflict, Relation
@@ -259,7 +259,7 @@ class After(State):
             wanted.note(way.matcher.rule, table, way.row)
         try:
             rows = wanted.next_rows(self.rules.schemas[table], old)
-        except Misfit as misfit:
+        except ValueTypeError as misfit:
             self._call.failures.setdefault(writes[0].matcher.rule.name, str(misfit))
             return
         if rows is None:

@@ -26,8 +26,8 @@ from bloomish.ir.variable_binding import (
     ranges,
 )
 from bloomish.ir.walk import atoms_of, group_by_columns, mentions, variables_of
-from bloomish.lattices.structure import has_any
-from bloomish.lattices.values import Misfit, Values
+from bloomish.lattices.composed_types import has_any
+from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.reference.expressions import (
     Compiled,
@@ -286,7 +286,7 @@ class Matcher:
                 try:
                     value = self.value(state, arg, match)
                     value = self.rules.values.conform(type_)(value)
-                except (Failure, Misfit):
+                except (Failure, ValueTypeError):
                     pass
             pattern.append(value)
         return tuple(pattern)
@@ -539,7 +539,7 @@ class Matcher:
     def _row(self, state: Reader, values: list[Any], matches: list[Match]) -> Iterator[Derived]:
         try:
             yield Derived(self.head.row(values), matches)
-        except Misfit as misfit:
+        except ValueTypeError as misfit:
             # A lattice's bottom (None) in a plain column derives no row, and is no failure.
             if None not in values:
                 state.failures.setdefault(self.rule.name, str(misfit))

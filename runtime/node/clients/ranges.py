@@ -27,7 +27,7 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.ir.order import Key, order_key
-from bloomish.lattices.values import Misfit, Values
+from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import MIB, Evaluator, Row
 from bloomish.runtime.evaluate.selection import LIMIT, Comparison, Selection
 from bloomish.runtime.network.context import ClientConnection
@@ -204,7 +204,7 @@ class Ranges:
             lift = self._values.lift
             sides = (None if value is None else lift(value, key) for value in values[1:])
             return Range(view, lift(values[0], name), *sides)
-        except Misfit as misfit:
+        except ValueTypeError as misfit:
             raise RequestError(f"{view}: {misfit}") from None
 
     def _has_values(self, asked: Range) -> bool:

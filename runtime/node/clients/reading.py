@@ -18,8 +18,8 @@ from weakref import WeakKeyDictionary
 from bloomish import ir
 from bloomish.ir.errors import CurableError
 from bloomish.ir.json import to_json
-from bloomish.lattices.structure import has_any
-from bloomish.lattices.values import Misfit, Values
+from bloomish.lattices.composed_types import has_any
+from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import MIB, Row
 from bloomish.runtime.evaluate.selection import AMONG, HOLDS, LIMIT, SIZE, Comparison, Selection
 from bloomish.runtime.network.context import ClientConnection
@@ -96,7 +96,7 @@ def _test(test: object, collection: ir.Collection, values: Values) -> Comparison
                 if op == AMONG and isinstance(value, tuple) and not has_any(column.type):
                     items = frozenset(values.lift(item, column.type) for item in value)
                     return Comparison(place, op, items)
-            except Misfit as misfit:
+            except ValueTypeError as misfit:
                 raise RequestError(f"{collection.name}.{column.name}: {misfit}") from None
     raise RequestError(f"a test is [number of a column, one of {' '.join(HOLDS)} {AMONG}, value]")
 

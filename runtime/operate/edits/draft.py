@@ -9,7 +9,7 @@ from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.order import order_key
 from bloomish.ir.rollback_hidden_data import ANEW
 from bloomish.ir.text import row_text
-from bloomish.lattices.values import Misfit
+from bloomish.lattices.values import ValueTypeError
 from bloomish.programs.serving.records import TableChange
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.selection import Comparison, Selection
@@ -44,7 +44,7 @@ class Draft:
         column = self._service.collections[table].columns[place]
         try:
             return self.values.lift(value, column.type)
-        except Misfit as misfit:
+        except ValueTypeError as misfit:
             raise BloomishError(f"{table}.{column.name}: {misfit}") from None
 
     def whole_row(self, table: str, cells: Mapping[int, object]) -> Row:

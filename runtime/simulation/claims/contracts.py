@@ -13,8 +13,8 @@ from bloomish.ir.errors import ProgramError
 from bloomish.ir.scalars import TABLE
 from bloomish.ir.text import value_text
 from bloomish.ir.walk import atoms_of
+from bloomish.lattices.composed_types import expand
 from bloomish.lattices.records import with_records
-from bloomish.lattices.structure import expand
 from bloomish.lattices.values import Values
 from bloomish.notation.claims import CompiledClaims
 from bloomish.notation.guidance import Called

@@ -16,8 +16,8 @@ from typing import Any
 from bloomish import ir
 from bloomish.analysis.services.counterexamples import ROWS, ConflictExample, Invocation, Row
 from bloomish.ir.walk import walk
-from bloomish.lattices.structure import item_of
-from bloomish.lattices.values import Misfit
+from bloomish.lattices.composed_types import item_of
+from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.reference.relation import Conflict
 from bloomish.runtime.simulation.explain.tour import rows_of
 from bloomish.runtime.simulation.services.invent import Inventor
@@ -109,7 +109,7 @@ def _saturated(machine: Machine, state: State, call: Call) -> Iterator[ConflictE
             )
             try:
                 outcome = machine.run(machine.state(rows), replace(call, args=args, id=this.id))
-            except (Conflict, Misfit):
+            except (Conflict, ValueTypeError):
                 break
             if outcome.kind != "ok":
                 yield from [ConflictExample(before, this, last)] if last else ()
@@ -159,7 +159,7 @@ def _call_of(
         known = _values(tuple(rows_of(state).values()))
         try:
             args = [inventor.value(type_, known) for type_ in machine.schemas[name].types]
-        except Misfit:
+        except ValueTypeError:
             return None
         return Call(name, tuple(args), "", time)
     time += 1_000_000  # whatever waits for a time is due by then

@@ -15,7 +15,7 @@ from itertools import product
 from bloomish import ir
 from bloomish.analysis.services.counterexamples import ConflictExample, Invocation, Row
 from bloomish.ir.order import order_key
-from bloomish.lattices.values import Misfit
+from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.simulation.services.invent import plain_values
 from bloomish.runtime.simulation.services.machine import Call, Machine, Outcome, State
 from bloomish.runtime.simulation.world.constants import Constants, Place
@@ -113,7 +113,7 @@ class Tour:
                     for column, type_ in enumerate(schema.types)
                 ]
             )
-        except (Misfit, TypeError):
+        except (ValueTypeError, TypeError):
             return None
 
     def _values(self, state: State, name: str, column: int, chance: random.Random) -> PlainValues:

@@ -12,7 +12,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
-from bloomish.lattices.structure import ARITY, expand
+from bloomish.lattices.composed_types import ARITY, expand
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.cells import from_json
 from bloomish.runtime.trace.trace import plain_value

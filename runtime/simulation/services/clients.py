@@ -14,7 +14,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.service import REPLY, SERVING, VERSION, result_input
-from bloomish.lattices.values import Misfit
+from bloomish.lattices.values import ValueTypeError
 from bloomish.programs.serving.records import EDIT, WRITE, DatedEdit, Edit, Note, TableChange
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
@@ -346,7 +346,7 @@ class Clients:
         row, last = (row, self._inventor.value(schema.types[-1])) if declared.function else row
         try:
             args = schema.row((*row, last))
-        except Misfit:
+        except ValueTypeError:
             args = None
         if args is None or self._chance.random() < 0.2:
             return fail(1) if declared.attempts else end()

@@ -6,7 +6,7 @@ import random
 from contextlib import suppress
 
 from bloomish.ir.service import Written
-from bloomish.lattices.values import Misfit
+from bloomish.lattices.values import ValueTypeError
 from bloomish.programs.serving.partitions.keys import group_of_key
 from bloomish.programs.serving.records import EDIT, TableChange
 from bloomish.runtime.evaluate.evaluator import Row
@@ -58,7 +58,7 @@ class Operator:
         old = chance.sample(rows, min(len(rows), chance.randrange(2)))
         known = {cell for relation in state.tables.values() for row in relation for cell in row}
         new: list[Row] = []
-        with suppress(Misfit):
+        with suppress(ValueTypeError):
             cells = [self._inventor.value(type_, known) for type_ in schema.types]
             for row in old:
                 cells = [chance.choice(pair) for pair in zip(row, cells, strict=True)]

@@ -16,7 +16,7 @@ from bloomish import ir
 from bloomish.ir.order import order_key
 from bloomish.ir.scalars import BY_CLASS, offset_value
 from bloomish.ir.walk import walk
-from bloomish.lattices.values import INT_MAX, INT_MIN, Misfit
+from bloomish.lattices.values import INT_MAX, INT_MIN, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.services.machine import Call, Machine, Outcome, State
 from bloomish.runtime.simulation.world.made_up import constants_of_type, drawn_values, made_up
@@ -142,7 +142,7 @@ class Inventor:
                 for place, type_ in enumerate(schema.types)
             ]
             return Call(name, schema.row(values), "", time)
-        except Misfit:
+        except ValueTypeError:
             return None
 
 

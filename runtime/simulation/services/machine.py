@@ -23,7 +23,7 @@ from bloomish.ir.order import order_key
 from bloomish.ir.service import HASHED
 from bloomish.ir.text import row_text
 from bloomish.ir.walk import mentions, walk
-from bloomish.lattices.values import Misfit, Values
+from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.programs.serving.functions import edited_rows
 from bloomish.programs.serving.records import CHANGED, EDIT, DatedEdit, Edit
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
@@ -320,7 +320,7 @@ class Machine:
         try:
             is_edit = call.operation == EDIT
             outcome = self._edit(state, call) if is_edit else self._run(state, call, reading)
-        except (TickFailed, Conflict, Misfit) as failure:
+        except (TickFailed, Conflict, ValueTypeError) as failure:
             return Outcome("failed", state, reason=str(failure))
         return replace(outcome, may_fail=outcome.may_fail or reading.may_fail)
 
@@ -377,7 +377,7 @@ class Machine:
                     reasons.append(CHANGED + name)
             for row in new:
                 if name in self._counters and abs(amount_of(row)) > COUNTER_LIMIT:
-                    raise Misfit(f"the counter {name} would go beyond 2**62")
+                    raise ValueTypeError(f"the counter {name} would go beyond 2**62")
                 if order_key(table.rows.get(schema.key(row), row)) == order_key(row):
                     table.insert(row)
                 else:

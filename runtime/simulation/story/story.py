@@ -23,7 +23,7 @@ from typing import Any, Literal, cast
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
-from bloomish.lattices.values import Misfit, Values
+from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.readers.text import read_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, parse_rates
@@ -244,7 +244,7 @@ def _conform(member: ClusterMember, name: str, values: Sequence[Any], inserts: b
             raise BloomishError("`_` cannot be inserted", cure="write a value")
         try:
             row.append(value if value is ANYTHING else conform(value))
-        except Misfit as wrong:
+        except ValueTypeError as wrong:
             raise BloomishError(f"{name}, column {column.name}: {wrong}") from None
     return tuple(row)
 

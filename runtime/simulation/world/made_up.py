@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 
 from bloomish import ir
 from bloomish.ir.scalars import BY_NAME, TABLE
-from bloomish.lattices.structure import expand
+from bloomish.lattices.composed_types import expand
 
 STRINGS = ("x", "y", "z")
 """The texts of a value that belongs to no column."""

@@ -22,7 +22,7 @@ from itertools import count, islice
 from bloomish import ir
 from bloomish.checks.watermarks import declared_watermarks
 from bloomish.ir.errors import BloomishError
-from bloomish.lattices.values import Misfit, Values
+from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.programs.log.interface import INPUTS
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.end_of_input import EndOfInput, end_inputs
@@ -281,7 +281,7 @@ class RowMaker:
             try:
                 value = made_up(column.type, plain, self._carriers)
                 row.append(self._values.conform(column.type)(value))
-            except (Misfit, TypeError):
+            except (ValueTypeError, TypeError):
                 return None
         return tuple(row)
 

@@ -23,7 +23,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.ir.json import from_json
-from bloomish.lattices.values import shortened
+from bloomish.lattices.values import truncated_repr
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.service.caller import LONGEST
@@ -126,7 +126,9 @@ class Api(Application):
                 program = from_json(await node.program_text())
             return json_response(openapi(program, self._calls, root))
         routes = ", ".join(f"{root}/{route}" for route in (*self._calls, "openapi.json"))
-        raise Problem("not_found", Message(f"there is no {shortened(f'/{path}')}", f"try {routes}"))
+        raise Problem(
+            "not_found", Message(f"there is no {truncated_repr(f'/{path}')}", f"try {routes}")
+        )
 
     async def _node(self, request: StrictRequest) -> RemoteNode:
         """Return the connection for an admitted request.  Refresh the routes after an upgrade."""
@@ -174,7 +176,7 @@ class Api(Application):
         """Send the answers of a query for as long as its caller is authorized."""
         call = self._calls.get(name := request.path_params["name"])
         if call is None or not call.is_query:
-            raise Problem("not_found", f"there is no query {shortened(name)}")
+            raise Problem("not_found", f"there is no query {truncated_repr(name)}")
         async with self._discreetly(name, caller):
             watch = Watch(node, call, *await _read(request, call, caller), self._timeout, label)
             with self._watches.one_more(caller):
@@ -232,14 +234,16 @@ async def _read(
     elif (latest := texts.pop("latest", "false")) in ("true", "false"):
         options["latest"] = latest == "true"
     else:
-        raise Problem("bad_argument", f"`latest` is {shortened(latest)}, not true or false")
+        raise Problem("bad_argument", f"`latest` is {truncated_repr(latest)}, not true or false")
     if request.method == "GET":
         return call.arguments(call.from_texts(texts)), options
     given = await request.json()
     if texts:
         raise Problem(
             "bad_argument",
-            Message(f"the URL has {shortened(min(texts))}", "a POST has its arguments in the body"),
+            Message(
+                f"the URL has {truncated_repr(min(texts))}", "a POST has its arguments in the body"
+            ),
         )
     for option in (call.cursor_option, call.limit_option):
         if option and isinstance(given, dict) and option in given:

@@ -9,8 +9,8 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import Message
-from bloomish.lattices.structure import is_optional
-from bloomish.lattices.values import shortened
+from bloomish.lattices.composed_types import is_optional
+from bloomish.lattices.values import truncated_repr
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.service.answers import Ok
 from bloomish.runtime.client.service.wire import Signature, callable_inputs
@@ -123,7 +123,7 @@ class Call:
         if len(given) < count:
             raise self._bad("an argument is given under its name and under its former one")
         if unknown := sorted(given.keys() - self.parameters.keys()):
-            raise self._bad(f"there is no argument {shortened(unknown[0])}")
+            raise self._bad(f"there is no argument {truncated_repr(unknown[0])}")
         arguments: list[object] = []
         for name, parameter in self.parameters.items():
             if name not in given and parameter.required:

@@ -12,7 +12,7 @@ from starlette.requests import Request
 from starlette.types import Receive, Scope
 
 from bloomish.ir.errors import Message
-from bloomish.lattices.values import shortened
+from bloomish.lattices.values import truncated_repr
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.client.service.answers import SessionLost
 from bloomish.runtime.client.service.tokens import Token
@@ -85,7 +85,7 @@ class StrictRequest(Request):
             raise Problem(
                 "not_json",
                 Message(
-                    f"the Content-Type is {shortened(kind) if kind else 'missing'}",
+                    f"the Content-Type is {truncated_repr(kind) if kind else 'missing'}",
                     "send `Content-Type: application/json`, as `curl --json '{...}'` does",
                 ),
             )
@@ -105,7 +105,9 @@ class StrictRequest(Request):
             if name in found:
                 raise Problem(
                     "bad_argument",
-                    Message(f"the URL has {shortened(name)} twice", "write a list as JSON: [1,2]"),
+                    Message(
+                        f"the URL has {truncated_repr(name)} twice", "write a list as JSON: [1,2]"
+                    ),
                 )
             found[name] = text
         return found
@@ -127,4 +129,4 @@ class StrictRequest(Request):
         try:
             return Token.read(text)
         except RequestFailed:  # a damaged cookie must not lock its user out
-            raise SessionLost(f"{shortened(text)} is not a session token") from None
+            raise SessionLost(f"{truncated_repr(text)} is not a session token") from None

@@ -28,7 +28,7 @@ from starlette.responses import FileResponse, Response
 from starlette.types import Receive, Scope
 
 from bloomish.ir.errors import BloomishError, Message
-from bloomish.lattices.values import shortened
+from bloomish.lattices.values import truncated_repr
 from bloomish.runtime.client.dialing import declared_roles
 from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -115,7 +115,9 @@ class Console(Application):
             # This request may have just revealed that the service has callers.
             self._guard.confirm(request)
         if reply is None:
-            raise Problem("not_found", Message(f"there is no {shortened(f'/{path}')}", "try /"))
+            raise Problem(
+                "not_found", Message(f"there is no {truncated_repr(f'/{path}')}", "try /")
+            )
         return reply if isinstance(reply, Response) else partial(self._guarded, request, reply)
 
     async def _guarded(self, request: StrictRequest, stream: Stream, emit: Emit) -> None:
@@ -190,7 +192,9 @@ def _number(given: dict[str, str], name: str) -> float:
             return number
     except ValueError:
         pass
-    raise Problem("bad_argument", f"`{name}` is {shortened(given[name])}, not a number from 0 on")
+    raise Problem(
+        "bad_argument", f"`{name}` is {truncated_repr(given[name])}, not a number from 0 on"
+    )
 
 
 def _plotly() -> Response:

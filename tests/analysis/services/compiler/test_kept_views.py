@@ -9,7 +9,7 @@ import pytest
 from bloomish import Cluster, Failed, ProgramError, compile, simulate
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties
 from bloomish.ir.service import Written
-from bloomish.lattices.values import DEPTH, Misfit
+from bloomish.lattices.values import DEPTH, ValueTypeError
 from tests.services.random_services import loaded, machine_of
 
 SERVICE = """\
@@ -66,7 +66,7 @@ def can_fail(cls):
     machine = machine_of(cls)
     rows = []
     for k, value in enumerate(VALUES, 1):
-        with suppress(Misfit):
+        with suppress(ValueTypeError):
             rows.append(machine.schemas["rows"].row((k, value, (1,))))
     outcome = machine.run(machine.state({"rows": rows}), machine.call_of("read", (), "id", 0.0))
     return outcome.kind == "failed" or outcome.may_fail

@@ -20,7 +20,7 @@ from bloomish import Bool, Lex, MapUnion, Max, Min, Pair, SetUnion, ir
 from bloomish.cli.main import run
 from bloomish.cli.result_formatting import print_answer
 from bloomish.ir.sets import set_of
-from bloomish.lattices.values import Misfit, Values
+from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.notation.columns import column_type
 from bloomish.readers.text import file_lines
 from bloomish.runtime.input.json_values import shape
@@ -116,7 +116,7 @@ def tables(draw):
     drawn = draw(st.lists(st.tuples(*map(values_of, types)), min_size=1, max_size=3))
     try:
         return types, [tuple(map(Values().lift, row, types)) for row in drawn]
-    except Misfit:
+    except ValueTypeError:
         assume(False)
 
 

@@ -64,23 +64,23 @@ def item_of(type_: ir.Type) -> ir.Type | None:
     return type_.of if isinstance(type_, ir.Plain) and type_.name == "List" else None
 
 
-def leaves(type_: ir.Type) -> Iterator[ir.Plain | ir.Lattice]:
+def leaf_types(type_: ir.Type) -> Iterator[ir.Plain | ir.Lattice]:
     """Yield the lattices and the plain types without parts that a type is made of."""
     if isinstance(type_, ir.TupleOf):
         for item in type_.items:
-            yield from leaves(item)
+            yield from leaf_types(item)
     elif isinstance(type_, ir.Plain) and type_.of is not None:
-        yield from leaves(type_.of)
+        yield from leaf_types(type_.of)
     else:
         yield type_
 
 
-def lattice(name: str, *args: ir.Type) -> ir.Lattice:
-    """Return a lattice type: `lattice("Max", INT)`."""
+def lattice_type(name: str, *args: ir.Type) -> ir.Lattice:
+    """Return a lattice type: `lattice_type("Max", INT)`."""
     return ir.Lattice(name, args)
 
 
-COUNTS = lattice("MapUnion", ADDRESS, lattice("Max", INT))
+COUNTS = lattice_type("MapUnion", ADDRESS, lattice_type("Max", INT))
 
 
 def expand(type_: ir.Lattice) -> ir.Lattice:
@@ -89,30 +89,30 @@ def expand(type_: ir.Lattice) -> ir.Lattice:
         case "VectorClock" | "GCounter":
             return COUNTS
         case "PNCounter":
-            return lattice("Pair", COUNTS, COUNTS)
+            return lattice_type("Pair", COUNTS, COUNTS)
         case "LWWRegister":
-            stamp = lattice("Max", ir.TupleOf((ANY, ADDRESS)))
-            return lattice("Lex", stamp, lattice("Max", type_.args[0]))
+            stamp = lattice_type("Max", ir.TupleOf((ANY, ADDRESS)))
+            return lattice_type("Lex", stamp, lattice_type("Max", type_.args[0]))
         case "MVRegister":
-            return lattice("Antichain", lattice("VectorClock"), type_.args[0])
+            return lattice_type("Antichain", lattice_type("VectorClock"), type_.args[0])
         case "ORSet":
-            tagged = lattice("SetUnion", ir.TupleOf((type_.args[0], ANY)))
-            return lattice("Pair", tagged, tagged)
+            tagged = lattice_type("SetUnion", ir.TupleOf((type_.args[0], ANY)))
+            return lattice_type("Pair", tagged, tagged)
         case _:
             return type_
 
 
-def structure(type_: ir.Lattice) -> ir.Lattice:
+def expand_fully(type_: ir.Lattice) -> ir.Lattice:
     """Return a lattice type in which every part is primitive, or a user's lattice."""
     outer = expand(type_)
-    return ir.Lattice(outer.name, tuple(_within(arg) for arg in outer.args))
+    return ir.Lattice(outer.name, tuple(_expand_nested(arg) for arg in outer.args))
 
 
-def _within(type_: ir.Type) -> ir.Type:
+def _expand_nested(type_: ir.Type) -> ir.Type:
     if isinstance(type_, ir.Lattice):
-        return structure(type_)
+        return expand_fully(type_)
     if isinstance(type_, ir.TupleOf):
-        return ir.TupleOf(tuple(_within(item) for item in type_.items))
+        return ir.TupleOf(tuple(_expand_nested(item) for item in type_.items))
     return type_
 
 
