@@ -158,6 +158,7 @@ if TYPE_CHECKING:
         min_,
         sum_,
     )
+    from bloomish.notation.analysis_annotations import assume, converged, ghost, protocol
     from bloomish.notation.builtins import (
         _,
         as_record,
@@ -190,9 +191,10 @@ if TYPE_CHECKING:
         table,
     )
     from bloomish.notation.embedding import use
-    from bloomish.notation.everyday import formatted, greatest, joined, least, one_of
+    from bloomish.notation.foreign_keys import reference
     from bloomish.notation.functions import function
     from bloomish.notation.guidance import arbitrary, calls, contract, lemma, opaque
+    from bloomish.notation.helper_functions import formatted, greatest, joined, least, one_of
     from bloomish.notation.lattices import (
         Antichain,
         Bool,
@@ -212,9 +214,8 @@ if TYPE_CHECKING:
         monotone,
         morphism,
     )
+    from bloomish.notation.or_zero import or_zero
     from bloomish.notation.program import Program, Service, compile
-    from bloomish.notation.promises import assume, converged, ghost, protocol
-    from bloomish.notation.references import reference
     from bloomish.notation.service import (
         change_feed,
         counter,
@@ -230,7 +231,6 @@ if TYPE_CHECKING:
         timer,
     )
     from bloomish.notation.terms import either, not_, when
-    from bloomish.notation.zeros import or_zero
     from bloomish.readers.sql.embed import sql
 
 if TYPE_CHECKING:
@@ -310,7 +310,7 @@ _WORDS = {
         "channel const eventually input invariant output periodic roster scratch table"
     ),
     "bloomish.notation.embedding": "use",
-    "bloomish.notation.everyday": "formatted greatest joined least one_of",
+    "bloomish.notation.helper_functions": "formatted greatest joined least one_of",
     "bloomish.notation.functions": "function",
     "bloomish.notation.lattices": (
         "Antichain Bool GCounter Lattice Lex LWWRegister MapUnion Max Min MVRegister ORSet "
@@ -321,10 +321,10 @@ _WORDS = {
         "change_feed counter erase_within migration operation partition query remember "
         "retire_migrations task time_limit timer"
     ),
-    "bloomish.notation.promises": "assume converged ghost protocol",
-    "bloomish.notation.references": "reference",
+    "bloomish.notation.analysis_annotations": "assume converged ghost protocol",
+    "bloomish.notation.foreign_keys": "reference",
     "bloomish.notation.terms": "either not_ when",
-    "bloomish.notation.zeros": "or_zero",
+    "bloomish.notation.or_zero": "or_zero",
     "bloomish.readers.sql.embed": "sql",
 }
 """Modules, and the words of the language that they define."""

@@ -57,7 +57,7 @@ COMPILER = "bloomish.programs.state.replication"
 
 EXCEPTIONS = {
     # Which names `from bloomish import ...` offers: asked for messages and for printed programs.
-    ("bloomish/notation/names.py", "bloomish"),
+    ("bloomish/notation/printer_names.py", "bloomish"),
     ("bloomish/notation/program.py", "bloomish"),
     # A start refuses the plans that `coordinate` refuses after a few runs.
     ("runtime/node/refuted.py", "bloomish.runtime.simulation.explore.refusing"),

@@ -12,7 +12,7 @@ from bloomish.ir.embedding import Columns, embedded_program, merge_programs, uni
 from bloomish.ir.externals import Externals
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.elaborate import Compiled
-from bloomish.notation.layout import INSERTED
+from bloomish.notation.printer_layout import INSERTED
 from bloomish.targets.load import load
 
 

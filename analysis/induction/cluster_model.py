@@ -11,7 +11,7 @@ from bloomish import ir
 from bloomish.analysis.induction.sort_inference import Form, InferredSorts, Layout
 from bloomish.analysis.untyped_sets import set_flattening_sends
 from bloomish.ir.walk import atoms_of
-from bloomish.notation.claims import CompiledClaims, Observed
+from bloomish.notation.claims import CompiledClaims, ObservedCollection
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.elaborate import Compiled
 
@@ -28,7 +28,7 @@ class ProgramModel:
         name: str,
         source: Compiled,
         sorts: InferredSorts,
-        observed: Mapping[str, Observed],
+        observed: Mapping[str, ObservedCollection],
         arbitrary: Set[str] = frozenset(),
     ) -> None:
         self.name = name

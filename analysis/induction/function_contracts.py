@@ -15,7 +15,7 @@ from bloomish.analysis.induction.relations import RelationFactory, SymbolicRows
 from bloomish.analysis.induction.sort_inference import ColumnEncoding, Untranslatable, sorts_in
 from bloomish.analysis.induction.values import Value, nest_terms, terms_in
 from bloomish.analysis.logic.formulas import Term
-from bloomish.notation.guidance import Called
+from bloomish.notation.guidance import ContractedFunction
 
 
 class SymbolicCall(NamedTuple):
@@ -28,7 +28,7 @@ class SymbolicCall(NamedTuple):
 class ContractedFunctions:
     """The functions with contracts, in one step."""
 
-    def __init__(self, relations: RelationFactory, shown: Mapping[str, Called]) -> None:
+    def __init__(self, relations: RelationFactory, shown: Mapping[str, ContractedFunction]) -> None:
         self._values = relations.values
         self._names = {called.python: name for name, called in shown.items()}
         self.relations: dict[str, SymbolicRows] = {}

@@ -45,7 +45,7 @@ from bloomish.analysis.logic.formulas import (
 )
 from bloomish.checks.ephemeral_collections import ephemeral_collections, is_ephemeral
 from bloomish.checks.recoverable_tables import regained_tables
-from bloomish.notation.claims import Observed
+from bloomish.notation.claims import ObservedCollection
 
 
 class InvariantGoal(NamedTuple):
@@ -204,7 +204,7 @@ class Transition:
 
     # ------------------------------------------------------------ before the step
 
-    def _arbitrary_state(self, observed: Observed) -> SymbolicRows:
+    def _arbitrary_state(self, observed: ObservedCollection) -> SymbolicRows:
         relations = self.relations
         role, name = next(iter(observed.sources.items()))
         part = self.system.roles[role]
@@ -284,7 +284,7 @@ class Transition:
                 tick.next(name)
                 tick.initial_rows(name)
 
-    def _initial_rows(self, observed: Observed) -> SymbolicRows:
+    def _initial_rows(self, observed: ObservedCollection) -> SymbolicRows:
         parts = []
         if observed.kind == "table":
             for role, name in observed.sources.items():
@@ -296,7 +296,7 @@ class Transition:
         return self.relations.union(self.before[observed.name].layout, parts)
 
     def _table_after(
-        self, tick: TickTranslator, observed: Observed, name: str
+        self, tick: TickTranslator, observed: ObservedCollection, name: str
     ) -> SymbolicRows | None:
         """Return a table of the node `here` after the step, or None if it stays as it is."""
         part = self.system.roles[self.step.role]
@@ -315,7 +315,9 @@ class Transition:
             return self.relations.union(part.layout(name), [rows])
         return None if collection.durable else tick.initial_rows(name)
 
-    def _table_on_disk(self, tick: TickTranslator, observed: Observed, name: str) -> SymbolicRows:
+    def _table_on_disk(
+        self, tick: TickTranslator, observed: ObservedCollection, name: str
+    ) -> SymbolicRows:
         """Return a regained table as it is on disk after the tick.
 
         Any tick may end with a sync.  A tick must sync if it changes a durable table that is not
@@ -415,7 +417,7 @@ class Transition:
         )
 
     def _added_history_rows(
-        self, tick: TickTranslator, observed: Observed, name: str
+        self, tick: TickTranslator, observed: ObservedCollection, name: str
     ) -> list[RuleRows]:
         """Return the rows that the step adds to a history."""
         part = self.system.roles[self.step.role]

@@ -35,7 +35,7 @@ from bloomish.checks.rule_types import RuleChecker
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.composed_types import has_any
-from bloomish.notation.layout import INSERTED
+from bloomish.notation.printer_layout import INSERTED
 
 REMOVING = ("<-", "<+-")
 

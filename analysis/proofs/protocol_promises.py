@@ -11,7 +11,7 @@ from pathlib import Path
 
 from bloomish import ir
 from bloomish.analysis.shipped_programs import is_library_file, is_tested_with_protocol
-from bloomish.notation.layout import INSERTED
+from bloomish.notation.printer_layout import INSERTED
 
 Promise = ir.Guard | ir.Assume | ir.FunctionDecl | ir.LatticeDecl | ir.Collection
 """A statement of the program that a proof may rely on.  A collection stands for the promise that

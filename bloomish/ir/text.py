@@ -89,7 +89,7 @@ class TextWriter:
                 return self._call_text("when", self._comma_list_text((test, then, otherwise)))
             case ir.Call(function, args):
                 return f"{self.function(function)}({self._comma_list_text(args)})", _PRIMARY
-            case ir.Method(name, receiver) if name[0] == ".":  # see `notation/fields.py`
+            case ir.Method(name, receiver) if name[0] == ".":  # see `notation/field_access.py`
                 return f"{self._term_text(receiver, _PRIMARY)}{name}", _PRIMARY
             case ir.Method(name, receiver, args):
                 return (

@@ -9,11 +9,11 @@ from bloomish import ir
 from bloomish.checks.caller_identity import CALLER
 from bloomish.ir.text import expr_text
 from bloomish.lattices.plain_methods import ENUMERATED
+from bloomish.notation.class_body_records import Reference
 from bloomish.notation.collections import Collection
 from bloomish.notation.columns import column_type, is_record, lattice_classes
 from bloomish.notation.literals import Atom, Body, as_body
-from bloomish.notation.recorded import Reference
-from bloomish.notation.source import fail, place, user_frame
+from bloomish.notation.source_locations import expression_span, fail, user_frame
 from bloomish.notation.terms import (
     NOTHING,
     Condition,
@@ -22,9 +22,9 @@ from bloomish.notation.terms import (
     Var,
     Variables,
     Wild,
-    binary,
+    binary_term,
     lift,
-    operand,
+    require_value,
 )
 
 _: Wild = Wild()
@@ -57,7 +57,7 @@ def variables(*names: str) -> Any:
 
 def div(left: Any, right: Any) -> Term:
     """Divide ints and truncate towards zero, as Dedalus does (`//` rounds down)."""
-    return binary("div", left, right)
+    return binary_term("div", left, right)
 
 
 def now() -> Term:
@@ -90,11 +90,11 @@ def size(of: Any) -> Term:
                 f"count rows in a head: `n(count()) <= {of.name}(...)`",
             )
         return Expression(ir.Size(of.name), frozenset({of}))
-    term = operand(of, "`size()`")
+    term = require_value(of, "`size()`")
     return Expression(ir.Size(term._expr), term._uses)
 
 
-class Lattices(Reference):
+class LatticeReferences(Reference):
     """Users' lattices that an expression names."""
 
     __slots__ = ("classes",)
@@ -105,7 +105,7 @@ class Lattices(Reference):
 
 def field(value: Any, place: int, type: Any) -> Term:
     """Return an item of a tuple, counted from 0, with its type: `field(command, 1, int)`."""
-    term = operand(value, "`field()`")
+    term = require_value(value, "`field()`")
     shown = expr_text(term._expr)
     if isinstance(place, Term) or not isinstance(place, int) or isinstance(place, bool):
         fail(
@@ -121,7 +121,7 @@ def field(value: Any, place: int, type: Any) -> Term:
         )
     expr = ir.Field(term._expr, int(place), column_type(type))
     lattices = lattice_classes(type)
-    return Expression(expr, term._uses | ({Lattices(lattices)} if lattices else NOTHING))
+    return Expression(expr, term._uses | ({LatticeReferences(lattices)} if lattices else NOTHING))
 
 
 def as_record(value: Any, record: Any) -> Term:
@@ -133,7 +133,7 @@ def as_record(value: Any, record: Any) -> Term:
             f"`as_record` takes a NamedTuple class, not {shown}",
             "write `as_record(x, Line)`",
         )
-    term = operand(value, "`as_record()`")
+    term = require_value(value, "`as_record()`")
     return field(Expression(ir.TupleExpr((term._expr,)), term._uses), 0, record)
 
 
@@ -163,7 +163,7 @@ def notin(literal: Any) -> Atom:
         fail("NEG07", f"`notin` cannot negate `{body!r}`", "write `notin(link(x, y))`")
     if literal._negated:
         fail("NEG03", "double negation: `notin(notin(...))`", "remove both")
-    return literal._changed(negated=True)
+    return literal._copy_with(negated=True)
 
 
 def each(*items_and_source: Any, position: Any = None) -> Body:
@@ -186,15 +186,16 @@ def each(*items_and_source: Any, position: Any = None) -> Body:
         and not is_record(type(first))
     ):
         items = list(first)  # each((k, v), counts)
-    values = operand(source, "`each`")
+    values = require_value(source, "`each`")
     if position is not None:
         items = [position, tuple(items) if items[1:] else items[0]]
         values = Expression(ir.Method(ENUMERATED, values._expr), values._uses)
     terms = [
-        term if isinstance(term := lift(item), Wild) else operand(term, "`each`") for item in items
+        term if isinstance(term := lift(item), Wild) else require_value(term, "`each`")
+        for item in items
     ]
     literal = ir.Each(
-        tuple(argument._expr for argument in terms), values._expr, place(user_frame())
+        tuple(argument._expr for argument in terms), values._expr, expression_span(user_frame())
     )
     return Body((literal,), values._uses.union(*(argument._uses for argument in terms)))
 
@@ -207,7 +208,7 @@ def at(tick: int, literal: Any) -> Any:
     if not isinstance(tick, int) or isinstance(tick, bool) or tick < 1:
         fail("TIM08", f"{tick!r} is not the number of a tick", "ticks are counted from 1")
     if isinstance(literal, Atom):
-        return literal._changed(at=tick)
+        return literal._copy_with(at=tick)
     if isinstance(literal, Collection):
         return literal.facts_at(tick)
     fail("TIM08", "`at` takes a literal or a collection", "write `at(1, link(x, y))`")

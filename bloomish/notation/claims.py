@@ -21,9 +21,15 @@ from bloomish.notation.collections import Collection
 from bloomish.notation.declarations import invariant
 from bloomish.notation.elaborate import Compiled, compiled, scope_of
 from bloomish.notation.guidance import Claims as Claims
-from bloomish.notation.guidance import Guidance, guidance_of, inside_claims, mistakes_in, unmerged
+from bloomish.notation.guidance import (
+    ProofHints,
+    collect_proof_hints,
+    proof_hint_errors,
+    require_claims_scope,
+    unmerged_column_type,
+)
 from bloomish.notation.program import Program
-from bloomish.notation.source import comment_at, fail, span_at, user_frame
+from bloomish.notation.source_locations import comment_at, fail, span_at, user_frame
 
 OBSERVABLE = ("table", "channel", "input", "output", "invariant")
 OWN = ("table", "scratch", "const", "roster", "invariant")
@@ -67,7 +73,7 @@ def across(
     - `synced`: the rows that a `regained` table had at the last sync, to which a crash goes back.
     - `lost`: the rows that a table had on disks that were lost.  Proofs then cover such losses.
     """
-    inside_claims("`across`")
+    require_claims_scope("`across`")
     options: dict[View, bool] = {
         "repeated": repeated,
         "staged": staged,
@@ -90,7 +96,9 @@ def across(
         fail("CLA02", "`across` takes one option at a time", "write a line for each of them")
     columns = collection.columns
     if collection.kind not in ("table", "scratch") or lost:
-        columns = tuple(ir.Column(column.name, unmerged(column.type)) for column in columns)
+        columns = tuple(
+            ir.Column(column.name, unmerged_column_type(column.type)) for column in columns
+        )
     if collection.kind != "channel":
         taken = {column.name for column in columns}
         name = next(name for name in ("node", "at", f"{max(taken)}_at") if name not in taken)
@@ -106,13 +114,13 @@ def across(
 
 def assumption(*args: Any, **columns: Any) -> Collection:
     """Declare what clients or operators never do.  The claims are about runs without such a row."""
-    inside_claims("`assumption`")
+    require_claims_scope("`assumption`")
     declared = invariant(*args, **columns)
     return Assumption(declared._data, lattices=declared._lattices)
 
 
 @dataclass(frozen=True)
-class Observed:
+class ObservedCollection:
     """A collection that the claims see through `across`.
 
     `sources` maps each role to the name that the collection has in that role.
@@ -138,10 +146,10 @@ class CompiledClaims:
     """The claims about one cluster, as data."""
 
     source: Compiled
-    observed: tuple[Observed, ...]
+    observed: tuple[ObservedCollection, ...]
     invariants: tuple[str, ...]
     assumptions: tuple[str, ...]
-    guidance: Guidance
+    guidance: ProofHints
 
     @property
     def statements(self) -> tuple[str, ...]:
@@ -149,11 +157,11 @@ class CompiledClaims:
         return (*self.invariants, *self.assumptions)
 
     @property
-    def inputs(self) -> list[Observed]:
+    def inputs(self) -> list[ObservedCollection]:
         """The observed collections whose rows come from outside the cluster."""
         return [observed for observed in self.observed if observed.is_input]
 
-    def twin(self, observed: Observed, view: View = "") -> Observed | None:
+    def twin(self, observed: ObservedCollection, view: View = "") -> ObservedCollection | None:
         """Return another view of the same collection, if the claims have it."""
         same = (
             collection for collection in self.observed if collection.sources == observed.sources
@@ -167,7 +175,7 @@ class CompiledClaims:
         )
 
 
-def claims_about(claims: Any, roles: Mapping[str, type[Program]]) -> CompiledClaims:
+def compile_claims(claims: Any, roles: Mapping[str, type[Program]]) -> CompiledClaims:
     """Return a `Claims` class as data, and find the roles that have each observed collection."""
     if not (isinstance(claims, type) and issubclass(claims, Claims)):
         fail(
@@ -178,9 +186,13 @@ def claims_about(claims: Any, roles: Mapping[str, type[Program]]) -> CompiledCla
     if any(compiled(program).program.service for program in roles.values()):
         fail("CLA03", "claims cannot be about a service", "write an `invariant` in the service")
     source = compiled(claims)
-    declared = [declaration for body in _bodies(claims) for declaration in body.statements.declared]
+    declared = [
+        declaration for body in _class_scopes(claims) for declaration in body.statements.declared
+    ]
     observed = tuple(
-        _observed(declaration, roles) for declaration in declared if isinstance(declaration, Across)
+        _resolve_observed(declaration, roles)
+        for declaration in declared
+        if isinstance(declaration, Across)
     )
     assumptions = tuple(
         declaration.name for declaration in declared if isinstance(declaration, Assumption)
@@ -190,28 +202,29 @@ def claims_about(claims: Any, roles: Mapping[str, type[Program]]) -> CompiledCla
         for collection in source.program.collections
         if collection.kind == "invariant"
     )
-    guidance = guidance_of(
-        _bodies(claims), {role: _bodies(program_class) for role, program_class in roles.items()}
+    guidance = collect_proof_hints(
+        _class_scopes(claims),
+        {role: _class_scopes(program_class) for role, program_class in roles.items()},
     )
     invariants = tuple(name for name in stated if name not in (*assumptions, *guidance.contracts))
     result = CompiledClaims(source, observed, invariants, assumptions, guidance)
-    for error in _mistakes(result, roles):
+    for error in _claim_errors(result, roles):
         raise error
-    for error in mistakes_in(
-        guidance, source.program, invariants, partial(_behind, source.program)
+    for error in proof_hint_errors(
+        guidance, source.program, invariants, partial(_dependencies_of, source.program)
     ):
         raise error
     return result
 
 
-def _bodies(program: type) -> list[scope.Scope]:
+def _class_scopes(program: type) -> list[scope.Scope]:
     return [scope_of(base) for base in reversed(program.__mro__) if "_bloomish_scope" in vars(base)]
 
 
-def _observed(shown: Across, roles: Mapping[str, type[Program]]) -> Observed:
+def _resolve_observed(shown: Across, roles: Mapping[str, type[Program]]) -> ObservedCollection:
     source = shown._source
     programs = {role: compiled(program).program for role, program in roles.items()}
-    sources = {role: source.name for role in roles if source._root in _bodies(roles[role])}
+    sources = {role: source.name for role in roles if source._root in _class_scopes(roles[role])}
     if not sources:
         raise ProgramError(
             shown._data.span,
@@ -244,10 +257,10 @@ def _observed(shown: Across, roles: Mapping[str, type[Program]]) -> Observed:
         is_input = all(
             rule.head != name for role, name in sources.items() for rule in programs[role].rules
         )
-    return Observed(shown.name, kind, sources, shown._view, is_input)
+    return ObservedCollection(shown.name, kind, sources, shown._view, is_input)
 
 
-def _mistakes(claims: CompiledClaims, roles: Mapping[str, Any]) -> Iterator[ProgramError]:
+def _claim_errors(claims: CompiledClaims, roles: Mapping[str, Any]) -> Iterator[ProgramError]:
     program = claims.source.program
     collections = {collection.name: collection for collection in program.collections}
     observed = {collection.name: collection for collection in claims.observed}
@@ -289,13 +302,15 @@ def _mistakes(claims: CompiledClaims, roles: Mapping[str, Any]) -> Iterator[Prog
         fix = "declare `name = invariant(...)`"
         yield ProgramError(program.span, what, fix, code="CLA05")
     for name in claims.assumptions:
-        read = [observed[source] for source in _behind(program, name) if source in observed]
+        read = [
+            observed[source] for source in _dependencies_of(program, name) if source in observed
+        ]
         if read and not any(collection.is_input for collection in read):
             what = f"`{name}` assumes what the nodes do, but only inputs and rosters are given"
             yield error("CLA06", name, what, "make it an `invariant`, so that it is proved")
 
 
-def _behind(program: ir.Program, name: str) -> list[str]:
+def _dependencies_of(program: ir.Program, name: str) -> list[str]:
     """Return the collection `name`, and all collections from which it is derived."""
     found = [name]
     for head in found:

@@ -9,7 +9,7 @@ from types import FrameType
 from bloomish import ir
 from bloomish.checks.impure_functions import Names
 from bloomish.notation.scope import Scope
-from bloomish.notation.source import blocks_around, lines_at, span_of
+from bloomish.notation.source_locations import blocks_around, lines_at, span_of
 
 _DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
 

@@ -13,11 +13,11 @@ from bloomish.ir.errors import ProgramError
 from bloomish.ir.externals import Externals
 from bloomish.ir.notebook_display import Displayed
 from bloomish.ir.text import role_text, type_text
-from bloomish.notation.claims import Claims, CompiledClaims, claims_about
+from bloomish.notation.claims import Claims, CompiledClaims, compile_claims
 from bloomish.notation.elaborate import compiled
 from bloomish.notation.lint import lint_declarations
-from bloomish.notation.program import Nodes, ProgramMeta
-from bloomish.notation.source import fail, span_at, user_frame
+from bloomish.notation.program import ProgramMeta, RoleNodes
+from bloomish.notation.source_locations import fail, span_at, user_frame
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -36,14 +36,14 @@ class CompiledCluster:
         return f"<compiled cluster: {'; '.join(roles)}>"
 
 
-def replicated(program: Any, members: int = 3) -> Nodes:
+def replicated(program: Any, members: int = 3) -> RoleNodes:
     """Run each node of a role as a group of processes: `Cluster(shard=replicated(Shard, 3) * 4)`.
 
     The rules still see single nodes.  A group goes on while a majority of its members is up, and a
     failover is a restart of its node.
     """
-    nodes = Nodes(program, 1) if isinstance(program, ProgramMeta) else program  # type: ignore[arg-type]
-    if not isinstance(nodes, Nodes) or nodes.members or type(members) is not int or members < 1:
+    nodes = RoleNodes(program, 1) if isinstance(program, ProgramMeta) else program  # type: ignore[arg-type]
+    if not isinstance(nodes, RoleNodes) or nodes.members or type(members) is not int or members < 1:
         fail(
             "NET06",
             "`replicated` takes a program, and the number of processes for each of its nodes",
@@ -68,12 +68,12 @@ class Cluster(Displayed):
     def __init__(self, *args: Any, **roles: Any) -> None:
         self.span = span_at(user_frame())
         if args or not roles:
-            self._refuse(
+            self._raise_error(
                 "NET05",
                 "a cluster needs roles, each with a name",
                 "write `Cluster(server=Server, client=Client * 3)`",
             )
-        self.roles = {name: self._role(name, program) for name, program in roles.items()}
+        self.roles = {name: self._validate_role(name, program) for name, program in roles.items()}
         self.claims: CompiledClaims | None = None
         self._check_rosters()
         self._check_channels()
@@ -93,7 +93,7 @@ class Cluster(Displayed):
         `bloomish prove` proves them, and `sim` and `explore` test them.  No node runs their rules.
         """
         claimed = copy.copy(self)
-        claimed.claims = claims_about(
+        claimed.claims = compile_claims(
             claims, {name: nodes.program for name, nodes in self.roles.items()}
         )
         return claimed
@@ -108,23 +108,23 @@ class Cluster(Displayed):
         externals = {name: program.externals for name, program in programs.items()}
         return CompiledCluster(ir.Deployment(name, roles), externals, self.claims)
 
-    def _refuse(self, code: str, what: str, fix: str) -> NoReturn:
+    def _raise_error(self, code: str, what: str, fix: str) -> NoReturn:
         raise ProgramError(self.span, what, fix, code=code)
 
-    def _role(self, name: str, program: Any) -> Nodes:
+    def _validate_role(self, name: str, program: Any) -> RoleNodes:
         if keyword.iskeyword(name) or name.startswith("_") or not name.isidentifier():
-            self._refuse("NET05", f"`{name}` cannot name a role", "use a plain Python name")
-        run = program.program if isinstance(program, Nodes) else program
+            self._raise_error("NET05", f"`{name}` cannot name a role", "use a plain Python name")
+        run = program.program if isinstance(program, RoleNodes) else program
         if isinstance(run, ProgramMeta) and issubclass(run, Claims):
-            self._refuse(
+            self._raise_error(
                 "CLA01",
                 f"the role `{name}` is {run.__name__}, but no node runs claims",
                 f"write `Cluster(...).claiming({run.__name__})`",
             )
         if isinstance(program, ProgramMeta):
-            return Nodes(program, 1)  # type: ignore[arg-type]
-        if not isinstance(program, Nodes):
-            self._refuse(
+            return RoleNodes(program, 1)  # type: ignore[arg-type]
+        if not isinstance(program, RoleNodes):
+            self._raise_error(
                 "NET05",
                 f"the role `{name}` is {program!r}, not a program",
                 f"write `{name}=MyProgram`, or `{name}=MyProgram * 3` for three nodes",
@@ -137,7 +137,7 @@ class Cluster(Displayed):
             for collection in compiled(role.program).program.collections:
                 if collection.kind == "roster" and collection.role not in self.roles:
                     listed = ", ".join(f"`{known}`" for known in self.roles)
-                    self._refuse(
+                    self._raise_error(
                         "NET07",
                         f"{role.program.__name__} has a roster of `{collection.role}`, but the "
                         f"cluster has no such role: "
@@ -155,15 +155,16 @@ class Cluster(Displayed):
                     continue
                 other, first = known.setdefault(collection.wire, (name, collection))
                 if first.columns != collection.columns:
-                    self._refuse(
+                    self._raise_error(
                         "NET08",
                         f"the roles `{other}` and `{name}` give the channel `{collection.wire}` "
-                        f"different columns: {_columns(first)} and {_columns(collection)}",
+                        f"different columns: {_column_list_text(first)} and "
+                        f"{_column_list_text(collection)}",
                         "declare it once, in a class that both programs inherit from",
                     )
 
 
-def _columns(collection: ir.Collection) -> str:
+def _column_list_text(collection: ir.Collection) -> str:
     return (
         "("
         + ", ".join(f"{column.name}={type_text(column.type)}" for column in collection.columns)

@@ -15,18 +15,31 @@ from bloomish.deprecated.notation import with_keys
 from bloomish.ir.errors import pluralize
 from bloomish.ir.order import order_key
 from bloomish.ir.text import type_text
-from bloomish.notation import mistakes, scope
-from bloomish.notation.heads import may_end_after, wrong_number
-from bloomish.notation.literals import Atom, Body, Operand, Rule, operator, state_by_names
-from bloomish.notation.recorded import Declared, Given, Reference, Stated, with_columns
-from bloomish.notation.source import fail, span_at, user_frame
+from bloomish.notation import scope, syntax_errors
+from bloomish.notation.class_body_records import (
+    DeclaredCollection,
+    Reference,
+    StatedFacts,
+    StatedRule,
+    signature_text,
+)
+from bloomish.notation.literals import (
+    Atom,
+    Body,
+    Operand,
+    RecordedRule,
+    record_rule_by_column_names,
+    rule_operator,
+)
+from bloomish.notation.partial_heads import can_omit_columns_after, reject_column_count
+from bloomish.notation.source_locations import fail, span_at, user_frame
 from bloomish.notation.terms import Term, lift
 
 P = TypeVar("P", bound="type[Any]")
 DAY = 86_400
 
 
-class Collection(Declared, Operand):
+class Collection(DeclaredCollection, Operand):
     """A declared collection; called with columns it is a literal or a rule's head."""
 
     __slots__ = ("_data", "_declared", "_is_public", "_lattices", "_path", "_root", "_stale")
@@ -69,15 +82,15 @@ class Collection(Declared, Operand):
 
     def __call__(self, *args: Any, **kwargs: Any) -> Atom:
         names = [column.name for column in self.columns]
-        self._needs_name()
+        self._require_name()
         args = args if kwargs else with_keys(self._data, args)
         is_short = len(args) < len(names) and not kwargs
-        if len(args) > len(names) or (is_short and not may_end_after(self, len(args))):
-            wrong_number(self, len(args))
+        if len(args) > len(names) or (is_short and not can_omit_columns_after(self, len(args))):
+            reject_column_count(self, len(args))
         by_name: dict[str, Any] = dict(zip(names, args, strict=False))
         for name, value in kwargs.items():
             if name not in names:
-                self._no_column(name)
+                self._reject_unknown_column(name)
             if name in by_name:
                 fail(
                     "COL03",
@@ -127,51 +140,51 @@ class Collection(Declared, Operand):
     def _default(self, column: ir.Column) -> ir.Expr:
         return lift(*column.default)._expr
 
-    def _no_column(self, name: object) -> NoReturn:
+    def _reject_unknown_column(self, name: object) -> NoReturn:
         """Refuse a name that is not one of the columns."""
         known = ", ".join(f"`{column.name}`" for column in self.columns)
         fail("COL02", f"`{self.name}` has no column `{name}`", f"its columns are {known}")
 
     # facts and whole-collection rules
 
-    def __le__(self, right: Any) -> Rule:
-        return self._state("<=", right)
+    def __le__(self, right: Any) -> RecordedRule:
+        return self._record_rule("<=", right)
 
-    def __lt__(self, right: Any) -> Rule:
-        return self._state("<", right)
+    def __lt__(self, right: Any) -> RecordedRule:
+        return self._record_rule("<", right)
 
     def __ge__(self, other: Any) -> NoReturn:
-        self._turned(">=", other)
+        self._reject_reversed_operator(">=", other)
 
     def __gt__(self, other: Any) -> NoReturn:
-        self._turned(">", other)
+        self._reject_reversed_operator(">", other)
 
     __hash__ = object.__hash__
 
     def __eq__(self, other: object) -> bool:
         if self is not other and isinstance(other, (list, tuple, set, frozenset, Collection, Body)):
-            self._equated("==")
+            self._reject_equality("==")
         return self is other
 
     def __iadd__(self, other: Any) -> NoReturn:  # type: ignore[misc]
-        self._equated("+=")
+        self._reject_equality("+=")
 
-    def _equated(self, op: str) -> NoReturn:
+    def _reject_equality(self, op: str) -> NoReturn:
         fail(
             "FAC08",
             f"`{op}` after the collection `{self.name}`",
             f"facts and rules are written `{self.name} <= ...`",
         )
 
-    def _turned(self, op: str, other: Any) -> NoReturn:
+    def _reject_reversed_operator(self, op: str, other: Any) -> NoReturn:
         if not isinstance(other, (Collection, MarkedCollection, Body)):
-            mistakes.collection_as_value(self)
+            syntax_errors.reject_collection_as_value(self)
         fail("RUL05", f"`{op}` after a collection", "rules point to the left: `path <= link`")
 
     if not TYPE_CHECKING:  # so that editors still mark attributes that do not exist
 
         def __getattr__(self, name: str) -> NoReturn:
-            if name.startswith("_") or scope.current() is None:
+            if name.startswith("_") or scope.current_scope() is None:
                 raise AttributeError(f"{self.kind} {self.name!r} has no attribute {name!r}")
             if name in [column.name for column in self.columns]:
                 fail(
@@ -186,16 +199,16 @@ class Collection(Declared, Operand):
             )
 
     def _as_value(self) -> NoReturn:
-        mistakes.collection_as_value(self)
+        syntax_errors.reject_collection_as_value(self)
 
     def _as_body(self) -> NoReturn:
-        mistakes.collection_without_columns(self)
+        syntax_errors.reject_bare_collection(self)
 
-    def _calculated(self, other: Any) -> NoReturn:
-        mistakes.collection_as_value(self)
+    def _reject_arithmetic(self, other: Any) -> NoReturn:
+        syntax_errors.reject_collection_as_value(self)
 
-    __add__ = __radd__ = __sub__ = __rsub__ = __mul__ = __rmul__ = _calculated
-    __truediv__ = __rtruediv__ = __floordiv__ = __rfloordiv__ = __mod__ = _calculated
+    __add__ = __radd__ = __sub__ = __rsub__ = __mul__ = __rmul__ = _reject_arithmetic
+    __truediv__ = __rtruediv__ = __floordiv__ = __rfloordiv__ = __mod__ = _reject_arithmetic
 
     def __bool__(self) -> bool:
         fail(
@@ -214,7 +227,7 @@ class Collection(Declared, Operand):
         return MarkedCollection(self, "~")
 
     def __and__(self, other: Any) -> NoReturn:
-        mistakes.collection_without_columns(self)
+        syntax_errors.reject_bare_collection(self)
 
     __rand__ = __and__
 
@@ -238,35 +251,35 @@ class Collection(Declared, Operand):
         """Return the left side of `at(3, link) <= [...]`, which takes the facts for one tick."""
         return FactsAt(self, tick)
 
-    def _needs_name(self) -> None:
+    def _require_name(self) -> None:
         if self._declared._root is None:
-            scope.required(f"a {self.kind}")
+            scope.require_scope(f"a {self.kind}")
             fail(
                 "DEC08",
                 f"this {self.kind} has no name yet",
                 f"assign it in the body of a Program class first: `name = {self.kind}(...)`",
             )
 
-    def _state(self, op: str, right: Any) -> Rule:
-        self._needs_name()
+    def _record_rule(self, op: str, right: Any) -> RecordedRule:
+        self._require_name()
         if isinstance(right, MarkedCollection):
-            return self._whole(operator(op, right.mark), right.collection)
+            return self._record_copy_rule(rule_operator(op, right.mark), right.collection)
         if isinstance(right, Collection):
-            return self._whole(operator(op, ""), right)
+            return self._record_copy_rule(rule_operator(op, ""), right)
         if isinstance(right, Body):
-            return state_by_names(self, op, right)
+            return record_rule_by_column_names(self, op, right)
         if isinstance(right, (Term, str, bytes, int, float)) or not isinstance(right, Iterable):
             fail(
                 "FAC03",
                 f"`{right!r}` is neither a list of rows nor a collection",
                 f"write facts as a list of rows: `{self.name} <= [(...)]`",
             )
-        operator(op, "")
+        rule_operator(op, "")
         if isinstance(right, dict):
             fail("FAC03", "facts are a list of rows, not a dict", f"write `{self.name} <= [...]`")
-        return self._facts(right)
+        return self._record_facts(right)
 
-    def _facts(self, rows: Iterable[Any], at: int | None = None) -> Rule:
+    def _record_facts(self, rows: Iterable[Any], at: int | None = None) -> RecordedRule:
         # The order of a set differs from run to run.
         listed = sorted(rows, key=order_key) if isinstance(rows, (set, frozenset)) else list(rows)
         for row in listed:
@@ -278,28 +291,28 @@ class Collection(Declared, Operand):
                         f"the fact {row!r} contains the variable `{cell!r}`",
                         "facts are constants; to use variables write a rule with a body",
                     )
-        inside = scope.required("a fact")
-        inside.statements.facts.append(Given(self, tuple(listed), at, span_at(user_frame())))
-        return Rule()
+        inside = scope.require_scope("a fact")
+        inside.statements.facts.append(StatedFacts(self, tuple(listed), at, span_at(user_frame())))
+        return RecordedRule()
 
-    def _whole(self, op: ir.Operator, source: Collection) -> Rule:
+    def _record_copy_rule(self, op: ir.Operator, source: Collection) -> RecordedRule:
         """State `path <= link`, which derives every row, column by column."""
-        source._needs_name()
+        source._require_name()
         mine, theirs = len(self.columns), len(source.columns)
         if mine != theirs:
             fail(
                 "COL11",
                 f"`{self.name}` has {pluralize(mine, 'column')}, but `{source.name}` has {theirs}",
-                f"name the columns: `{self.name}(...) {op} {with_columns(source)}`",
+                f"name the columns: `{self.name}(...) {op} {signature_text(source)}`",
             )
-        inside = scope.required("a rule")
+        inside = scope.require_scope("a rule")
         span = span_at(user_frame())
         args = tuple(ir.Var(column.name) for column in self.columns)
         body = ir.Atom(source.name, args, span=span)
         inside.statements.rules.append(
-            Stated(self, args, op, (body,), frozenset({self, source}), span)
+            StatedRule(self, args, op, (body,), frozenset({self, source}), span)
         )
-        return Rule()
+        return RecordedRule()
 
 
 class MarkedCollection(Operand):
@@ -313,26 +326,26 @@ class MarkedCollection(Operand):
 
     def __pos__(self) -> MarkedCollection:
         if self.mark != "-":
-            self._second_mark()
+            self._reject_second_mark()
         return MarkedCollection(self.collection, "+-")
 
-    def _second_mark(self) -> NoReturn:
+    def _reject_second_mark(self) -> NoReturn:
         fail(
             "TIM05",
             f"two marks on the collection `{self.collection.name}`",
             "the operators are <=, <+ (next tick), <- (delete), <+- (replace), <~ (send)",
         )
 
-    __neg__ = __invert__ = _second_mark
+    __neg__ = __invert__ = _reject_second_mark
 
     def _as_body(self) -> NoReturn:
-        mistakes.collection_without_columns(self.collection)
+        syntax_errors.reject_bare_collection(self.collection)
 
     def _as_value(self) -> NoReturn:
-        mistakes.collection_as_value(self.collection)
+        syntax_errors.reject_collection_as_value(self.collection)
 
     def __and__(self, other: Any) -> NoReturn:
-        mistakes.collection_without_columns(self.collection)
+        syntax_errors.reject_bare_collection(self.collection)
 
 
 class FactsAt:
@@ -344,9 +357,9 @@ class FactsAt:
         self._collection = collection
         self._tick = tick
 
-    def __le__(self, rows: Any) -> Rule:
-        self._collection._needs_name()
-        return self._collection._facts(rows, self._tick)
+    def __le__(self, rows: Any) -> RecordedRule:
+        self._collection._require_name()
+        return self._collection._record_facts(rows, self._tick)
 
 
 def named(name: str, collection: Collection, wire: str = "") -> Collection:

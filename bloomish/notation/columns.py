@@ -18,7 +18,7 @@ from bloomish.ir.text import type_text
 from bloomish.lattices import records
 from bloomish.lattices.composed_types import is_optional, leaf_types
 from bloomish.lattices.values import Values, ValueTypeError
-from bloomish.notation.source import fail
+from bloomish.notation.source_locations import fail
 
 T = TypeVar("T")
 
@@ -97,23 +97,23 @@ def column_type(written: Any) -> ir.Type:
         if not written:
             fail("COL07", "a tuple type needs a type for each item", "write `(int, str)`")
         if written[1:] == (Ellipsis,):
-            return _any_number_of(written[0])
+            return _variadic_tuple_type(written[0])
         return ir.TupleOf(tuple(column_type(item) for item in written))
     origin = typing.get_origin(written)
     args = typing.get_args(written)
     if origin is tuple:
         return column_type(args) if args else ir.TupleOf(())
     if origin is list and len(args) == 1:
-        return ir.Plain("List", _inside(args[0], written), python="list")
+        return ir.Plain("List", _inner_type(args[0], written), python="list")
     if origin is typing.Literal:
-        return _literal(args)
+        return _literal_type(args)
     if origin in (typing.Union, types.UnionType) and len(args) == 2 and types.NoneType in args:
-        inner = _inside(args[args[0] is types.NoneType], written)
+        inner = _inner_type(args[args[0] is types.NoneType], written)
         return inner if inner == _ANY or is_optional(inner) else ir.Plain("Optional", inner)
     if isinstance(written, type) and issubclass(written, Enum):
-        return _enum(written)
+        return _enum_type(written)
     if is_record(written):
-        return _record(written)
+        return _record_type(written)
     lattice = getattr(written, "__ir_type__", None)
     if lattice is not None:
         type_ = lattice() if callable(lattice) else lattice
@@ -151,7 +151,7 @@ def column_type(written: Any) -> ir.Type:
     )
 
 
-def _inside(written: Any, whole: object) -> ir.Type:
+def _inner_type(written: Any, whole: object) -> ir.Type:
     """Return the `T` of `T | None` or `list[T]`."""
     type_ = column_type(written)
     if any(isinstance(part, ir.Lattice) for part in leaf_types(type_)):
@@ -159,18 +159,20 @@ def _inside(written: Any, whole: object) -> ir.Type:
     return type_
 
 
-def _any_number_of(written: Any) -> ir.Type:
+def _variadic_tuple_type(written: Any) -> ir.Type:
     """Return the type for `tuple[T, ...]`, or `Any` if `T` is not a type that can be checked."""
     try:
-        item = _inside(written, written)
+        item = _inner_type(written, written)
     except ProgramError:
         return _ANY
     return _ANY if item == _ANY else ir.Plain("List", item)
 
 
-def _choices(values: tuple[Any, ...], shown: str) -> ir.Plain:
+def _choice_type(values: tuple[Any, ...], shown: str) -> ir.Plain:
     for kind in (str, int):
-        if values and all(type(value) is kind and _fits(value, _ANY) for value in values):
+        if values and all(
+            type(value) is kind and _value_fits_type(value, _ANY) for value in values
+        ):
             return ir.Plain(kind.__name__, choices=values)
     fail(
         "COL07",
@@ -179,17 +181,17 @@ def _choices(values: tuple[Any, ...], shown: str) -> ir.Plain:
     )
 
 
-def _literal(values: tuple[Any, ...]) -> ir.Type:
+def _literal_type(values: tuple[Any, ...]) -> ir.Type:
     shown = f"Literal[{', '.join(map(repr, values))}]"
-    type_ = _choices(tuple(bare(value) for value in values if value is not None), shown)
+    type_ = _choice_type(tuple(bare(value) for value in values if value is not None), shown)
     return ir.Plain("Optional", type_) if None in values else type_
 
 
-def _enum(cls: type[Enum]) -> ir.Plain:
+def _enum_type(cls: type[Enum]) -> ir.Plain:
     if issubclass(cls, Flag):
         fix = "use an Enum, and a list or a SetUnion of its members"
         fail("COL07", f"{cls.__name__} is not a column type, because it is a Flag", fix)
-    type_ = _choices(tuple(member.value for member in cls), cls.__name__)
+    type_ = _choice_type(tuple(member.value for member in cls), cls.__name__)
     records.register_class(cls)
     return replace(type_, python=cls.__name__, members=tuple(member.name for member in cls))
 
@@ -224,7 +226,7 @@ def _field_types(cls: Any) -> tuple[Any, ...]:
     return tuple(hints.get(name, Any) for name in records.fields_of(cls) or ())
 
 
-def _record(cls: Any) -> ir.TupleOf:
+def _record_type(cls: Any) -> ir.TupleOf:
     names = records.fields_of(cls)
     if not issubclass(cls, tuple) and not cls.__dataclass_params__.frozen:
         fix = "write `@dataclass(frozen=True)`"
@@ -242,7 +244,7 @@ def _record(cls: Any) -> ir.TupleOf:
     return ir.TupleOf(items, cls.__name__, names)
 
 
-def column(name: str, written: Any) -> ir.Column:
+def parse_column(name: str, written: Any) -> ir.Column:
     """Return one column of a declaration."""
     if keyword.iskeyword(name) or not name.isidentifier() or name.startswith("_"):
         fail(
@@ -270,18 +272,18 @@ def column(name: str, written: Any) -> ir.Column:
             "but a key must not grow",
             f"give `{name}` a plain type, or remove `Key`",
         )
-    if default and isinstance(type_, ir.Plain) and not _fits(default[0], type_):
+    if default and isinstance(type_, ir.Plain) and not _value_fits_type(default[0], type_):
         fail(
             "COL12",
             f"the default of `{name}` is {default[0]!r}, which is no {type_text(type_)}",
             f"write a value of this type, as in `{name}=Default(int, 0)`",
         )
-    if default and _fits(default[0], _ANY):
+    if default and _value_fits_type(default[0], _ANY):
         default = (Values().lift(default[0], _ANY),)  # an Enum's value, a dataclass as a tuple
     return ir.Column(name, type_, key, default, was)
 
 
-def _fits(value: object, type_: ir.Plain) -> bool:
+def _value_fits_type(value: object, type_: ir.Plain) -> bool:
     try:
         Values().conform(type_)(value)
     except ValueTypeError:
@@ -289,13 +291,13 @@ def _fits(value: object, type_: ir.Plain) -> bool:
     return True
 
 
-def columns(declared: dict[str, Any]) -> tuple[ir.Column, ...]:
+def parse_columns(declared: dict[str, Any]) -> tuple[ir.Column, ...]:
     """Return the columns of a declaration, and decide which of them are the key.
 
     With lattice columns and no `Key`, the plain columns are the key: rows that
     agree on them merge.
     """
-    all_ = tuple(column(name, written) for name, written in declared.items())
+    all_ = tuple(parse_column(name, written) for name, written in declared.items())
     if not all_:
         fail(
             "COL08",

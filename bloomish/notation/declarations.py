@@ -8,7 +8,7 @@ from bloomish import ir
 from bloomish.ir.text import type_text
 from bloomish.notation import columns as columns_
 from bloomish.notation.collections import Collection
-from bloomish.notation.source import comment_at, fail, span_at, user_frame
+from bloomish.notation.source_locations import comment_at, fail, span_at, user_frame
 
 
 def _declare(
@@ -49,7 +49,7 @@ def _declare(
             options["sink"] = True
     if kind == "table" and isinstance(columns.get("renamed"), str):
         options["was"] = columns.pop("renamed")
-    declared = columns_.columns(columns)
+    declared = columns_.parse_columns(columns)
     if options.get("sink") and any(isinstance(column.type, ir.Lattice) for column in declared):
         fail(
             "DEC13",

@@ -20,18 +20,23 @@ from bloomish.ir.externals import Externals
 from bloomish.ir.walk import walk
 from bloomish.lattices.composed_types import expand
 from bloomish.lattices.values import Values, ValueTypeError
-from bloomish.notation.builtins import Lattices
+from bloomish.notation.builtins import LatticeReferences
+from bloomish.notation.class_body_records import (
+    Reference,
+    StatedAnnotation,
+    StatedFacts,
+    StatedRule,
+)
 from bloomish.notation.collections import Collection
 from bloomish.notation.columns import lattice_classes
 from bloomish.notation.embedding import Embedding
-from bloomish.notation.fields import names_fields, with_places
+from bloomish.notation.field_access import has_named_fields, resolve_field_names
 from bloomish.notation.functions import Function
-from bloomish.notation.heads import with_fetch
-from bloomish.notation.patterns import without_patterns
-from bloomish.notation.recorded import Boundary, Given, Reference, Stated
+from bloomish.notation.or_zero import expand_or_zero
+from bloomish.notation.partial_heads import with_row_lookup
 from bloomish.notation.scope import Scope
-from bloomish.notation.terms import Built
-from bloomish.notation.zeros import with_zeros
+from bloomish.notation.terms import RecordReference
+from bloomish.notation.tuple_patterns import without_patterns
 
 Statement = TypeVar("Statement", ir.Rule, ir.Guard)
 
@@ -49,10 +54,13 @@ def source_of(cls: type[Any]) -> str:
     return stored_path(cls)
 
 
-def _remembered(cls: type[Any]) -> ir.Class:
+def _class_metadata(cls: type[Any]) -> ir.Class:
     """Return the `ir.Class` that records a class's source, bases, docstring and position."""
     return ir.Class(
-        source_of(cls), tuple(map(source_of, _bases(cls))), _doc(cls), scope_of(cls).span
+        source_of(cls),
+        tuple(map(source_of, _bases(cls))),
+        _class_docstring(cls),
+        scope_of(cls).span,
     )
 
 
@@ -65,11 +73,11 @@ def _bases(cls: type[Any]) -> list[type[Any]]:
     ]
 
 
-def _doc(cls: type[Any]) -> str:
+def _class_docstring(cls: type[Any]) -> str:
     return inspect.cleandoc(vars(cls).get("__doc__") or "")
 
 
-def _of_class(owner: type[Any], statements: Sequence[Statement]) -> Sequence[Statement]:
+def _with_protocol_owner(owner: type[Any], statements: Sequence[Statement]) -> Sequence[Statement]:
     """If `owner` declares a protocol, record that class in the span of each statement."""
     scope = scope_of(owner)
     if not any(isinstance(boundary.value, ir.Guard) for boundary in scope.statements.boundaries):
@@ -82,12 +90,12 @@ def _of_class(owner: type[Any], statements: Sequence[Statement]) -> Sequence[Sta
     return [replace(statement, span=named(statement.span)) for statement in statements]
 
 
-def _name_of(used: Reference) -> str:
+def _reference_sort_key(used: Reference) -> str:
     """Sort key that makes the order of references independent of the hash seed."""
     return str(getattr(used, "name", "") or getattr(used, "__name__", type(used).__name__))
 
 
-class _Builder:
+class _Elaborator:
     """Collects one program, class by class."""
 
     def __init__(self, cls: type[Any]) -> None:
@@ -98,7 +106,7 @@ class _Builder:
         self.rules: list[ir.Rule] = []
         self.new: list[ir.Rule] = []
         """Rules that were not checked as part of another class."""
-        self.given: list[ir.Facts | Given] = []
+        self.given: list[ir.Facts | StatedFacts] = []
         self.guards: list[ir.Guard] = []
         self.assumptions: list[ir.Assume] = []
         self.intents: list[ir.Intent] = []
@@ -117,17 +125,17 @@ class _Builder:
         for base in self.classes:
             statements = scope_of(base).statements
             for stated in statements.rules:
-                self.state(stated, base)
-                if (zeros := with_zeros(stated, self.collections)) is not None:
+                self.add_rule(stated, base)
+                if (zeros := expand_or_zero(stated, self.collections)) is not None:
                     scratch, matched, unmatched = zeros
-                    self.add(scratch)
-                    self.state(matched, base)
-                    self.state(unmatched, base)
+                    self.add_collection(scratch)
+                    self.add_rule(matched, base)
+                    self.add_rule(unmatched, base)
             for given in statements.facts:
-                self.refer(given.span, frozenset({given.collection}))
+                self.resolve_references(given.span, frozenset({given.collection}))
                 self.given.append(given)
             for boundary in statements.boundaries:
-                self.bound(boundary, base)
+                self.add_annotation(boundary, base)
         classes = {name: cls for name, (_, cls) in self.lattices.items()}
         values = Values((decl for decl, _ in self.lattices.values()), classes)
         for decl, cls in self.lattices.values():
@@ -137,14 +145,14 @@ class _Builder:
             name=self.cls.__name__,
             collections=tuple(self.collections.values()),
             rules=tuple(self.rules),
-            facts=tuple(self.facts(given, values) for given in self.given),
+            facts=tuple(self.build_facts(given, values) for given in self.given),
             lattices=tuple(decl for decl, _ in self.lattices.values()),
             functions=tuple(decl for decl, _ in self.functions.values()),
             guards=tuple(self.guards),
             assumptions=tuple(self.assumptions),
             intents=tuple(self.intents),
-            doc=_doc(self.cls),
-            classes=tuple(map(_remembered, self.classes[1:])),  # the first is `Program` itself
+            doc=_class_docstring(self.cls),
+            classes=tuple(map(_class_metadata, self.classes[1:])),  # the first is `Program` itself
             modules=tuple(self.modules),
             span=own.span,
         )
@@ -153,7 +161,7 @@ class _Builder:
 
     # ------------------------------------------------------------- declarations
 
-    def add(self, collection: ir.Collection) -> None:
+    def add_collection(self, collection: ir.Collection) -> None:
         known = self.collections.get(collection.name)
         if known is not None:
             raise ProgramError(
@@ -169,8 +177,8 @@ class _Builder:
         data = declared._data
         if data.kind == "channel" and not data.wire:
             data = replace(data, wire=f"{owner.__name__}.{data.name}")
-        self.add(data)
-        self.classes_used(declared._lattices, data.span)
+        self.add_collection(data)
+        self.add_lattice_classes(declared._lattices, data.span)
 
     def embed(self, embedding: Embedding, owner: type[Any]) -> None:
         if not embedding._programs:  # a name for collections of this class
@@ -178,13 +186,13 @@ class _Builder:
         for cls in embedding._programs:
             inner = compiled(cls)
             for decl in inner.program.functions:
-                self.function(decl, inner.externals.functions[decl.name], embedding._span)
+                self.add_function(decl, inner.externals.functions[decl.name], embedding._span)
             for lattice in inner.program.lattices:
-                self.lattice(lattice, inner.externals.lattices[lattice.name], embedding._span)
-        program = _contents(embedding)
+                self.add_lattice(lattice, inner.externals.lattices[lattice.name], embedding._span)
+        program = _embedded_contents(embedding)
         for collection in program.collections:
-            self.add(collection)
-        self.rules += _of_class(owner, program.rules)
+            self.add_collection(collection)
+        self.rules += _with_protocol_owner(owner, program.rules)
         if embedding._columns and "_bloomish_compiled" not in vars(owner):
             self.new += program.rules
         for rule in program.rules:
@@ -195,62 +203,62 @@ class _Builder:
         self.intents += program.intents
         self.modules += program.modules
 
-    def function(self, decl: ir.FunctionDecl, python: Any, span: ir.Span) -> None:
-        _only_one(self.functions.setdefault(decl.name, (decl, python)), decl, python, span)
+    def add_function(self, decl: ir.FunctionDecl, python: Any, span: ir.Span) -> None:
+        _check_unique_name(self.functions.setdefault(decl.name, (decl, python)), decl, python, span)
 
-    def lattice(self, decl: ir.LatticeDecl, cls: type[Any], span: ir.Span) -> None:
-        _only_one(self.lattices.setdefault(decl.name, (decl, cls)), decl, cls, span)
+    def add_lattice(self, decl: ir.LatticeDecl, cls: type[Any], span: ir.Span) -> None:
+        _check_unique_name(self.lattices.setdefault(decl.name, (decl, cls)), decl, cls, span)
 
-    def classes_used(self, classes: frozenset[type[Any]], span: ir.Span) -> None:
+    def add_lattice_classes(self, classes: frozenset[type[Any]], span: ir.Span) -> None:
         for cls in sorted(classes, key=lambda class_: (class_.__module__, class_.__qualname__)):
-            self.lattice(cls.__ir_decl__(), cls, span)
+            self.add_lattice(cls.__ir_decl__(), cls, span)
 
     # --------------------------------------------------------------- statements
 
-    def refer(self, span: ir.Span, uses: frozenset[Reference]) -> None:
+    def resolve_references(self, span: ir.Span, uses: frozenset[Reference]) -> None:
         """Check that the collections belong to this program, and add the functions to it."""
-        for used in sorted(uses, key=_name_of):
+        for used in sorted(uses, key=_reference_sort_key):
             if isinstance(used, Function):
-                self.function(used._decl, used.__wrapped__, span)
-                self.classes_used(used._lattices, used._decl.span)
-            elif isinstance(used, Lattices):
-                self.classes_used(used.classes, span)
-            elif isinstance(used, Built):
-                self.classes_used(lattice_classes(used.cls), span)
+                self.add_function(used._decl, used.__wrapped__, span)
+                self.add_lattice_classes(used._lattices, used._decl.span)
+            elif isinstance(used, LatticeReferences):
+                self.add_lattice_classes(used.classes, span)
+            elif isinstance(used, RecordReference):
+                self.add_lattice_classes(lattice_classes(used.cls), span)
             elif isinstance(used, Collection) and used._root not in self.scopes:
-                raise _foreign(span, used, self.cls)
+                raise _foreign_collection_error(span, used, self.cls)
 
-    def state(self, stated: Stated, owner: type[Any]) -> None:
-        self.refer(stated.span, stated.uses)
+    def add_rule(self, stated: StatedRule, owner: type[Any]) -> None:
+        self.resolve_references(stated.span, stated.uses)
         head = stated.head.name
         ordinal = self.ordinals[head] = self.ordinals.get(head, 0) + 1
         if stated.rule is None:
-            stated.rule = self.rule(stated)
-        (rule,) = _of_class(owner, [replace(stated.rule, name=f"{head}_{ordinal}")])
+            stated.rule = self.build_rule(stated)
+        (rule,) = _with_protocol_owner(owner, [replace(stated.rule, name=f"{head}_{ordinal}")])
         self.rules.append(rule)
         if READS_CALLER in rule.body:
             self.collections.setdefault(CALLER.name, replace(CALLERS, span=rule.span))
         if "_bloomish_compiled" not in vars(owner):
             self.new.append(rule)
 
-    def rule(self, stated: Stated) -> ir.Rule:
+    def build_rule(self, stated: StatedRule) -> ir.Rule:
         """Return a stated rule as data, without its name."""
         args = tuple(
-            arg if isinstance(arg, ir.Aggregate) else _lifted(arg, column.type)
+            arg if isinstance(arg, ir.Aggregate) else _lift_to_antichain(arg, column.type)
             for arg, column in zip(stated.args, stated.head.columns, strict=True)
         )
         rule = ir.Rule("", stated.head.name, args, stated.op, stated.body, span=stated.span)
         if CALLER in walk(rule):
             rule = replace(rule, body=(READS_CALLER, *rule.body))
             self.collections.setdefault(CALLER.name, replace(CALLERS, span=rule.span))
-        built = (used for used in stated.uses if isinstance(used, Built))
+        built = (used for used in stated.uses if isinstance(used, RecordReference))
         records = {
             construction.expr: construction.cls
             for construction in sorted(built, key=lambda construction: construction.cls.__name__)
         }
         rule = without_patterns(rule, self.collections, records)
-        rule = with_fetch(replace(rule, sets=stated.sets), stated.head.columns)
-        if not names_fields(rule):
+        rule = with_row_lookup(replace(rule, sets=stated.sets), stated.head.columns)
+        if not has_named_fields(rule):
             return rule
         declarations = ir.Program(
             "",
@@ -259,17 +267,17 @@ class _Builder:
             lattices=tuple(decl for decl, _ in self.lattices.values()),
             functions=tuple(decl for decl, _ in self.functions.values()),
         )
-        return with_places(rule, declarations, records)
+        return resolve_field_names(rule, declarations, records)
 
-    def bound(self, boundary: Boundary, owner: type[Any]) -> None:
-        self.refer(boundary.span, boundary.uses)
+    def add_annotation(self, boundary: StatedAnnotation, owner: type[Any]) -> None:
+        self.resolve_references(boundary.span, boundary.uses)
         if isinstance(boundary.value, ir.Intent):
             self.intents.append(boundary.value)
             return
         if isinstance(boundary.value, ir.Assume):
             self.assumptions.append(boundary.value)
             return
-        (guard,) = _of_class(owner, [boundary.value])
+        (guard,) = _with_protocol_owner(owner, [boundary.value])
         # The class repeats a module's `protocol(...)`, so that the promise covers its own rules
         # too.
         if guard.scope and guard in self.guards:
@@ -279,15 +287,15 @@ class _Builder:
         else:
             self.guards.append(guard)
 
-    def facts(self, given: ir.Facts | Given, values: Values) -> ir.Facts:
+    def build_facts(self, given: ir.Facts | StatedFacts, values: Values) -> ir.Facts:
         if isinstance(given, ir.Facts):
             return given
         collection = self.collections[given.collection.name]
-        rows = tuple(_row(collection, row, values, given.span) for row in given.rows)
+        rows = tuple(_conform_fact_row(collection, row, values, given.span) for row in given.rows)
         return ir.Facts(collection.name, rows, given.at, given.span)
 
 
-def _contents(embedding: Embedding) -> ir.Program:
+def _embedded_contents(embedding: Embedding) -> ir.Program:
     """Return the collections and rules that an embedding adds.
 
     The result is cached, because each subclass of the embedding class needs it again.
@@ -303,7 +311,7 @@ def _contents(embedding: Embedding) -> ir.Program:
     return embedding._contents
 
 
-def _lifted(expr: ir.Expr, type_: ir.Type) -> ir.Expr:
+def _lift_to_antichain(expr: ir.Expr, type_: ir.Type) -> ir.Expr:
     """Turn `(version, value)` into a one-element antichain, if the column is an `Antichain`.
 
     The user cannot write that antichain as a set if the version is a map or a set, because Python
@@ -317,13 +325,17 @@ def _lifted(expr: ir.Expr, type_: ir.Type) -> ir.Expr:
             return ir.SetExpr((expr,))
         case "Pair" | "Lex", ir.TupleExpr((first, second)):
             part_type, two = core.args
-            return ir.TupleExpr((_lifted(first, part_type), _lifted(second, two)))
+            return ir.TupleExpr(
+                (_lift_to_antichain(first, part_type), _lift_to_antichain(second, two))
+            )
         case "MapUnion", ir.MapExpr(items):
-            return ir.MapExpr(tuple((key, _lifted(value, core.args[1])) for key, value in items))
+            return ir.MapExpr(
+                tuple((key, _lift_to_antichain(value, core.args[1])) for key, value in items)
+            )
     return expr
 
 
-def _only_one(
+def _check_unique_name(
     known: tuple[ir.FunctionDecl | ir.LatticeDecl, Any],
     decl: ir.FunctionDecl | ir.LatticeDecl,
     python: Any,
@@ -352,7 +364,7 @@ def _check_bottom(decl: ir.LatticeDecl, cls: type[Any], values: Values) -> None:
         ) from None
 
 
-def _row(
+def _conform_fact_row(
     collection: ir.Collection, row: object, values: Values, span: ir.Span
 ) -> tuple[object, ...]:
     wanted = len(collection.columns)
@@ -389,7 +401,7 @@ def _row(
     return tuple(found)
 
 
-def _foreign(span: ir.Span, used: Collection, cls: type[Any]) -> ProgramError:
+def _foreign_collection_error(span: ir.Span, used: Collection, cls: type[Any]) -> ProgramError:
     """Return the error about a collection of a class that this one neither inherits nor uses."""
     if used._root is None:
         return ProgramError(
@@ -417,7 +429,7 @@ def scope_of(cls: type[Any]) -> Scope:
 
 def elaborate(cls: type[Any]) -> tuple[Compiled, Sequence[ir.Rule]]:
     """Return the program of a class, and the rules that no other class has checked yet."""
-    builder = _Builder(cls)
+    builder = _Elaborator(cls)
     return builder.build(), builder.new
 
 
@@ -430,7 +442,7 @@ def compiled(cls: type[Any]) -> Compiled:
     return found
 
 
-def inherited(bases: tuple[type, ...]) -> Mapping[str, str]:
+def inherited_names(bases: tuple[type, ...]) -> Mapping[str, str]:
     """Map each name that the base classes declare to the class that declares it."""
     found: dict[str, str] = {}
     for base in bases:

@@ -11,7 +11,7 @@ from bloomish.ir.embedding import rename_clashing_columns
 from bloomish.notation import columns as columns_
 from bloomish.notation import scope
 from bloomish.notation.collections import Collection
-from bloomish.notation.source import fail, span_at, user_frame
+from bloomish.notation.source_locations import fail, span_at, user_frame
 
 P = TypeVar("P", bound="type[Any]")
 Columns = Mapping[str, tuple[ir.Column, ...]]
@@ -45,7 +45,7 @@ class Embedding:
         self._root: scope.Scope | None = None
         self._added: dict[str, Collection] = {}
 
-    def _within(self, outer: Embedding) -> Embedding:
+    def _nested_in(self, outer: Embedding) -> Embedding:
         """Return this embedding as seen from one level further out, under the path of `outer`."""
         inner = Embedding(self._programs, self._span, self._roles, self._columns)
         inner._name = self._name
@@ -59,11 +59,11 @@ class Embedding:
         return (*(self._outer._path if self._outer is not None else ()), self._name)
 
     @property
-    def _what(self) -> str:
-        return _listed(self._programs)
+    def _program_names_text(self) -> str:
+        return _program_list_text(self._programs)
 
     def __repr__(self) -> str:
-        return f"{self._name or '?'} = use({self._what})"
+        return f"{self._name or '?'} = use({self._program_names_text})"
 
     def __getattr__(self, name: str) -> Any:
         if name.startswith("_"):
@@ -74,26 +74,28 @@ class Embedding:
                 "this embedded program has no name yet",
                 "assign it first: `inner = use(Other)`",
             )
-        declared = self._find(name)
+        declared = self._find_member(name)
         if isinstance(declared, Collection):
             path = self._path[:-1] if name in self._added else (*self._path, *declared._path)
-            columns = tuple(new for old in declared.columns for new in self._replaced(old))
+            columns = tuple(
+                new for old in declared.columns for new in self._replacement_columns(old)
+            )
             data = replace(declared._data, columns=columns)
             return Collection(data, declared._declared, path, self._root, declared._lattices)
         if isinstance(declared, Embedding):
-            return declared._within(self)
+            return declared._nested_in(self)
         names = [
             *self._added,
-            *(name for program_class in self._programs for name in names_of(program_class)),
+            *(name for program_class in self._programs for name in declared_names(program_class)),
         ]
         known = ", ".join(f"`{known}`" for known in names) or "none"
         fail(
             "USE04",
-            f"`{self._what}`, used as `{self._name}`, has no collection `{name}`",
+            f"`{self._program_names_text}`, used as `{self._name}`, has no collection `{name}`",
             f"it has {known}",
         )
 
-    def _find(self, name: str) -> object:
+    def _find_member(self, name: str) -> object:
         """Return what is declared under a name: a collection or an embedded program."""
         if name in self._added:
             return self._added[name]
@@ -108,7 +110,7 @@ class Embedding:
             None,
         )
 
-    def _replaced(self, column: ir.Column) -> tuple[ir.Column, ...]:
+    def _replacement_columns(self, column: ir.Column) -> tuple[ir.Column, ...]:
         new = self._columns.get(column.name)
         return (
             (column,)
@@ -121,7 +123,7 @@ class Embedding:
         if name.startswith("_"):
             object.__setattr__(self, name, value)
             return
-        here = scope.current()
+        here = scope.current_scope()
         if here is None or here is not self._root or self._outer is not None:
             fail(
                 "USE11",
@@ -134,10 +136,11 @@ class Embedding:
                 f"`{self._name}.{name}` is not given a new collection",
                 f"declare one: `{self._name}.{name} = table(...)`",
             )
-        if self._find(name) is not None:
+        if self._find_member(name) is not None:
             fail(
                 "USE11",
-                f"`{self._what}`, used as `{self._name}`, has a collection `{name}` already",
+                f"`{self._program_names_text}`, used as `{self._name}`, has a collection `{name}` "
+                "already",
                 "take another name",
             )
         value._data = replace(value._data, name=value._data.name or f"{self._name}.{name}")
@@ -153,7 +156,7 @@ class Embedding:
         )
 
 
-def names_of(program: type[Any]) -> list[str]:
+def declared_names(program: type[Any]) -> list[str]:
     """Return the names of a program's collections and embedded programs, inherited ones too."""
     found: dict[str, None] = {}
     for cls in reversed(program.__mro__):
@@ -187,7 +190,7 @@ def use(*programs: type[Any], **replaced: Any) -> Any:
             )
     roles = {name: role for name, role in replaced.items() if isinstance(role, str)}
     columns = {
-        name: tuple(columns_.column(column, type_) for column, type_ in types.items())
+        name: tuple(columns_.parse_column(column, type_) for column, type_ in types.items())
         for name, types in replaced.items()
         if isinstance(types, dict)
     }
@@ -196,7 +199,7 @@ def use(*programs: type[Any], **replaced: Any) -> Any:
     return Embedding(programs, span_at(user_frame()), roles, columns)
 
 
-def _listed(programs: tuple[type[Any], ...]) -> str:
+def _program_list_text(programs: tuple[type[Any], ...]) -> str:
     return ", ".join(program.__name__ for program in programs) or "use()"
 
 
@@ -216,7 +219,7 @@ def _check_replaced(
         listed = ", ".join(f"`{role_name}`" for role_name in sorted(roles | free)) or "none"
         fail(
             "USE10",
-            f"{_listed(programs)} has no role or column `{name}` that can be replaced",
+            f"{_program_list_text(programs)} has no role or column `{name}` that can be replaced",
             f"it has {listed}; a role is replaced by a role's name, a column of type Any by "
             'columns: `{"key": str}`',
         )
@@ -224,21 +227,23 @@ def _check_replaced(
         if any(rename_clashing_columns([column], program.ir) != (column,) for program in programs):
             fail(
                 "USE10",
-                f"`{column.name}` cannot replace the column `{name}` of {_listed(programs)}",
+                f"`{column.name}` cannot replace the column `{name}` of "
+                f"{_program_list_text(programs)}",
                 "take a name that this program does not use itself",
             )
         if isinstance(column.type, ir.Lattice) and not all(
-            _merges(collection, name) for collection in collections
+            _could_merge_rows(collection, name) for collection in collections
         ):
             fail(
                 "USE10",
                 f"the lattice `{column.name}` cannot replace the column `{name}` of "
-                f"{_listed(programs)}, because other columns there are neither key nor lattice",
+                f"{_program_list_text(programs)}, because other columns there are neither key nor "
+                "lattice",
                 "declare all other columns as `Key` in the embedded program, or take a plain type",
             )
 
 
-def _merges(collection: ir.Collection, name: str) -> bool:
+def _could_merge_rows(collection: ir.Collection, name: str) -> bool:
     """Return whether rows could merge if this column held a lattice."""
     names = {column.name for column in collection.columns}
     return name not in names or all(

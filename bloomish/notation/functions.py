@@ -14,12 +14,12 @@ from typing import Any, NoReturn, overload
 from bloomish import ir
 from bloomish.deprecated import stored_path
 from bloomish.ir.errors import ProgramError, pluralize
-from bloomish.notation import mistakes, scope
+from bloomish.notation import scope, syntax_errors
+from bloomish.notation.class_body_records import Reference
 from bloomish.notation.columns import annotated_type, lattice_classes
 from bloomish.notation.literals import Operand
-from bloomish.notation.recorded import Reference
-from bloomish.notation.source import definition, fail
-from bloomish.notation.terms import Expression, Term, operand
+from bloomish.notation.source_locations import definition_span, fail
+from bloomish.notation.terms import Expression, Term, require_value
 
 _NO_VALUE = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 
@@ -31,20 +31,20 @@ class Function(Reference, Operand):
         self.__wrapped__ = python
         self.__name__ = python.__name__
         self.__doc__ = python.__doc__
-        self._decl, self._lattices = _declaration(python, monotone)
+        self._decl, self._lattices = _function_declaration(python, monotone)
         self._defaults: tuple[Any, ...] = getattr(python, "__defaults__", None) or ()
 
     def __repr__(self) -> str:
         return f"@function {self.__name__}"
 
     def _as_value(self) -> NoReturn:
-        mistakes.not_called(self.__name__, f"{self.__name__}(x)")
+        syntax_errors.reject_uncalled_function(self.__name__, f"{self.__name__}(x)")
 
     _as_body = _as_value
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         if not any(isinstance(arg, Term) for arg in (*args, *kwargs.values())):
-            if scope.current() is None:
+            if scope.current_scope() is None:
                 return self.__wrapped__(*args, **kwargs)
         name = self.__name__
         if kwargs:
@@ -62,7 +62,7 @@ class Function(Reference, Operand):
                 f"{'is' if len(args) == 1 else 'are'} given",
                 f"it is declared at {self._decl.span.file}:{self._decl.span.line}",
             )
-        terms = [operand(arg, f"`{name}()`") for arg in args]
+        terms = [require_value(arg, f"`{name}()`") for arg in args]
         uses = frozenset({self}).union(*(term._uses for term in terms))
         return Expression(ir.Call(name, tuple(term._expr for term in terms)), uses)
 
@@ -78,12 +78,12 @@ def function(python: Callable[..., Any] | None = None, /, *, monotone: bool = Fa
     return Function(python, monotone)
 
 
-def _declaration(
+def _function_declaration(
     python: Callable[..., Any], monotone: bool
 ) -> tuple[ir.FunctionDecl, frozenset[type[Any]]]:
     """Return a function's declaration, and the users' lattices in its annotations."""
     code = getattr(python, "__code__", None)
-    span = ir.Span() if code is None else definition(code)
+    span = ir.Span() if code is None else definition_span(code)
 
     def refuse(code: str, what: str, fix: str) -> NoReturn:
         raise ProgramError(span, what, fix, code=code)
@@ -127,7 +127,7 @@ def _declaration(
                 f"the parameter `{parameter.name}` of `{name}` has no type",
                 f"annotate it: `{parameter.name}: int` (or `Any`)",
             )
-        params.append(_annotation(hints[parameter.name], name, span))
+        params.append(_annotation_type(hints[parameter.name], name, span))
         lattices |= lattice_classes(hints[parameter.name])
     if "return" not in hints:
         refuse("FUN10", f"`{name}` has no result type", f"annotate it: `def {name}(...) -> int:`")
@@ -136,14 +136,14 @@ def _declaration(
         name,
         stored_path(python),
         tuple(params),
-        _annotation(hints["return"], name, span),
+        _annotation_type(hints["return"], name, span),
         monotone,
         span,
     )
     return decl, lattices
 
 
-def _annotation(written: Any, name: str, span: ir.Span) -> ir.Type:
+def _annotation_type(written: Any, name: str, span: ir.Span) -> ir.Type:
     """Return an annotation as a column type; an error names the function."""
     try:
         return annotated_type(written)

@@ -22,7 +22,7 @@ from bloomish.notation.columns import column_type
 from bloomish.notation.declarations import invariant
 from bloomish.notation.functions import Function
 from bloomish.notation.program import Program
-from bloomish.notation.source import comment_at, fail, span_at, user_frame
+from bloomish.notation.source_locations import comment_at, fail, span_at, user_frame
 
 Examples = Callable[[Random], Sequence[Any]]
 """Returns random arguments for one call of a function."""
@@ -34,9 +34,9 @@ class Claims(Program):
     _bloomish_claims = True
 
 
-def inside_claims(what: str) -> scope.Scope:
+def require_claims_scope(what: str) -> scope.Scope:
     """Return the class body that is running, which must be one of claims."""
-    body = scope.required(what)
+    body = scope.require_scope(what)
     if not any(issubclass(base, Claims) for base in body.bases):
         fail(
             "CLA01",
@@ -59,7 +59,7 @@ def chain_carrier(type_: ir.Type) -> ir.Type | None:
     return None
 
 
-def unmerged(type_: ir.Type) -> ir.Type:
+def unmerged_column_type(type_: ir.Type) -> ir.Type:
     """Return a column's type in the history that claims see, where lattice values do not merge."""
     return (chain_carrier(type_) or ir.Plain("Any")) if isinstance(type_, ir.Lattice) else type_
 
@@ -83,12 +83,12 @@ class Lemma(Collection):
 
     def using(self, before: str = "", *, after: str = "") -> Self:
         """Prove that each step keeps the lemma, if these invariants hold before and after it."""
-        self._premises = Premises(_names(before), _names(after))
+        self._premises = Premises(_parse_premise_names(before), _parse_premise_names(after))
         return self
 
     def implied_by(self, invariants: str) -> Self:
         """Prove that the lemma holds in every state in which these invariants hold."""
-        self._premises = Premises((), _names(invariants), is_implied=True)
+        self._premises = Premises((), _parse_premise_names(invariants), is_implied=True)
         return self
 
 
@@ -106,7 +106,7 @@ class Calls(Collection):
     _function: Function
 
 
-def _names(text: Any) -> tuple[str, ...]:
+def _parse_premise_names(text: Any) -> tuple[str, ...]:
     if not isinstance(text, str):
         fail("CLA07", f"premises are names in one text, not {text!r}", 'write `using("one other")`')
     return tuple(text.split())
@@ -114,7 +114,7 @@ def _names(text: Any) -> tuple[str, ...]:
 
 def lemma(*args: Any, **columns: Any) -> Lemma:
     """Declare an invariant that names its premises, with `.using(...)` or `.implied_by(...)`."""
-    inside_claims("`lemma`")
+    require_claims_scope("`lemma`")
     declared = invariant(*args, **columns)
     made = Lemma(declared._data, lattices=declared._lattices)
     return made.using()
@@ -122,7 +122,7 @@ def lemma(*args: Any, **columns: Any) -> Lemma:
 
 def contract(*args: Any, **columns: Any) -> Collection:
     """Declare what functions never return.  Its rules read `calls`, and `prove` tests them."""
-    inside_claims("`contract`")
+    require_claims_scope("`contract`")
     declared = invariant(*args, **columns)
     return Contract(declared._data, lattices=declared._lattices)
 
@@ -136,7 +136,7 @@ def calls(function: Any, *, examples: Examples | None = None) -> Collection:
     give `examples`: a Python function that takes a `random.Random`, and returns the arguments of
     one call.
     """
-    inside_claims("`calls`")
+    require_claims_scope("`calls`")
     if not isinstance(function, Function):
         fail("CLA07", f"`calls` takes a `@function`, not {function!r}", "write `calls(majority)`")
     if not (examples is None or callable(examples)):
@@ -148,7 +148,7 @@ def calls(function: Any, *, examples: Examples | None = None) -> Collection:
     declared = function._decl
     frame = user_frame()
     names = (*(f"argument_{place}" for place in range(len(declared.params))), "result")
-    types = map(unmerged, (*declared.params, declared.result))
+    types = map(unmerged_column_type, (*declared.params, declared.result))
     columns = tuple(map(ir.Column, names, types))
     shown = Calls(ir.Collection("", "input", columns, doc=comment_at(frame), span=span_at(frame)))
     shown._function = function
@@ -158,7 +158,7 @@ def calls(function: Any, *, examples: Examples | None = None) -> Collection:
 
 def opaque(*types: Any) -> None:
     """Let the prover treat values of these record and set types as atomic, without their parts."""
-    body = inside_claims("`opaque`")
+    body = require_claims_scope("`opaque`")
     for type_ in map(column_type, types):
         is_set = isinstance(type_, ir.Lattice) and type_.name == "SetUnion" and not has_any(type_)
         if not (is_set or isinstance(type_, ir.TupleOf) and type_.items):
@@ -172,7 +172,7 @@ def opaque(*types: Any) -> None:
 
 def arbitrary(*collections: Any) -> None:
     """Let the prover ignore the rules of these collections: a proof holds for any rows in them."""
-    body = inside_claims("`arbitrary`")
+    body = require_claims_scope("`arbitrary`")
     for collection in collections:
         if not isinstance(collection, Collection) or collection.kind not in ("scratch", "table"):
             fail(
@@ -183,7 +183,7 @@ def arbitrary(*collections: Any) -> None:
         body.statements.hints.append(collection)
 
 
-class Called(NamedTuple):
+class ContractedFunction(NamedTuple):
     """A function that contracts make statements about."""
 
     declared: ir.FunctionDecl
@@ -192,25 +192,25 @@ class Called(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Guidance:
+class ProofHints:
     """The lemmas, contracts and hints that the claims about one cluster give the prover."""
 
     lemmas: Mapping[str, Premises] = field(default_factory=dict)
     contracts: tuple[str, ...] = ()
-    calls: Mapping[str, Called] = field(default_factory=dict)
+    calls: Mapping[str, ContractedFunction] = field(default_factory=dict)
     opaque: frozenset[ir.Type] = frozenset()
     arbitrary: Mapping[str, frozenset[str]] = field(default_factory=dict)
     """Maps each role to the collections whose rules the prover ignores: see `arbitrary()`."""
 
 
-def guidance_of(
+def collect_proof_hints(
     bodies: Sequence[scope.Scope], roles: Mapping[str, Sequence[scope.Scope]]
-) -> Guidance:
+) -> ProofHints:
     """Return the guidance in the class bodies of claims, given the class bodies of each role."""
     declared = [declaration for body in bodies for declaration in body.statements.declared]
     hints = [hint for body in bodies for hint in body.statements.hints]
     ignored = [hint for hint in hints if isinstance(hint, Collection)]
-    guidance = Guidance(
+    guidance = ProofHints(
         {
             declaration.name: declaration._premises
             for declaration in declared
@@ -218,7 +218,7 @@ def guidance_of(
         },
         tuple(declaration.name for declaration in declared if isinstance(declaration, Contract)),
         {
-            declaration.name: Called(
+            declaration.name: ContractedFunction(
                 declaration._function._decl,
                 declaration._function.__wrapped__,
                 declaration._examples,
@@ -235,8 +235,8 @@ def guidance_of(
     return replace(guidance, arbitrary=arbitrary)
 
 
-def mistakes_in(
-    guidance: Guidance,
+def proof_hint_errors(
+    guidance: ProofHints,
     program: ir.Program,
     invariants: Sequence[str],
     behind: Callable[[str], Sequence[str]],

@@ -14,8 +14,8 @@ from collections.abc import Iterable, Iterator
 
 from bloomish.checks.impure_functions import CHANCE, CLOCK, Source, impure_reads, source_of_call
 from bloomish.ir.diagnostics import Diagnostic
+from bloomish.notation.class_body_records import DeclaredCollection
 from bloomish.notation.class_source import ClassSource
-from bloomish.notation.recorded import Declared
 from bloomish.notation.terms import Var
 
 _CLOCK_CURE = "write `now()` in a rule; `now().to_datetime()` and `now().to_date()` convert it"
@@ -52,7 +52,7 @@ def _is_part_of_the_program(source: ClassSource, statement: ast.stmt) -> bool:
         case ast.Assign([target, *_]) | ast.AnnAssign(target):
             names = ast.walk(target)
             values = (source.names.value(name) for name in names if isinstance(name, ast.Name))
-            return any(isinstance(value, Declared) for value in values)
+            return any(isinstance(value, DeclaredCollection) for value in values)
     return isinstance(statement, ast.Expr)
 
 
@@ -71,7 +71,9 @@ def _cure_for_chance(source: ClassSource, nodes: Iterable[ast.AST]) -> str:
         return _PROGRAM_CURE
     values = (source.names.value(node) for node in nodes if isinstance(node, ast.Name))
     calls = [
-        value.name for value in values if isinstance(value, Declared) and value.kind == "input"
+        value.name
+        for value in values
+        if isinstance(value, DeclaredCollection) and value.kind == "input"
     ]
     return _SERVICE_CURE.format(call=calls[0] if calls else "operation")
 
@@ -112,13 +114,15 @@ class _Finder:
                     yield node, read
             elif isinstance(node, ast.Name) and node.id in self._assigned:
                 value = self._source.names.value(node)
-                is_data = not (isinstance(value, (Var, Declared)) or inspect.isfunction(value))
+                is_data = not (
+                    isinstance(value, (Var, DeclaredCollection)) or inspect.isfunction(value)
+                )
                 if is_data and node.id not in followed:
                     yield from self.calls(ast.walk(self._assigned[node.id]), followed | {node.id})
 
     def _read_by(self, call: ast.Call) -> Source | None:
         names = self._source.names
-        if isinstance(names.value(call.func), Declared):
+        if isinstance(names.value(call.func), DeclaredCollection):
             return None
         reads = [source_of_call(call, names.of(call.func), self._is_seeded)]
         if _is_helper(self._source, call.func):

@@ -31,7 +31,7 @@ from bloomish.ir.errors import ProgramError
 from bloomish.ir.text import type_text
 from bloomish.lattices.composed_types import ARITY
 from bloomish.notation.columns import column_type
-from bloomish.notation.source import definition, fail
+from bloomish.notation.source_locations import definition_span, fail
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -71,7 +71,7 @@ class Written:
         return f"{type(self).__name__}({shown})"
 
 
-def _types(parameters: tuple[Any, ...]) -> tuple[ir.Type, ...]:
+def _parameter_types(parameters: tuple[Any, ...]) -> tuple[ir.Type, ...]:
     return tuple(map(column_type, parameters))
 
 
@@ -92,7 +92,7 @@ class Shipped(Written):
                 f"{name} takes {takes}, not {len(parameters)}",
                 f"write `{_EXAMPLES[name]}`",
             )
-        types = _types(parameters)
+        types = _parameter_types(parameters)
         lattices = _LATTICE_PARAMETERS.get(name, ())
         for place, type_ in enumerate(types):
             if place in lattices and not isinstance(type_, ir.Lattice):
@@ -246,13 +246,13 @@ class Lattice(Written):
 
     @classmethod
     def _type(cls, parameters: tuple[Any, ...]) -> ir.Lattice:
-        return ir.Lattice(cls.__name__, _types(parameters))
+        return ir.Lattice(cls.__name__, _parameter_types(parameters))
 
     @classmethod
     def __ir_decl__(cls) -> ir.LatticeDecl:
         """Return the lattice as data."""
-        methods = _methods(cls)
-        (carrier,) = _types((cls.carrier,))
+        methods = _declared_methods(cls)
+        (carrier,) = _parameter_types((cls.carrier,))
         return ir.LatticeDecl(
             cls.__name__,
             f"{cls.__module__}:{cls.__qualname__}",
@@ -260,15 +260,15 @@ class Lattice(Written):
             tuple((name, kind) for name, kind, _ in methods),
             tuple((name, result) for name, _, result in methods),
             tuple(
-                (name, _parameters(getattr(cls, name), carrier))
+                (name, _method_parameter_types(getattr(cls, name), carrier))
                 for name, kind, _ in methods
                 if kind != "plain"
             ),
-            _span(cls),
+            _class_span(cls),
         )
 
 
-def _methods(cls: type[Lattice]) -> list[tuple[str, ir.MethodClass, ir.Type]]:
+def _declared_methods(cls: type[Lattice]) -> list[tuple[str, ir.MethodClass, ir.Type]]:
     methods = []
     for name in sorted({name for base in _bases(cls) for name in vars(base)}):
         if name.startswith("_") or name in _NOT_METHODS:
@@ -276,7 +276,7 @@ def _methods(cls: type[Lattice]) -> list[tuple[str, ir.MethodClass, ir.Type]]:
         function = getattr(cls, name)
         if inspect.isroutine(function):
             kind: ir.MethodClass = getattr(function, _MARK, "plain")
-            methods.append((name, kind, _result(cls, name, function, kind)))
+            methods.append((name, kind, _method_result_type(cls, name, function, kind)))
     return methods
 
 
@@ -284,7 +284,7 @@ def _bases(cls: type[Lattice]) -> list[type[Any]]:
     return [base for base in cls.__mro__ if issubclass(base, Lattice) and base is not Lattice]
 
 
-def _result(
+def _method_result_type(
     cls: type[Lattice], name: str, function: Callable[..., Any], kind: ir.MethodClass
 ) -> ir.Type:
     """Return the result type of a method, as given by its decorator or its annotation.
@@ -297,13 +297,13 @@ def _result(
         written = typing.get_type_hints(function).get("return")
     if written is None:
         return cls._type(()) if kind == "morphism" else ir.Plain("Any")
-    (type_,) = _types((written,))
+    (type_,) = _parameter_types((written,))
     if kind == "plain" or isinstance(type_, ir.Lattice):
         return type_
     if type_ == ir.Plain("bool"):
         return ir.Lattice("Bool")
     raise ProgramError(
-        definition(function.__code__),
+        definition_span(function.__code__),
         f"{cls.__name__}.{name} is marked @{kind}, but its result {type_text(type_)} is not a "
         "lattice",
         f"name the lattice of the result: `@{kind}(Max(int))`",
@@ -311,14 +311,14 @@ def _result(
     )
 
 
-def _parameters(function: Callable[..., Any], carrier: ir.Type) -> tuple[ir.Type, ...]:
+def _method_parameter_types(function: Callable[..., Any], carrier: ir.Type) -> tuple[ir.Type, ...]:
     """Return the types of a method's arguments; without an annotation it is the carrier's."""
     hints = typing.get_type_hints(function)
     names = list(inspect.signature(function).parameters)[1:]
     return tuple(column_type(hints[name]) if name in hints else carrier for name in names)
 
 
-def _span(cls: type[Any]) -> ir.Span:
+def _class_span(cls: type[Any]) -> ir.Span:
     try:
         file = inspect.getsourcefile(cls) or ""
         lines, line = inspect.getsourcelines(cls)
@@ -327,7 +327,7 @@ def _span(cls: type[Any]) -> ir.Span:
     return ir.Span(file, line, 1, lines[0].strip())
 
 
-def _marked(kind: ir.MethodClass, method_or_result: Any) -> Any:
+def _mark_method(kind: ir.MethodClass, method_or_result: Any) -> Any:
     def mark(function: Any) -> Any:
         plain = function.__func__ if isinstance(function, staticmethod) else function
         setattr(plain, _MARK, kind)
@@ -355,7 +355,7 @@ def morphism(method_or_result: Any) -> Any:
     `@morphism(Bool)` names the lattice of the result.  Without a name it is the lattice
     itself, or Bool for a method that is annotated `-> bool`.
     """
-    return _marked("morphism", method_or_result)
+    return _mark_method("morphism", method_or_result)
 
 
 @typing.overload
@@ -368,4 +368,4 @@ def monotone(method_or_result: Any) -> Any:
 
     `@monotone(Max(int))` names the lattice of the result.
     """
-    return _marked("monotone", method_or_result)
+    return _mark_method("monotone", method_or_result)

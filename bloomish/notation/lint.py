@@ -20,14 +20,14 @@ from bloomish.checks.unread_calls import unread_calls
 from bloomish.checks.unused_declarations import unused_in_service, unused_inputs
 from bloomish.ir.diagnostics import Diagnostic, emit, not_ignored
 from bloomish.ir.service import Written
+from bloomish.notation.class_body_records import DeclaredCollection
 from bloomish.notation.class_source import ClassSource
 from bloomish.notation.elaborate import compiled, scope_of
 from bloomish.notation.embedding import Embedding
-from bloomish.notation.identity_tests import identity_tests
 from bloomish.notation.idle_statements import dropped_conditions, methods
 from bloomish.notation.import_time_calls import import_time_calls
-from bloomish.notation.recorded import Declared
-from bloomish.notation.source import statement_at
+from bloomish.notation.is_none_warnings import identity_tests
+from bloomish.notation.source_locations import statement_at
 
 OURS = "bloomish."
 """The modules of bloomish itself, whose classes need no warnings for beginners."""
@@ -115,4 +115,6 @@ def _unused_declarations(cls: type[Any]) -> Iterable[Diagnostic]:
     if program.service is not None:
         return unused_in_service(Written(program))
     declared = scope_of(cls).statements.declared
-    return unused_inputs(program, (own.name for own in declared if isinstance(own, Declared)))
+    return unused_inputs(
+        program, (own.name for own in declared if isinstance(own, DeclaredCollection))
+    )

@@ -12,9 +12,21 @@ from typing import Any, NoReturn
 from bloomish import ir
 from bloomish.ir.text import atom_text, expr_text, literal_text
 from bloomish.ir.walk import variables_of
-from bloomish.notation import heads, mistakes, scope
-from bloomish.notation.recorded import Declared, Reference, Stated, with_columns
-from bloomish.notation.source import enclosing, fail, place, span_at, statement_at, user_frame
+from bloomish.notation import partial_heads, scope, syntax_errors
+from bloomish.notation.class_body_records import (
+    DeclaredCollection,
+    Reference,
+    StatedRule,
+    signature_text,
+)
+from bloomish.notation.source_locations import (
+    enclosing_node,
+    expression_span,
+    fail,
+    span_at,
+    statement_at,
+    user_frame,
+)
 
 
 class Operand:
@@ -54,9 +66,9 @@ class Body(Operand):
     def _literals(self) -> tuple[ir.Literal, ...]:
         return tuple(part._literal() if isinstance(part, Atom) else part for part in self._parts)
 
-    def _take(self) -> None:
+    def _mark_used(self) -> None:
         """Mark these literals as used; any that are left at the end are a mistake."""
-        inside = scope.current()
+        inside = scope.current_scope()
         if inside is not None:
             for part in self._parts:
                 inside.statements.loose.pop(id(part), None)
@@ -76,24 +88,24 @@ class Body(Operand):
                 bare = Body(right._parts, right._uses)
                 fix = f"the absence of a row is `notin({bare!r})`; {fix}"
             fail("TIM03", f"the mark `{right._mark}` is on a later literal of the body", fix)
-        return self._joined(right)
+        return self._conjoin(right)
 
-    def _joined(self, right: Body) -> Body:
+    def _conjoin(self, right: Body) -> Body:
         return Body(self._parts + right._parts, self._uses | right._uses, self._mark)
 
     def __rand__(self, other: Any) -> Body:
         return as_body(other) & self
 
     def __pos__(self) -> Body:
-        return self._with("+-" if self._mark == "-" else "+", {"", "-"})
+        return self._with_mark("+-" if self._mark == "-" else "+", {"", "-"})
 
     def __neg__(self) -> Body:
-        return self._with("-", {""})
+        return self._with_mark("-", {""})
 
     def __invert__(self) -> Body:
-        return self._with("~", {""})
+        return self._with_mark("~", {""})
 
-    def _with(self, mark: str, after: set[str]) -> Body:
+    def _with_mark(self, mark: str, after: set[str]) -> Body:
         if self._mark not in after:
             fail(
                 "TIM05",
@@ -102,7 +114,7 @@ class Body(Operand):
             )
         first = self._parts[0]
         if isinstance(first, ir.Condition):
-            mistakes.misplaced_mark(mark, expr_text(first.test), condition=True)
+            syntax_errors.reject_misplaced_mark(mark, expr_text(first.test), condition=True)
         return Body(self._parts, self._uses, mark)
 
     def __or__(self, other: Any) -> Any:
@@ -132,27 +144,27 @@ class Body(Operand):
         )
 
     def __bool__(self) -> bool:
-        mistakes.no_truth_value(repr(self))
+        syntax_errors.reject_truth_test(repr(self))
 
     def __eq__(self, other: object) -> Any:
-        return self._compared("==", other)
+        return self._reject_comparison("==", other)
 
     def __ne__(self, other: object) -> Any:
-        return self._compared("!=", other)
+        return self._reject_comparison("!=", other)
 
     def __le__(self, other: Any) -> Any:
-        return self._compared("<=", other)
+        return self._reject_comparison("<=", other)
 
     def __lt__(self, other: Any) -> Any:
-        return self._compared("<", other)
+        return self._reject_comparison("<", other)
 
     def __ge__(self, other: Any) -> Any:
-        return self._compared(">=", other)
+        return self._reject_comparison(">=", other)
 
     def __gt__(self, other: Any) -> Any:
-        return self._compared(">", other)
+        return self._reject_comparison(">", other)
 
-    def _compared(self, op: str, other: Any) -> NoReturn:
+    def _reject_comparison(self, op: str, other: Any) -> NoReturn:
         if isinstance(other, Body) and op in {"<=", "<"}:
             fail(
                 "RUL08",
@@ -161,7 +173,9 @@ class Body(Operand):
             )
         if self._mark or isinstance(other, Body):
             fail("RUL09", f"`{op}` between literals", "a rule is `head(...) <= body(...)`")
-        mistakes.missing_parentheses(f"`{op}` compares the literal `{self!r}` with a value")
+        syntax_errors.reject_missing_parentheses(
+            f"`{op}` compares the literal `{self!r}` with a value"
+        )
 
 
 class Atom(Body):
@@ -180,7 +194,7 @@ class Atom(Body):
 
     def __init__(
         self,
-        collection: Declared,
+        collection: DeclaredCollection,
         args: tuple[ir.HeadArg, ...],
         uses: frozenset[Reference],
         omitted: tuple[str, ...] = (),
@@ -199,8 +213,8 @@ class Atom(Body):
         self._negated = negated
         self._at = at
         frame = user_frame()
-        self._place = place(frame)
-        inside = scope.current()
+        self._place = expression_span(frame)
+        inside = scope.current_scope()
         if inside is not None and isinstance(statement_at(frame), ast.Expr):
             inside.statements.loose[id(self)] = (self, self._place)
 
@@ -212,17 +226,19 @@ class Atom(Body):
         if self._sets:
             fail("COL13", "`set` in the body of a rule", "write it as the head, before `<+`")
         if self._is_short:
-            heads.wrong_number(self._collection, len(self._args) - len(self._omitted))
+            partial_heads.reject_column_count(
+                self._collection, len(self._args) - len(self._omitted)
+            )
         args: list[ir.Expr] = []
         for arg in self._args:
             if isinstance(arg, ir.Aggregate):
-                mistakes.aggregate_in_body(expr_text(arg))
+                syntax_errors.reject_aggregate_in_body(expr_text(arg))
             args.append(arg)
         return ir.Atom(self._collection.name, tuple(args), self._negated, self._at, self._place)
 
-    def _changed(self, *, negated: bool | None = None, at: int | None = None) -> Atom:
+    def _copy_with(self, *, negated: bool | None = None, at: int | None = None) -> Atom:
         """Return the same literal, negated or at another tick."""
-        self._take()
+        self._mark_used()
         return Atom(
             self._collection,
             self._args,
@@ -242,47 +258,47 @@ class Atom(Body):
         names = [column.name for column in table.columns]
         given: Atom = table(**values) if values else self
         new = {name: arg for name, arg in zip(names, given._args, strict=True) if name in values}
-        heads.check_set(table, self._args, new)
-        self._take()
-        given._take()
+        partial_heads.check_set(table, self._args, new)
+        self._mark_used()
+        given._mark_used()
         args = tuple(new.get(name, arg) for name, arg in zip(names, self._args, strict=True))
-        sets = tuple(name if name in new else "" for name in names[heads.key_size(table) :])
+        sets = tuple(name if name in new else "" for name in names[partial_heads.key_size(table) :])
         return Atom(table, args, self._uses | given._uses, (), self._negated, self._at, sets=sets)
 
-    def __le__(self, body: Any) -> Rule:
-        return state(self, "<=", body)
+    def __le__(self, body: Any) -> RecordedRule:
+        return record_rule(self, "<=", body)
 
-    def __lt__(self, body: Any) -> Rule:
-        return state(self, "<", body)
+    def __lt__(self, body: Any) -> RecordedRule:
+        return record_rule(self, "<", body)
 
     def __ge__(self, other: Any) -> NoReturn:
-        self._turned(">=", other)
+        self._reject_reversed_operator(">=", other)
 
     def __gt__(self, other: Any) -> NoReturn:
-        self._turned(">", other)
+        self._reject_reversed_operator(">", other)
 
-    def _turned(self, op: str, other: Any) -> NoReturn:
+    def _reject_reversed_operator(self, op: str, other: Any) -> NoReturn:
         # For `body <= atom` Python asks the atom first, because Atom is a subclass of Body.
         if isinstance(other, Body) and not isinstance(other, Atom):
-            node = enclosing(user_frame(), (ast.Compare,))
+            node = enclosing_node(user_frame(), (ast.Compare,))
             if isinstance(node, ast.Compare) and isinstance(node.ops[0], (ast.LtE, ast.Lt)):
-                other._compared("<=", self)
+                other._reject_comparison("<=", self)
         fail("RUL05", f"`{op}` after a head", "rules point to the left: `head(...) <= body(...)`")
 
 
-class Rule(Operand):
+class RecordedRule(Operand):
     """What a stated rule evaluates to.  The rule is already part of its program."""
 
     __slots__ = ()
 
     def _as_body(self) -> NoReturn:
-        mistakes.rule_in_expression()
+        syntax_errors.reject_rule_in_expression()
 
     def __bool__(self) -> bool:
-        mistakes.no_truth_value("the rule", is_rule=True)
+        syntax_errors.reject_truth_test("the rule", is_rule=True)
 
     def __and__(self, other: Any) -> NoReturn:
-        mistakes.rule_in_expression()
+        syntax_errors.reject_rule_in_expression()
 
     _as_value = _as_body
     __rand__ = __and__
@@ -300,7 +316,9 @@ def as_body(value: Any) -> Body:
             "write a comparison in parentheses, `(x == y)`; `is` and `in` cannot be part of a rule",
         )
     if isinstance(value, (int, float, str, bytes, type(None))):
-        mistakes.missing_parentheses(f"`{value!r}` is neither a literal nor a condition")
+        syntax_errors.reject_missing_parentheses(
+            f"`{value!r}` is neither a literal nor a condition"
+        )
     if isinstance(value, (tuple, list, set)):
         fail(
             "RUL02",
@@ -309,7 +327,7 @@ def as_body(value: Any) -> Body:
             'itself: `link <= [("a", "b")]`',
         )
     if callable(value):
-        mistakes.not_a_value(value)
+        syntax_errors.reject_python_object(value)
     fail(
         "RUL13",
         f"{value!r} ({type(value).__name__}) is not a literal",
@@ -322,7 +340,7 @@ def as_body(value: Any) -> Body:
 _OPERATORS: dict[str, ir.Operator] = {"+": "<+", "-": "<-", "+-": "<+-", "~": "<~"}
 
 
-def operator(op: str, mark: str) -> ir.Operator:
+def rule_operator(op: str, mark: str) -> ir.Operator:
     """Return the rule's operator, which is `<` with the mark of the first literal."""
     if op == "<=":
         if mark:
@@ -341,7 +359,7 @@ def operator(op: str, mark: str) -> ir.Operator:
     return _OPERATORS[mark]
 
 
-def state(head: Atom, op: str, body_value: Any) -> Rule:
+def record_rule(head: Atom, op: str, body_value: Any) -> RecordedRule:
     """Record the rule `head op body` in the class body that Python is executing."""
     frame = user_frame()
     name = head._collection.name
@@ -362,8 +380,8 @@ def state(head: Atom, op: str, body_value: Any) -> Rule:
             fix = "put the row into a const, and derive it from there"
         fail("FAC02", "a rule without a body", fix)
     body = as_body(body_value)
-    operator_ = operator(op, body._mark)
-    inside = scope.required("a rule")
+    operator_ = rule_operator(op, body._mark)
+    inside = scope.require_scope("a rule")
     if head._negated:
         fail("NEG06", "`notin` in the head of a rule", "to delete rows write `head <- body`")
     if head._at is not None:
@@ -375,21 +393,21 @@ def state(head: Atom, op: str, body_value: Any) -> Rule:
             "a comma after the first literal: Python makes a tuple of the rule and the rest",
             "join literals with `&`",
         )
-    args, operator_ = _completed(head, operator_)
-    head._take()
-    body._take()
+    args, operator_ = _head_with_defaults(head, operator_)
+    head._mark_used()
+    body._mark_used()
     uses = head._uses | body._uses
     literals = body._literals()
     span = span_at(frame)
     inside.statements.rules.append(
-        Stated(head._collection, args, operator_, literals, uses, span, sets=head._sets)
+        StatedRule(head._collection, args, operator_, literals, uses, span, sets=head._sets)
     )
-    return Rule()
+    return RecordedRule()
 
 
-def state_by_names(head: Declared, op: str, body: Body) -> Rule:
+def record_rule_by_column_names(head: DeclaredCollection, op: str, body: Body) -> RecordedRule:
     """Record a rule whose head has no arguments, and copies its columns by name from a literal."""
-    source = _source_of(head, body, operator(op, body._mark))
+    source = _column_source_literal(head, body, rule_operator(op, body._mark))
     names = [column.name for column in head.columns]
     cells = dict(
         zip((column.name for column in source._collection.columns), source._args, strict=True)
@@ -399,15 +417,17 @@ def state_by_names(head: Declared, op: str, body: Body) -> Rule:
     while any(name + suffix in used for name in names):
         suffix += "_"
     cells |= {name: ir.Var(name + suffix) for name in names if cells.get(name) == ir.Wild()}
-    body._take()
+    body._mark_used()
     filled = Atom(source._collection, tuple(cells.values()), source._uses, at=source._at)
     parts = tuple(filled if part is source else part for part in body._parts)
     args = tuple(cells.get(name, ir.Wild()) for name in names)
     omitted = tuple(name for name in names if name not in cells)
-    return state(Atom(head, args, frozenset(), omitted), op, Body(parts, body._uses, body._mark))
+    return record_rule(
+        Atom(head, args, frozenset(), omitted), op, Body(parts, body._uses, body._mark)
+    )
 
 
-def _source_of(head: Declared, body: Body, op: ir.Operator) -> Atom:
+def _column_source_literal(head: DeclaredCollection, body: Body, op: ir.Operator) -> Atom:
     """Return the only positive literal that has every required column of `head`.
 
     A column is required if it has no default.
@@ -424,15 +444,15 @@ def _source_of(head: Declared, body: Body, op: ir.Operator) -> Atom:
         fail(
             "RUL14",
             f"the head `{head.name}` names no columns, and {who} all of its columns",
-            f"write `{with_columns(head)} {op} ...`",
+            f"write `{signature_text(head)} {op} ...`",
         )
     return found[0]
 
 
-def _completed(head: Atom, op: ir.Operator) -> tuple[tuple[ir.HeadArg, ...], ir.Operator]:
+def _head_with_defaults(head: Atom, op: ir.Operator) -> tuple[tuple[ir.HeadArg, ...], ir.Operator]:
     """Return the arguments of a head with its defaults, and the rule's operator in the IR."""
     if not head._sets:
-        return heads.head_args(head._collection, head._args, head._omitted, op), op
+        return partial_heads.head_args(head._collection, head._args, head._omitted, op), op
     if op not in ("<+", "<+-"):
         fail(
             "COL13",

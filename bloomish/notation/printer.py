@@ -1,7 +1,7 @@
 """Print a program as a Python file that compiles to an equal program.
 
-Each class is written under its own name. Modules are imported, not written again: `layout.py`
-finds out which of them the program still has as they are.
+Each class is written under its own name. Modules are imported, not written again:
+`printer_layout.py` finds out which of them the program still has as they are.
 """
 
 from __future__ import annotations
@@ -14,32 +14,32 @@ from pathlib import Path
 
 from bloomish import ir
 from bloomish.ir.text import role_text, value_text
-from bloomish.notation.layout import (
+from bloomish.notation.printer_layout import (
     INSERTED,
+    ClassLayout,
     Item,
-    Layout,
-    Part,
-    find,
+    PrintedClass,
+    import_program,
     lay_out,
-    path_of,
+    outermost_use_path,
     python_module,
 )
-from bloomish.notation.names import WIDTH, Names
+from bloomish.notation.printer_names import WIDTH, NameAllocator
 
 
 def program_text(program: ir.Program) -> str:
     """Return a program as a file."""
-    file = _File([program])
-    file.add(program)
+    file = _SourceFileWriter([program])
+    file.add_program(program)
     return file.text()
 
 
 def deployment_text(deployment: ir.Deployment) -> str:
     """Return a cluster, and the programs of its roles, as a file."""
-    file = _File([role.program for role in deployment.roles])
+    file = _SourceFileWriter([role.program for role in deployment.roles])
     roles = []
     for role in deployment.roles:
-        text = role_text(file.add(role.program), role.size, role.members)
+        text = role_text(file.add_program(role.program), role.size, role.members)
         if role.members:
             text = file.word("replicated") + text.removeprefix("replicated")
         roles.append(f"{role.name}={text}")
@@ -47,7 +47,7 @@ def deployment_text(deployment: ir.Deployment) -> str:
     return file.text()
 
 
-class _File(Names):
+class _SourceFileWriter(NameAllocator):
     """One file: the names that it uses, and its blocks of text."""
 
     def __init__(self, programs: Sequence[ir.Program]) -> None:
@@ -59,16 +59,16 @@ class _File(Names):
         """Maps the name of each class in this file to its text."""
         self.options: list[str] = []
         """Keyword arguments of the class that is being written."""
-        self.layouts: dict[ir.Program, Layout] = {}
+        self.layouts: dict[ir.Program, ClassLayout] = {}
         self.sources: dict[str, str] = {}
         """Maps the name of each function or lattice to the place from which it is imported."""
         for program in programs:
             self._lay_out(program)
         super().__init__(list(self.layouts.values()), self.sources)
         # The class that is being written, and how it refers to others.
-        self.layout = Layout({}, {})
+        self.layout = ClassLayout({}, {})
         self.here = ""
-        self.references = _References(self.imported)
+        self.references = _ClassReferences(self.imported)
 
     def _lay_out(self, program: ir.Program) -> None:
         """Decide which classes to write for a program, and for its modules in this file."""
@@ -77,9 +77,9 @@ class _File(Names):
         self.layouts[program] = layout = lay_out(program, self.own)
         self.sources |= {decl.name: decl.path for decl in program.functions}
         self.sources |= {decl.name: decl.path for decl in program.lattices}
-        for module in _modules(layout):
+        for module in _embedded_modules(layout):
             if python_module(module.source) in self.own:
-                inner = find(module.source)
+                inner = import_program(module.source)
                 assert inner is not None, "the layout refers to what can be imported"
                 self._lay_out(inner)
 
@@ -89,7 +89,7 @@ class _File(Names):
         """Name a collection in the class that is being written."""
         owner = self.layout.owner(name)
         part = self.layout.parts.get(owner)
-        path = path_of(name)
+        path = outermost_use_path(name)
         if path and name not in self.layout.owners:
             rest = name.removeprefix(f"{path}.")
             written = part is not None and (not part.paths[path] or name in part.declared)
@@ -105,38 +105,38 @@ class _File(Names):
         """Return the file."""
         declared = self.declared_variables()
         records = self.declared_records()
-        blocks = ["\n".join(_import(*entry) for entry in sorted(self.imports.items()))]
-        if folders := _folders(self.imports):
+        blocks = ["\n".join(_import_statement(*entry) for entry in sorted(self.imports.items()))]
+        if folders := _import_folders(self.imports):
             lines = (f"sys.path.insert(0, {folder!r})" for folder in folders)
             blocks.insert(0, "\n".join(["import sys", "", *lines]))
         if docs := {_module_doc(name) for name in self.own} - {""}:
-            blocks.insert(0, "\n".join(_docstring("\n\n".join(sorted(docs)))))
+            blocks.insert(0, "\n".join(_docstring_lines("\n\n".join(sorted(docs)))))
         blocks += ["\n".join(declared)] if declared else []
         return "\n\n\n".join(["\n\n".join(blocks), *records, *self.blocks]) + "\n"
 
-    def add(self, program: ir.Program) -> str:
+    def add_program(self, program: ir.Program) -> str:
         """Write the classes of a program, and return the name of the program's own class."""
         layout = self.layouts[program]
         self.options = ['notation="dedalus"'] if program.notation == "dedalus" else []
-        references = _References(self.imported)
-        for module in _modules(layout):
+        references = _ClassReferences(self.imported)
+        for module in _embedded_modules(layout):
             if python_module(module.source) in self.own:
-                inner = find(module.source)
+                inner = import_program(module.source)
                 assert inner is not None
-                references[module.source] = self.add(inner)
+                references[module.source] = self.add_program(inner)
         self.layout = layout
         self.references = references
         for source, part in layout.parts.items():
             self.here = source
-            references[source] = self._bind(part)
+            references[source] = self._write_class_once(part)
         return references[source]
 
-    def _bind(self, part: Part) -> str:
+    def _write_class_once(self, part: PrintedClass) -> str:
         """Write a class, unless the file has an equal one.  Return its name in this file."""
         name = part.name
         number = 1
         while True:
-            text = self._class(part, name)
+            text = self._class_text(part, name)
             if self.classes.get(name) == text:
                 return name
             if name not in self.classes:
@@ -148,23 +148,23 @@ class _File(Names):
 
     # -------------------------------------------------------------- one class
 
-    def _class(self, part: Part, name: str) -> str:
+    def _class_text(self, part: PrintedClass, name: str) -> str:
         bases = [self.references[source] for source in part.bases] or [self.word("Program")]
         lines = [f"class {name}({', '.join([*bases, *self.options])}):"]
-        body = self._body(part, name)
+        body = self._class_body_lines(part, name)
         if part.doc:
-            body = [*_docstring(part.doc), *(["", *body] if body else [])]
+            body = [*_docstring_lines(part.doc), *(["", *body] if body else [])]
         return "\n".join([*lines, *(f"    {line}" if line else "" for line in body or ["pass"])])
 
-    def _body(self, part: Part, owner: str) -> list[str]:
+    def _class_body_lines(self, part: PrintedClass, owner: str) -> list[str]:
         """Return declarations and statements with the comments that the source text has."""
         lines: list[str] = []
         before = ""
         last = ir.Span()
         for item in part.items:
             span = _span(part, item)
-            comments, apart = _between(last, span)
-            about = _about(item)
+            comments, apart = _comment_and_gap_above(last, span)
+            about = _item_category(item)
             if about != before and (not span.line or INSERTED in about + before):
                 apart = True
                 comments = [f"# {about}", *comments] if about.startswith(INSERTED) else comments
@@ -173,17 +173,17 @@ class _File(Names):
             last = span if span.line else last
             if apart and lines:
                 lines.append("")
-            lines += [*comments, *self._item(part, item, owner)]
+            lines += [*comments, *self._item_lines(part, item, owner)]
         return lines
 
-    def _item(self, part: Part, item: str | Item, owner: str) -> list[str]:
+    def _item_lines(self, part: PrintedClass, item: str | Item, owner: str) -> list[str]:
         match item:
             case str():
-                return self._use(part, item)
+                return self._use_lines(part, item)
             case ir.Collection():
-                return self._declaration(item, owner)
+                return self._declaration_lines(item, owner)
             case ir.Guard():
-                return self._protocol(item)
+                return self._protocol_lines(item)
             case ir.Intent(answer, collections):
                 written = ", ".join(map(self.collection, collections))
                 return [f'{self.word("assume")}("{answer}", {written})']
@@ -201,15 +201,15 @@ class _File(Names):
                 name = self.collection(collection)
                 if at is not None:
                     name = f"{self.word('at')}({at}, {name})"
-                return _broken(f"{name} <= [", [self.value(row) for row in rows], "]")
+                return _wrap_call(f"{name} <= [", [self.value(row) for row in rows], "]")
             case ir.Rule():
-                return self._rule(item)
+                return self._rule_lines(item)
         raise TypeError(f"not an item of a class: {item!r}")
 
-    def _use(self, part: Part, path: str) -> list[str]:
+    def _use_lines(self, part: PrintedClass, path: str) -> list[str]:
         modules = part.paths[path]
         declared = (item for item in part.items if isinstance(item, ir.Collection))
-        added = any(path_of(collection.name) == path for collection in declared)
+        added = any(outermost_use_path(collection.name) == path for collection in declared)
         inside = [self.references[module.source] for module in modules]
         pairs = (pair for module in modules for pair in module.roles)
         # Type checkers allow added collections under the path only if `use` has a keyword argument.
@@ -219,12 +219,12 @@ class _File(Names):
         for name, columns in dict(pair for module in modules for pair in module.columns).items():
             types = ", ".join(f'"{column.name}": {self.type(column.type)}' for column in columns)
             inside.append(f"{name}={{{types}}}")
-        return _broken(f"{path} = {self.word('use')}(", inside, ")")
+        return _wrap_call(f"{path} = {self.word('use')}(", inside, ")")
 
-    def _declaration(self, collection: ir.Collection, owner: str) -> list[str]:
+    def _declaration_lines(self, collection: ir.Collection, owner: str) -> list[str]:
         inside = []
         if collection.kind == "periodic":
-            inside.append(value_text(_short(collection.period)))
+            inside.append(value_text(_int_if_integral(collection.period)))
         elif collection.kind == "roster":
             inside.append(value_text(collection.role))
         else:
@@ -232,7 +232,7 @@ class _File(Names):
                 written = self._column_type(column)
                 inside.append(
                     f"{column.name}={self.word('Key')}({written})"
-                    if column.key and not _implied(collection)
+                    if column.key and not _has_implicit_key(collection)
                     else f"{column.name}={written}"
                 )
         if collection.durable:
@@ -249,7 +249,7 @@ class _File(Names):
             start = f"{target} = {self.word('named')}({name}, {self.word(collection.kind)}("
             end = f"), {value_text(collection.wire)})" if wire != collection.wire else "))"
         comment = f"  # {collection.doc}" if collection.doc else ""
-        return _broken(start, inside, end + comment)
+        return _wrap_call(start, inside, end + comment)
 
     def _column_type(self, column: ir.Column) -> str:
         """Return a column's type as source text, including its name or default in older data."""
@@ -260,7 +260,7 @@ class _File(Names):
             return f"{self.word('Renamed')}({written}, {value_text(column.was)})"
         return written
 
-    def _protocol(self, guard: ir.Guard) -> list[str]:
+    def _protocol_lines(self, guard: ir.Guard) -> list[str]:
         inside = [f"by={value_text(guard.by[0] if len(guard.by) == 1 else guard.by)}"]
         for what in ("ordered", "regained", "extensible"):
             names = getattr(guard, what)
@@ -271,9 +271,9 @@ class _File(Names):
             pairs = (f"{self.collection(a)}: {self.collection(b)}" for a, b in guard.sealed)
             inside.append(f"sealed={{{', '.join(pairs)}}}")
         inside += [f"path={value_text(guard.scope)}"] if guard.scope else []
-        return _broken(f"{self.word('protocol')}(", inside, ")")
+        return _wrap_call(f"{self.word('protocol')}(", inside, ")")
 
-    def _rule(self, rule: ir.Rule) -> list[str]:
+    def _rule_lines(self, rule: ir.Rule) -> list[str]:
         """Return a rule on one line if that fits; else break its body, and its head if need be."""
         line = self.rule(rule)
         if len(line) + 4 <= WIDTH:
@@ -283,15 +283,15 @@ class _File(Names):
         body = [first, *(f"& {literal}" for literal in others)]
         head = f"{written} {op} ("
         if len(head) + 4 <= WIDTH or rule.sets:
-            return [head, *_filled(body), ")"]
-        args = _filled(f"{self.expr(arg)}," for arg in rule.args)
+            return [head, *_fill_lines(body), ")"]
+        args = _fill_lines(f"{self.expr(arg)}," for arg in rule.args)
         start, end = f"{self.collection(rule.head)}(", f") {rule.op} "
         if len(end) + len(" ".join(body)) + 4 <= WIDTH:
             return [start, *args, end + " ".join(body)]
-        return [start, *args, f"{end}(", *_filled(body), ")"]
+        return [start, *args, f"{end}(", *_fill_lines(body), ")"]
 
 
-class _References(dict[str, str]):
+class _ClassReferences(dict[str, str]):
     """How a class refers to other classes, given their sources.
 
     Classes of other files are imported.
@@ -310,40 +310,40 @@ class _References(dict[str, str]):
 # ------------------------------------------------------------------ what is in use
 
 
-def _modules(layout: Layout) -> Iterator[ir.Module]:
+def _embedded_modules(layout: ClassLayout) -> Iterator[ir.Module]:
     for part in layout.parts.values():
         for modules in part.paths.values():
             yield from modules
 
 
-def _about(item: str | Item) -> str:
+def _item_category(item: str | Item) -> str:
     """Return the origin of an inserted rule, and "declared" or "stated" for anything else."""
     if isinstance(item, ir.Rule) and item.origin.startswith(INSERTED):
         return item.origin
     return "declared" if isinstance(item, (str, ir.Collection)) else "stated"
 
 
-def _implied(collection: ir.Collection) -> bool:
+def _has_implicit_key(collection: ir.Collection) -> bool:
     """Return whether a channel's key follows from its lattice columns, without `Key`."""
     return collection.kind == "channel" and all(
         column.key != isinstance(column.type, ir.Lattice) for column in collection.columns
     )
 
 
-def _short(seconds: float) -> float | int:
+def _int_if_integral(seconds: float) -> float | int:
     return int(seconds) if seconds == int(seconds) else seconds
 
 
 # ------------------------------------------------------------------ the source text
 
 
-def _span(part: Part, item: str | Item) -> ir.Span:
+def _span(part: PrintedClass, item: str | Item) -> ir.Span:
     if not isinstance(item, str):
         return item.span
     return next((module.span for module in part.paths[item]), ir.Span())
 
 
-def _between(last: ir.Span, span: ir.Span) -> tuple[list[str], bool]:
+def _comment_and_gap_above(last: ir.Span, span: ir.Span) -> tuple[list[str], bool]:
     """Return the comment above a statement, and whether a blank line separates it from `last`."""
     if not span.line or (last.file, last.line) == (span.file, span.line):
         return [], False
@@ -360,7 +360,7 @@ def _module_doc(name: str) -> str:
     return inspect.cleandoc(getattr(sys.modules.get(name), "__doc__", None) or "")
 
 
-def _folders(modules: Iterable[str]) -> list[str]:
+def _import_folders(modules: Iterable[str]) -> list[str]:
     """Return the folders of the imported modules that lie beside the target, outside any package.
 
     With these on its path, the printed program works in any folder.
@@ -373,26 +373,26 @@ def _folders(modules: Iterable[str]) -> list[str]:
 # ------------------------------------------------------------------ lines
 
 
-def _import(module: str, names: dict[str, str]) -> str:
+def _import_statement(module: str, names: dict[str, str]) -> str:
     inside = [
         name if name == known else f"{name} as {known}" for name, known in sorted(names.items())
     ]
     line = f"from {module} import {', '.join(inside)}"
     if len(line) <= WIDTH:
         return line
-    body = "\n".join(_filled([f"{item}," for item in inside], 0))
+    body = "\n".join(_fill_lines([f"{item}," for item in inside], 0))
     return f"from {module} import (\n{body}\n)"
 
 
-def _broken(start: str, items: Sequence[str], end: str) -> list[str]:
+def _wrap_call(start: str, items: Sequence[str], end: str) -> list[str]:
     """Return a call on one line if that fits, else its arguments on lines of their own."""
     line = start + ", ".join(items) + end
     if len(line) + 4 <= WIDTH or len(items) < 2:
         return [line]
-    return [start, *_filled([f"{item}," for item in items]), end]
+    return [start, *_fill_lines([f"{item}," for item in items]), end]
 
 
-def _filled(words: Iterable[str], around: int = 4) -> list[str]:
+def _fill_lines(words: Iterable[str], around: int = 4) -> list[str]:
     """Return indented lines, each with as many words as it has room for."""
     lines: list[str] = []
     for word in words:
@@ -403,7 +403,7 @@ def _filled(words: Iterable[str], around: int = 4) -> list[str]:
     return lines
 
 
-def _docstring(doc: str) -> list[str]:
+def _docstring_lines(doc: str) -> list[str]:
     text = doc.replace("\\", "\\\\").replace('"""', '\\"\\"\\"')
     if text.endswith('"'):
         text = text[:-1] + '\\"'

@@ -22,14 +22,21 @@ from bloomish.deprecated.programs import repaired
 from bloomish.ir.errors import BloomishError, ProgramError
 from bloomish.lattices.values import Values
 from bloomish.notation.collections import Collection
-from bloomish.notation.elaborate import Compiled, compiled, elaborate, inherited
-from bloomish.notation.embedding import Embedding, names_of
+from bloomish.notation.elaborate import Compiled, compiled, elaborate, inherited_names
+from bloomish.notation.embedding import Embedding, declared_names
+from bloomish.notation.foreign_keys import ForeignKey
 from bloomish.notation.lint import lint_rules, lint_source
-from bloomish.notation.literals import Body, Rule
-from bloomish.notation.references import ForeignKey
-from bloomish.notation.scope import Scope, current
-from bloomish.notation.service import WithParts, with_service
-from bloomish.notation.source import fail, is_annotated, refresh, span_at, statement_at, user_frame
+from bloomish.notation.literals import Body, RecordedRule
+from bloomish.notation.scope import Scope, current_scope
+from bloomish.notation.service import CompoundCollection, with_service
+from bloomish.notation.source_locations import (
+    fail,
+    invalidate_if_changed,
+    is_annotated,
+    span_at,
+    statement_at,
+    user_frame,
+)
 
 
 class ClassBody(Scope):
@@ -37,7 +44,7 @@ class ClassBody(Scope):
 
     def __init__(self, name: str, bases: tuple[type, ...], span: ir.Span) -> None:
         super().__init__(name, bases, span)
-        self.inherited = inherited(bases)
+        self.inherited = inherited_names(bases)
         self._declared: dict[str, Collection | Embedding] = {}
         """The declared names.  An alias, such as the variable of a loop, may be assigned again."""
 
@@ -48,7 +55,7 @@ class ClassBody(Scope):
             if value is self.get(name):
                 return
             if known is not None:
-                if isinstance(value, (Body, Rule)):
+                if isinstance(value, (Body, RecordedRule)):
                     fail(
                         "RUL04",
                         f"`=` after the collection `{name}`",
@@ -59,10 +66,10 @@ class ClassBody(Scope):
                     cure = f"a program has no methods; write rules that read `{name}(...)` instead"
                 fail("DEC02", f"`{name}` is already declared, and this would hide it", cure)
             if name in self.inherited and getattr(value, "name", None) != name:
-                self._declared_by_base(name)
+                self._reject_redeclaration(name)
             return
         if name in self.inherited:
-            self._declared_by_base(name)
+            self._reject_redeclaration(name)
         if known is not None:
             fail(
                 "DEC02",
@@ -78,16 +85,16 @@ class ClassBody(Scope):
             value._root = self
         self._declared[name] = value
         self.statements.declared.append(value)
-        if isinstance(value, WithParts):
+        if isinstance(value, CompoundCollection):
             self.statements.declared += value._name_parts(self)
         if isinstance(value, ForeignKey):
-            self.statements.rules.append(value._rule())
+            self.statements.rules.append(value._dangling_reference_rule())
 
     def __delitem__(self, name: str) -> None:
         self._declared.pop(name, None)
         super().__delitem__(name)
 
-    def _declared_by_base(self, name: str) -> NoReturn:
+    def _reject_redeclaration(self, name: str) -> NoReturn:
         owner = self.inherited[name]
         fail(
             "USE02",
@@ -120,9 +127,9 @@ class ClassBody(Scope):
             or name in frame.f_builtins
         ):
             raise KeyError(name)
-        self._refuse_name(name, frame)
+        self._reject_unknown_name(name, frame)
 
-    def _refuse_name(self, name: str, frame: FrameType) -> NoReturn:
+    def _reject_unknown_name(self, name: str, frame: FrameType) -> NoReturn:
         """Say why the body does not know this name, and what the user may have meant."""
         if name in self.inherited:
             owner = self.inherited[name]
@@ -170,7 +177,7 @@ _RESERVED = frozenset({"ir", "mro"})  # attributes that only the metaclass adds
 
 
 @dataclass(frozen=True, slots=True)
-class Nodes:
+class RoleNodes:
     """`Client * 2`: a program, and the number of nodes that run it."""
 
     program: type[Program]
@@ -178,8 +185,8 @@ class Nodes:
     members: int = 0
     """How many processes run each node, if it is `replicated`."""
 
-    def __mul__(self, size: int) -> Nodes:
-        return Nodes(self.program, self.size * Nodes(self.program, size).size, self.members)
+    def __mul__(self, size: int) -> RoleNodes:
+        return RoleNodes(self.program, self.size * RoleNodes(self.program, size).size, self.members)
 
     __rmul__ = __mul__
 
@@ -210,7 +217,7 @@ class ProgramMeta(type):
     @classmethod
     def __prepare__(metacls, name: str, bases: tuple[type, ...], /, **options: Any) -> Scope:
         frame = user_frame()
-        refresh(frame.f_code.co_filename)
+        invalidate_if_changed(frame.f_code.co_filename)
         if options not in ({}, DEDALUS):
             fail("DEC10", f"`class {name}` takes no options", f"write `class {name}(Program):`")
         return ClassBody(name, bases, span_at(frame))
@@ -256,15 +263,16 @@ class ProgramMeta(type):
         def __getattr__(cls, name: str) -> Any:
             if (moved := moved_collection(cls, name)) is not None:
                 return moved
-            if not name.startswith("_") and current() is not None:
+            if not name.startswith("_") and current_scope() is not None:
                 known = (
-                    ", ".join(f"`{collection_name}`" for collection_name in names_of(cls)) or "none"
+                    ", ".join(f"`{collection_name}`" for collection_name in declared_names(cls))
+                    or "none"
                 )
                 fail("USE04", f"`{cls.__name__}` has no collection `{name}`", f"it has {known}")
             raise AttributeError(f"program {cls.__name__!r} has no attribute {name!r}", name=name)
 
-    def __mul__(cls, size: int) -> Nodes:
-        return Nodes(cls, size)  # type: ignore[arg-type]
+    def __mul__(cls, size: int) -> RoleNodes:
+        return RoleNodes(cls, size)  # type: ignore[arg-type]
 
     __rmul__ = __mul__
 

@@ -14,8 +14,8 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.diagnostics import Diagnostic
-from bloomish.notation.recorded import Statements
-from bloomish.notation.source import fail
+from bloomish.notation.class_body_records import Statements
+from bloomish.notation.source_locations import fail
 
 _OPTIMIZED = 0x01  # CO_OPTIMIZED: a function's frame, whose locals are not a namespace
 
@@ -57,19 +57,19 @@ class Scope(dict[str, Any]):
         raise KeyError(name)
 
 
-def _frames() -> Iterator[FrameType]:
+def _caller_frames() -> Iterator[FrameType]:
     frame: FrameType | None = sys._getframe(2)
     while frame is not None:
         yield frame
         frame = frame.f_back
 
 
-def current() -> Scope | None:
+def current_scope() -> Scope | None:
     """Return the scope of the innermost class body, or None outside of any.
 
     The search ends at a module: one that is imported by a class body is not part of it.
     """
-    for frame in _frames():
+    for frame in _caller_frames():
         if frame.f_code.co_flags & _OPTIMIZED:
             continue
         namespace = frame.f_locals
@@ -80,9 +80,9 @@ def current() -> Scope | None:
     return None
 
 
-def required(what: str) -> Scope:
+def require_scope(what: str) -> Scope:
     """Return the scope of the innermost class body; refuse `what` outside of any."""
-    scope = current()
+    scope = current_scope()
     if scope is None:
         fail(
             "DEC07",

@@ -40,8 +40,8 @@ from bloomish.notation import scope
 from bloomish.notation.collections import Collection
 from bloomish.notation.elaborate import Compiled, compiled, scope_of
 from bloomish.notation.embedding import Embedding
-from bloomish.notation.references import ForeignKey
-from bloomish.notation.source import comment_at, fail, span_at, user_frame
+from bloomish.notation.foreign_keys import ForeignKey
+from bloomish.notation.source_locations import comment_at, fail, span_at, user_frame
 
 RESERVED = ("late", "ordered", "idempotency_key", "session", "latest", "timeout", "request")
 """Options of a declaration or of a call, which therefore cannot name parameters."""
@@ -66,7 +66,7 @@ _INT = ir.Plain("int")
 _STR = ir.Plain("str")
 
 
-class WithParts(Collection):
+class CompoundCollection(Collection):
     """A collection of a service, which declares further collections under its name."""
 
     __slots__ = ("_parts",)
@@ -89,7 +89,11 @@ class WithParts(Collection):
             collection._root = root
             named += [
                 collection,
-                *(collection._name_parts(root) if isinstance(collection, WithParts) else ()),
+                *(
+                    collection._name_parts(root)
+                    if isinstance(collection, CompoundCollection)
+                    else ()
+                ),
             ]
         return named
 
@@ -111,13 +115,13 @@ class WithParts(Collection):
             return self._parts[name]
 
 
-class Operation(WithParts):
+class Operation(CompoundCollection):
     """An operation, a query, a timer or a task.  In a rule, it stands for the current call."""
 
     __slots__ = ("_operation", "_parameters", "_run")
 
     def __init__(self, operation: ir.Operation, parameters: dict[str, Any]) -> None:
-        super().__init__("input", _parameters(parameters), parameters.values())
+        super().__init__("input", _parameter_columns(parameters), parameters.values())
         self._operation = operation
         self._parameters = parameters
         self._run: Callable[..., Any] | None = None
@@ -143,7 +147,7 @@ class Operation(WithParts):
                 "`returns` belongs to the declaration of an operation or a query, and has columns",
                 "write `total = query(user=str).returns(amount=int)`",
             )
-        self._add_part(ANSWER, "scratch", _columns(columns))
+        self._add_part(ANSWER, "scratch", _keyless_columns(columns))
         self._lattices |= columns_.lattice_classes(tuple(columns.values()))
         return self
 
@@ -206,31 +210,31 @@ class Operation(WithParts):
         if attempts:
             *columns, _ = self._parameters.items()
             row = dict(columns)
-            failed = Operation(ir.Operation("", "task"), row | {_unused("error", row): str})
+            failed = Operation(ir.Operation("", "task"), row | {_unused_name("error", row): str})
             self._parts[FAILED] = failed
         return self
 
 
-class Counter(WithParts):
+class Counter(CompoundCollection):
     """A table from its columns to an int, which rules change with `add`."""
 
     __slots__ = ("_escrow",)
 
     def __init__(self, written: dict[str, Any], escrow: bool) -> None:
         key = tuple(
-            columns_.column(
+            columns_.parse_column(
                 name,
                 column_type if isinstance(column_type, columns_.Key) else columns_.Key(column_type),
             )
             for name, column_type in written.items()
         )
-        value = ir.Column(_unused("value", written), _INT)
+        value = ir.Column(_unused_name("value", written), _INT)
         super().__init__("table", (*key, value), ())
         self._escrow = escrow
         self._add_part(ADD, "scratch", (*(replace(column, key=False) for column in key), value))
 
 
-class Migration(WithParts):
+class Migration(CompoundCollection):
     """The old tables of a migration, as its attributes.
 
     `migration["name"]` finds a table whose name clashes with an existing attribute.
@@ -265,19 +269,19 @@ def _check_limit(name: str, value: Any, types: tuple[type, ...], most: int) -> N
         )
 
 
-def _unused(name: str, taken: dict[str, Any]) -> str:
-    return _unused(f"{name}_", taken) if name in taken else name
+def _unused_name(name: str, taken: dict[str, Any]) -> str:
+    return _unused_name(f"{name}_", taken) if name in taken else name
 
 
-def _columns(written: dict[str, Any]) -> tuple[ir.Column, ...]:
+def _keyless_columns(written: dict[str, Any]) -> tuple[ir.Column, ...]:
     """Return columns without a key: a call is one row, and an answer is a set of rows."""
     return tuple(
-        replace(columns_.column(name, column_type), key=False)
+        replace(columns_.parse_column(name, column_type), key=False)
         for name, column_type in written.items()
     )
 
 
-def _parameters(written: dict[str, Any]) -> tuple[ir.Column, ...]:
+def _parameter_columns(written: dict[str, Any]) -> tuple[ir.Column, ...]:
     for name in RESERVED:
         if name in written:
             fail(
@@ -285,10 +289,10 @@ def _parameters(written: dict[str, Any]) -> tuple[ir.Column, ...]:
                 f"`{name}` cannot name a parameter, because it is an option of calls",
                 f"use another name, such as `{name}_`",
             )
-    return _columns(written)
+    return _keyless_columns(written)
 
 
-def _by_keyword(word: str, args: tuple[Any, ...]) -> None:
+def _require_keyword_columns(word: str, args: tuple[Any, ...]) -> None:
     if args:
         fail(
             "COL09",
@@ -297,7 +301,7 @@ def _by_keyword(word: str, args: tuple[Any, ...]) -> None:
         )
 
 
-def _option(columns: dict[str, Any], name: str) -> bool:
+def _pop_option(columns: dict[str, Any], name: str) -> bool:
     """Take an option out of the keywords.  A type under the same name declares a column."""
     return isinstance(columns.get(name), bool) and bool(columns.pop(name))
 
@@ -308,21 +312,21 @@ def operation(*args: Any, **parameters: Any) -> Operation:
     With `late=True`, a call may take effect after its answer.  With `ordered=True`, every call
     passes the log.
     """
-    _by_keyword("operation", args)
-    late = _option(parameters, "late")
-    ordered = _option(parameters, "ordered")
+    _require_keyword_columns("operation", args)
+    late = _pop_option(parameters, "late")
+    ordered = _pop_option(parameters, "ordered")
     return Operation(ir.Operation("", "operation", late=late, ordered=ordered), parameters)
 
 
 def query(*args: Any, **parameters: Any) -> Operation:
     """Declare a call that only reads.  `.returns(...)` declares the columns of its answer."""
-    _by_keyword("query", args)
+    _require_keyword_columns("query", args)
     return Operation(ir.Operation("", "query"), parameters)
 
 
 def timer(*args: Any, **parameters: Any) -> Operation:
     """Declare an operation that the service calls itself, for each row that is `due`."""
-    _by_keyword("timer", args)
+    _require_keyword_columns("timer", args)
     return Operation(ir.Operation("", "timer"), parameters)
 
 
@@ -341,7 +345,7 @@ def task(run: Any = None, /, **parameters: Any) -> Operation:
             "a task needs a function that takes an idempotency key and the columns of the task",
             f"write `def work({', '.join(('key', *parameters))}) -> str:` and `task(work, ...)`",
         )
-    parameters[_unused("result", parameters)] = Any if result is type(None) else result
+    parameters[_unused_name("result", parameters)] = Any if result is type(None) else result
     declared = Operation(ir.Operation("", "task", function=path), parameters)
     declared._run = run
     return declared
@@ -349,8 +353,8 @@ def task(run: Any = None, /, **parameters: Any) -> Operation:
 
 def counter(*args: Any, **columns: Any) -> Counter:
     """Declare a table from these columns to an int.  Rules change the int with `add`."""
-    _by_keyword("counter", args)
-    escrow = _option(columns, "escrow")
+    _require_keyword_columns("counter", args)
+    escrow = _pop_option(columns, "escrow")
     return Counter(columns, escrow)
 
 
@@ -367,7 +371,7 @@ def migration(*args: Any, **tables: Any) -> Migration:
 
 def retire_migrations(*names: str) -> None:
     """Say that these migrations have converted all rows, and are no longer declared."""
-    inside = scope.required("`retire_migrations`")
+    inside = scope.require_scope("`retire_migrations`")
     if not names or not all(isinstance(name, str) and name.isidentifier() for name in names):
         fail(
             "SRV30",
@@ -377,14 +381,14 @@ def retire_migrations(*names: str) -> None:
     inside[_RETIRED] = {**inside.get(_RETIRED, {}), **dict.fromkeys(names, span_at(user_frame()))}
 
 
-def _retired(cls: type[Any]) -> dict[str, ir.Span]:
+def _retired_migrations(cls: type[Any]) -> dict[str, ir.Span]:
     """Return the migrations that a class or its bases retire, each with the place that says so."""
     return {name: at for base in cls.__mro__ for name, at in vars(base).get(_RETIRED, {}).items()}
 
 
 def remember(*, hours: float = 24, ids: int = 10_000_000) -> None:
     """Say how long a service remembers the idempotency keys that callers give, and how many."""
-    inside = scope.required("`remember`")
+    inside = scope.require_scope("`remember`")
     if type(hours) not in (int, float) or type(ids) is not int or not 0 < hours < 1e6 or ids < 1:
         fail(
             "SRV06",
@@ -396,7 +400,7 @@ def remember(*, hours: float = 24, ids: int = 10_000_000) -> None:
 
 def erase_within(*, hours: float) -> None:
     """Say how soon the bytes of a deleted row leave the disks, if later than in ten minutes."""
-    inside = scope.required("`erase_within`")
+    inside = scope.require_scope("`erase_within`")
     if type(hours) not in (int, float) or not 1 / 6 <= hours < 1e6:
         fail(
             "SRV06",
@@ -408,7 +412,7 @@ def erase_within(*, hours: float) -> None:
 
 def time_limit(*, seconds: float) -> None:
     """Say for how long the rules of one call may run.  A call that takes longer fails."""
-    inside = scope.required("`time_limit`")
+    inside = scope.require_scope("`time_limit`")
     if type(seconds) not in (int, float) or not 0.1 <= seconds <= 3600:
         fail(
             "SRV06",
@@ -420,7 +424,7 @@ def time_limit(*, seconds: float) -> None:
 
 def change_feed(*tables: Collection, hours: float = 24) -> None:
     """Let clients follow the changes of these tables, which the service keeps for some hours."""
-    inside = scope.required("`change_feed`")
+    inside = scope.require_scope("`change_feed`")
     are_tables = all(isinstance(table, Collection) and table.kind == "table" for table in tables)
     if not (tables and are_tables and type(hours) in (int, float) and 0 < hours < 1e6):
         fail(
@@ -431,7 +435,7 @@ def change_feed(*tables: Collection, hours: float = 24) -> None:
     if _FEED in inside:
         fail("SRV06", "a service has only one feed", "name all tables in one `change_feed`")
     for table in tables:
-        table._needs_name()
+        table._require_name()
     names = tuple(sorted({table.name for table in tables}))
     inside[_FEED] = (names, float(hours), span_at(user_frame()))
 
@@ -442,7 +446,7 @@ def partition(*, by: str, groups: int) -> None:
     An upgrade can change neither the column nor the number of groups. A restore can change the
     number.
     """
-    inside = scope.required("`partition`")
+    inside = scope.require_scope("`partition`")
     if not isinstance(by, str) or type(groups) is not int or not 1 <= groups <= MOST_GROUPS:
         fail(
             "SRV07",
@@ -454,7 +458,7 @@ def partition(*, by: str, groups: int) -> None:
     inside[_PARTITION] = (ir.Partition(by, groups), span_at(user_frame()))
 
 
-def _declared(cls: type[Any]) -> list[Any]:
+def _class_declarations(cls: type[Any]) -> list[Any]:
     return [
         declaration
         for base in reversed(cls.__mro__)
@@ -465,7 +469,7 @@ def _declared(cls: type[Any]) -> list[Any]:
 
 def service_of(cls: type[Any]) -> ir.Service:
     """Return what a class declares as a service, without checking its rules."""
-    declared = _declared(cls)
+    declared = _class_declarations(cls)
     service = ir.Service(
         tuple(
             replace(declaration._operation, name=declaration.name)
@@ -487,7 +491,7 @@ def service_of(cls: type[Any]) -> ir.Service:
     feed, hours, _ = getattr(cls, _FEED, ((), 0.0, None))
     public = tuple(declaration.name for declaration in declared if _is_public(declaration))
     service = replace(service, feed=feed, feed_hours=hours, public=public)
-    service = replace(service, retired=tuple(sorted(_retired(cls))))
+    service = replace(service, retired=tuple(sorted(_retired_migrations(cls))))
     service = replace(service, erase_hours=getattr(cls, _ERASE, 0.0))
     return replace(service, partition=split, seconds=seconds, stale=stale)
 
@@ -500,7 +504,7 @@ def _is_public(declared: object) -> bool:
     return isinstance(declared, Collection) and declared._is_public
 
 
-def _with_whole_rows(program: ir.Program) -> ir.Program:
+def _with_sets_as_upserts(program: ir.Program) -> ir.Program:
     """Return a program in which each `set` is the `<+-` of a whole row.
 
     Only the calls of a service can write single columns.
@@ -512,10 +516,10 @@ def _with_whole_rows(program: ir.Program) -> ir.Program:
 
 def with_service(cls: type[Any], result: Compiled) -> Compiled:
     """Return the program of a class, with what it declares as a service if it is one."""
-    declared = _declared(cls)
+    declared = _class_declarations(cls)
     is_service = hasattr(cls, "_bloomish_service")
     for declaration in declared:
-        if isinstance(declaration, WithParts) and not is_service:
+        if isinstance(declaration, CompoundCollection) and not is_service:
             raise ProgramError(
                 declaration._data.span,
                 f"`{declaration.name}` belongs in a service, but {cls.__name__} is a Program",
@@ -560,7 +564,7 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
     ):
         what = f"`change_feed` names `{name}`, which is no table of {cls.__name__}"
         raise ProgramError(feed_span, what, "name only its own tables", code="SRV06")
-    for name, retired_at in _retired(cls).items():
+    for name, retired_at in _retired_migrations(cls).items():
         if not is_service:
             what = f"`retire_migrations` belongs in a service, but {cls.__name__} is a Program"
             fix = f"write `class {cls.__name__}(Service):`"
@@ -579,7 +583,7 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
             what = f"`caller()` belongs in a service, but {cls.__name__} is a Program"
             fix = f"write `class {cls.__name__}(Service):`, or send the user in a column"
             raise ProgramError(rule.span, what, fix, code="SRV08")
-        return replace(result, program=_with_whole_rows(result.program))
+        return replace(result, program=_with_sets_as_upserts(result.program))
     operations = [declaration for declaration in declared if isinstance(declaration, Operation)]
     runs = {
         part_name(declared_operation.name, RUN): declared_operation._run

@@ -15,11 +15,11 @@ from bloomish.ir.order import bare
 from bloomish.ir.scalars import scalar_of
 from bloomish.ir.sets import set_of
 from bloomish.ir.text import expr_text
-from bloomish.notation import mistakes, scope
+from bloomish.notation import scope, syntax_errors
+from bloomish.notation.class_body_records import Reference
 from bloomish.notation.columns import is_record
 from bloomish.notation.literals import Body, Operand, as_body
-from bloomish.notation.recorded import Reference
-from bloomish.notation.source import fail, place, user_frame
+from bloomish.notation.source_locations import expression_span, fail, user_frame
 
 INT_MIN, INT_MAX = -(1 << 63), (1 << 63) - 1
 NOTHING: frozenset[Reference] = frozenset()
@@ -39,11 +39,13 @@ class Term(Operand):
 
     def _as_body(self) -> Body:
         if self._is_test():
-            return Conditions((ir.Condition(self._expr, place(user_frame())),), self._uses)
+            return Conditions(
+                (ir.Condition(self._expr, expression_span(user_frame())),), self._uses
+            )
         if isinstance(self._expr, ir.Binary) and self._expr.op == "|":
             what = f"`{self!r}` is no condition: `|` joins only comparisons"
             fail("RUL01", what, "for other tests write `either(a, b)`")
-        mistakes.missing_parentheses(
+        syntax_errors.reject_missing_parentheses(
             f"`{self!r}` is neither a literal nor a condition",
             f"to test a bool write `({self!r} == True)`",
         )
@@ -65,7 +67,7 @@ class Term(Operand):
 
     def _text(self, converter: str) -> str:
         # In a rule this would silently make a constant of the variable's name.
-        if scope.current() is not None:
+        if scope.current_scope() is not None:
             fail(
                 "PYT09",
                 f"{converter} cannot convert `{self!r}`: its value is known only when the rule "
@@ -84,43 +86,43 @@ class Term(Operand):
     # arithmetic
 
     def __add__(self, other: Any) -> Term:
-        return binary("+", self, other)
+        return binary_term("+", self, other)
 
     def __radd__(self, other: Any) -> Term:
-        return binary("+", other, self)
+        return binary_term("+", other, self)
 
     def __sub__(self, other: Any) -> Term:
-        return binary("-", self, other)
+        return binary_term("-", self, other)
 
     def __rsub__(self, other: Any) -> Term:
-        return binary("-", other, self)
+        return binary_term("-", other, self)
 
     def __mul__(self, other: Any) -> Term:
-        return binary("*", self, other)
+        return binary_term("*", self, other)
 
     def __rmul__(self, other: Any) -> Term:
-        return binary("*", other, self)
+        return binary_term("*", other, self)
 
     def __truediv__(self, other: Any) -> Term:
-        return binary("/", self, other)
+        return binary_term("/", self, other)
 
     def __rtruediv__(self, other: Any) -> Term:
-        return binary("/", other, self)
+        return binary_term("/", other, self)
 
     def __floordiv__(self, other: Any) -> Term:
-        return binary("//", self, other)
+        return binary_term("//", self, other)
 
     def __rfloordiv__(self, other: Any) -> Term:
-        return binary("//", other, self)
+        return binary_term("//", other, self)
 
     def __mod__(self, other: Any) -> Term:
-        return binary("%", self, other)
+        return binary_term("%", self, other)
 
     def __rmod__(self, other: Any) -> Term:
-        return binary("%", other, self)
+        return binary_term("%", other, self)
 
     def __neg__(self) -> Term:
-        term = operand(self, "`-`")
+        term = require_value(self, "`-`")
         return Expression(ir.Unary("-", term._expr), term._uses)
 
     def __round__(self, places: Any = None) -> Term:
@@ -134,10 +136,10 @@ class Term(Operand):
     def __or__(self, other: Any) -> Term:
         if isinstance(other, (Condition, Body)) or isinstance(self, Condition):
             return either(self, other)
-        return binary("|", self, other)
+        return binary_term("|", self, other)
 
     def __ror__(self, other: Any) -> Term:
-        return binary("|", other, self)
+        return binary_term("|", other, self)
 
     def __eq__(self, other: object) -> Condition:  # type: ignore[override]
         return _compare("==", self, other)
@@ -164,20 +166,20 @@ class Term(Operand):
         return as_body(other) & self
 
     def __pos__(self) -> NoReturn:
-        mistakes.misplaced_mark("+", repr(self), self._is_test())
+        syntax_errors.reject_misplaced_mark("+", repr(self), self._is_test())
 
     def __invert__(self) -> NoReturn:
-        mistakes.misplaced_mark("~", repr(self), self._is_test())
+        syntax_errors.reject_misplaced_mark("~", repr(self), self._is_test())
 
     # Python operations that have no meaning in a rule. They raise a helpful error.
 
     def __bool__(self) -> bool:
-        mistakes.no_truth_value(repr(self))
+        syntax_errors.reject_truth_test(repr(self))
 
     def __iter__(self) -> Iterator[Any]:
-        if type(self) is Var and scope.current() is None:
+        if type(self) is Var and scope.current_scope() is None:
             return iter((self,))  # `(x,) = variables("x")`
-        mistakes.python_join()
+        syntax_errors.reject_python_join()
         fail(
             "PYT10",
             f"Python cannot iterate over `{self!r}`: its value is known only when the rule runs",
@@ -189,7 +191,7 @@ class Term(Operand):
         fail("PYT11", "Python's `len` cannot be part of a rule", f"write `size({self!r})`")
 
     def __contains__(self, item: object) -> bool:
-        mistakes.python_in(repr(self))
+        syntax_errors.reject_python_in(repr(self))
 
     def __getitem__(self, item: Any) -> NoReturn:
         fail(
@@ -201,7 +203,7 @@ class Term(Operand):
     def __call__(self, *args: Any, **kwargs: Any) -> NoReturn:
         if isinstance(self._expr, ir.Here):
             fail("FUN02", "`here` is a value, not a function", "write `here` without parentheses")
-        inside = scope.current()
+        inside = scope.current_scope()
         owner = inside.inherited.get(repr(self)) if inside is not None else None
         if owner is not None:
             fail(
@@ -216,32 +218,32 @@ class Term(Operand):
         )
 
     def __pow__(self, other: Any) -> NoReturn:
-        self._no_such("`**`")
+        self._reject_operation("`**`")
 
     __rpow__ = __pow__
 
     def __matmul__(self, other: Any) -> NoReturn:
-        self._no_such("`@`")
+        self._reject_operation("`@`")
 
     def __lshift__(self, other: Any) -> NoReturn:
-        self._no_such("`<<`")
+        self._reject_operation("`<<`")
 
     def __rshift__(self, other: Any) -> NoReturn:
-        self._no_such("`>>`")
+        self._reject_operation("`>>`")
 
     def __xor__(self, other: Any) -> NoReturn:
-        self._no_such("`^`")
+        self._reject_operation("`^`")
 
     def __int__(self) -> int:
-        self._no_such("`int`")
+        self._reject_operation("`int`")
 
     def __float__(self) -> float:
-        self._no_such("`float`")
+        self._reject_operation("`float`")
 
     def __index__(self) -> int:
-        self._no_such("an index")
+        self._reject_operation("an index")
 
-    def _no_such(self, operation: str) -> NoReturn:
+    def _reject_operation(self, operation: str) -> NoReturn:
         fail(
             "PYT13",
             f"{operation} cannot be part of a rule: it is used on `{self!r}`",
@@ -277,7 +279,7 @@ class Wild(Term):
         super().__init__(ir.Wild())
 
     def _as_body(self) -> NoReturn:
-        mistakes.missing_parentheses("`_` is neither a literal nor a condition")
+        syntax_errors.reject_missing_parentheses("`_` is neither a literal nor a condition")
 
 
 class Condition(Term):
@@ -294,8 +296,8 @@ class Conditions(Body):
 
     __slots__ = ()
 
-    def _joined(self, right: Body) -> Body:
-        joined = super()._joined(right)
+    def _conjoin(self, right: Body) -> Body:
+        joined = super()._conjoin(right)
         if isinstance(right, Conditions):
             return Conditions(joined._parts, joined._uses, joined._mark)
         return joined
@@ -322,14 +324,14 @@ class MethodRef(Term):
         return f"{self._receiver!r}.{self._name}"
 
     def _as_value(self) -> Term:
-        operand(self._receiver, f"`.{self._name}`")
+        require_value(self._receiver, f"`.{self._name}`")
         return self
 
     def __call__(self, *args: Any, **kwargs: Any) -> Term:  # type: ignore[override]
         if kwargs:
             fail("FUN03", f"`{self!r}` takes its arguments by position", f"write `{self!r}(x)`")
-        receiver = operand(self._receiver, f"`.{self._name}()`")
-        terms = [operand(arg, f"`{self!r}()`") for arg in args]
+        receiver = require_value(self._receiver, f"`.{self._name}()`")
+        terms = [require_value(arg, f"`{self!r}()`") for arg in args]
         return Expression(
             ir.Method(self._name, receiver._expr, tuple(term._expr for term in terms)),
             receiver._uses.union(*(term._uses for term in terms)),
@@ -349,13 +351,13 @@ class Aggregate(Term):
         return expr_text(self._aggregate)
 
     def _as_body(self) -> NoReturn:
-        mistakes.aggregate_in_body(repr(self))
+        syntax_errors.reject_aggregate_in_body(repr(self))
 
 
 # ------------------------------------------------------------- Python values
 
 
-class Built(Reference):
+class RecordReference(Reference):
     """`Line(item=i, qty=n)`: a tuple in a rule, and the class that it is written as."""
 
     __slots__ = ("cls", "expr")
@@ -380,7 +382,7 @@ def lift(value: Any) -> Term:
             what = f"{value!r} cannot be a value of a row: {why.what}"
             fail("TYP15", what, why.cure or "use another")
     if value is None or isinstance(value, (bool, int, float, str, bytes)):
-        return Expression(ir.Const(_scalar(value)))
+        return Expression(ir.Const(_as_builtin_scalar(value)))
     if isinstance(value, Variables):
         names = ", ".join(map(repr, value))
         fail(
@@ -389,23 +391,26 @@ def lift(value: Any) -> Term:
             f'name each of them: `{names} = variables("{" ".join(map(repr, value))}")`',
         )
     if isinstance(value, (tuple, list)) or is_record(type(value)):
-        term = _gather(bare(value), ir.TupleExpr, tuple)
+        term = _combine_terms(bare(value), ir.TupleExpr, tuple)
         if is_record(type(value)):
-            return Expression(term._expr, term._uses | {Built(term._expr, type(value))})
+            return Expression(term._expr, term._uses | {RecordReference(term._expr, type(value))})
         return term
     if isinstance(value, (set, frozenset)):
-        return _set(value)
+        return _set_term(value)
     if isinstance(value, dict):
-        pairs = [(operand(key, "a map"), operand(item, "a map")) for key, item in value.items()]
+        pairs = [
+            (require_value(key, "a map"), require_value(item, "a map"))
+            for key, item in value.items()
+        ]
         pairs.sort(key=lambda pair: expr_text(pair[0]._expr))
         return Expression(
             ir.MapExpr(tuple((key._expr, item._expr) for key, item in pairs)),
             NOTHING.union(*(side._uses for pair in pairs for side in pair)),
         )
-    mistakes.not_a_value(value)
+    syntax_errors.reject_python_object(value)
 
 
-def _scalar(value: Any) -> object:
+def _as_builtin_scalar(value: Any) -> object:
     """Return a constant as plain int, float, str or bytes, not as a subclass of these."""
     if value is None or isinstance(value, bool):
         return value
@@ -430,7 +435,7 @@ def _scalar(value: Any) -> object:
     return bytes(value)
 
 
-def _gather(
+def _combine_terms(
     values: tuple[Any, ...],
     make: Callable[[tuple[ir.Expr, ...]], ir.Expr],
     constant: Callable[[list[object]], object],
@@ -438,7 +443,8 @@ def _gather(
     """Return several values as one term, which is a constant if all of them are."""
     # `_` stands for any item of a tuple pattern; `patterns` refuses it elsewhere.
     terms = [
-        value if isinstance(value, Wild) else operand(value, "a tuple or set") for value in values
+        value if isinstance(value, Wild) else require_value(value, "a tuple or set")
+        for value in values
     ]
     exprs = tuple(term._expr for term in terms)
     if all(isinstance(expr, ir.Const) for expr in exprs):
@@ -448,14 +454,14 @@ def _gather(
     return Expression(make(exprs), NOTHING.union(*(term._uses for term in terms)))
 
 
-def _set(values: set[Any] | frozenset[Any]) -> Term:
+def _set_term(values: set[Any] | frozenset[Any]) -> Term:
     # Sorted by text, because a Python set's order differs from run to run.
-    terms = [operand(value, "a set") for value in values]
+    terms = [require_value(value, "a set") for value in values]
     terms.sort(key=lambda term: expr_text(term._expr))
-    return _gather(tuple(terms), ir.SetExpr, set_of)
+    return _combine_terms(tuple(terms), ir.SetExpr, set_of)
 
 
-def operand(value: Any, of: str) -> Term:
+def require_value(value: Any, of: str) -> Term:
     """Return a term that has a value.  Refuse `_` and aggregates, which have none."""
     term = lift(value)
     if isinstance(term, Wild):
@@ -472,25 +478,25 @@ def operand(value: Any, of: str) -> Term:
 # ------------------------------------------------------------------ operators
 
 
-def binary(op: Any, left: Any, right: Any) -> Term:
+def binary_term(op: Any, left: Any, right: Any) -> Term:
     """Return `left op right`, for arithmetic and merging."""
-    left, right = operand(left, f"`{op}`"), operand(right, f"`{op}`")
+    left, right = require_value(left, f"`{op}`"), require_value(right, f"`{op}`")
     return Expression(ir.Binary(op, left._expr, right._expr), left._uses | right._uses)
 
 
 def _compare(op: Any, left: Any, right: Any) -> Condition:
-    left, right = operand(left, f"`{op}`"), operand(right, f"`{op}`")
+    left, right = require_value(left, f"`{op}`"), require_value(right, f"`{op}`")
     return Condition(ir.Binary(op, left._expr, right._expr), left._uses | right._uses)
 
 
-def _connect(op: Any, tests: Sequence[Term]) -> Condition:
+def _connect_conditions(op: Any, tests: Sequence[Term]) -> Condition:
     joined: Term = tests[0]
     for test in tests[1:]:
         joined = Condition(ir.Binary(op, joined._expr, test._expr), joined._uses | test._uses)
     return Condition(joined._expr, joined._uses)
 
 
-def _test(value: Any, of: str) -> Term:
+def _as_condition(value: Any, of: str) -> Term:
     """Return a condition, or several that are joined by `&`, as one term."""
     if isinstance(value, Body):
         literals = value._literals()
@@ -501,28 +507,34 @@ def _test(value: Any, of: str) -> Term:
                 "for a choice between literals write one rule for each; "
                 "for the absence of a row write `notin(...)`",
             )
-        value._take()
+        value._mark_used()
         tests = [
             Expression(lit.test, value._uses) for lit in literals if isinstance(lit, ir.Condition)
         ]
-        return _connect("and", tests)
-    return operand(value, f"`{of}`")
+        return _connect_conditions("and", tests)
+    return require_value(value, f"`{of}`")
 
 
 def either(first: Any, second: Any, *more: Any) -> Condition:
     """Hold if one of the conditions holds: `either(x < y, x == 0)`, or `(x < y) | (x == 0)`."""
-    return _connect("or", [_test(value, "either") for value in (first, second, *more)])
+    return _connect_conditions(
+        "or", [_as_condition(value, "either") for value in (first, second, *more)]
+    )
 
 
 def not_(condition: Any) -> Condition:
     """Hold if the condition does not: `not_(voters.contains(x))`."""
-    test = _test(condition, "not_")
+    test = _as_condition(condition, "not_")
     return Condition(ir.Unary("not", test._expr), test._uses)
 
 
 def when(condition: Any, then: Any, otherwise: Any) -> Term:
     """Return `then` if the condition holds, else `otherwise`: `when(n > 0, total / n, 0)`."""
-    terms = (_test(condition, "when"), operand(then, "`when`"), operand(otherwise, "`when`"))
+    terms = (
+        _as_condition(condition, "when"),
+        require_value(then, "`when`"),
+        require_value(otherwise, "`when`"),
+    )
     uses = NOTHING.union(*(term._uses for term in terms))
     return Expression(ir.When(*(term._expr for term in terms)), uses)
 

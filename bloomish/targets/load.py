@@ -22,7 +22,7 @@ from bloomish.notation.cluster import Cluster, CompiledCluster
 from bloomish.notation.elaborate import Compiled, compiled, scope_of
 from bloomish.notation.embedding import Embedding
 from bloomish.notation.lint import lint_declarations, warnings_by_program
-from bloomish.notation.program import Nodes, Program, ProgramMeta
+from bloomish.notation.program import Program, ProgramMeta, RoleNodes
 from bloomish.readers.text import read_text
 from bloomish.targets.modules import import_module, run_file
 from bloomish.targets.spec import TargetSpec
@@ -143,7 +143,7 @@ def _choose(target: str, module: types.ModuleType, name: str) -> Target:
             value = getattr(value, part, None)
         if isinstance(value, Cluster):
             return _cluster(target, name, value)
-        if isinstance(value, Nodes):
+        if isinstance(value, RoleNodes):
             return _cluster(target, name, Cluster(**{value.program.__name__.lower(): value}))
         if isinstance(value, ProgramMeta):
             return _program(target, value)

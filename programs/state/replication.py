@@ -32,7 +32,7 @@ from bloomish.notation import scope
 from bloomish.notation.collections import Collection
 from bloomish.notation.elaborate import elaborate
 from bloomish.notation.literals import Atom
-from bloomish.notation.recorded import Given, Stated
+from bloomish.notation.class_body_records import StatedFacts, StatedRule
 from bloomish.notation.service import Operation, service_of
 from bloomish.programs.state.barrier import Barrier
 from bloomish.programs.state.clock import Alarms
@@ -53,9 +53,9 @@ class replicate:
     """
 
     def __init__(self, service: type[Service], mark: Atom | None = None) -> None:
-        self._inside, self._mark = scope.required("`replicate`"), None
+        self._inside, self._mark = scope.require_scope("`replicate`"), None
         if mark is not None:
-            mark._take()
+            mark._mark_used()
             self._mark = mark._literal()
         source, declared = elaborate(service)[0].program, service_of(service)
         self._rules, self._operations = source.rules, {o.name: o for o in declared.operations}
@@ -71,7 +71,7 @@ class replicate:
                 columns = _per_call(one.columns) if name in self._callers else one.columns
                 self._declare(replace(one, columns=columns))
         for facts in source.facts:
-            given = Given(self._heads[facts.collection], facts.rows, None, facts.span)
+            given = StatedFacts(self._heads[facts.collection], facts.rows, None, facts.span)
             self._inside.statements.facts.append(given)
         columns = (REQUEST, ir.Column("reason", STR))
         self._declare(ir.Collection(REFUSAL, "scratch", columns, span=source.span))
@@ -264,7 +264,7 @@ class replicate:
             return STAMP if isinstance(expr, ir.Now) and isinstance(source, ir.Rule) else None
 
         self._inside.statements.rules.append(
-            Stated(
+            StatedRule(
                 self._heads[head] if isinstance(head, str) else head,
                 tuple(transform.transform_head_arg(arg, stamped) for arg in args),
                 op,

@@ -10,7 +10,7 @@ from tests.analysis.nearmiss.shape import compiled
 PROGRAM = """
 from bloomish import *
 from bloomish import _
-from bloomish.notation.promises import ghost
+from bloomish.notation.analysis_annotations import ghost
 n, node = variables("n node")
 
 class Messages(Program):

@@ -35,7 +35,7 @@ from bloomish.analysis.services.plan import free_operations
 from bloomish.checks.lattice_elements import ElementGenerator
 from bloomish.ir import scalars
 from bloomish.lattices.values import Values
-from bloomish.notation.columns import column, column_type
+from bloomish.notation.columns import column_type, parse_column
 from bloomish.runtime.client.methods import methods
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.input.cells import parse_json, typed_json
@@ -169,7 +169,7 @@ def test_a_feed_reads_cells_by_their_types():
         "note": str | None,
         "tags": list[UUID],
     }
-    reader = RowReader("a.csv", "order", [column(*one) for one in types.items()], Values())
+    reader = RowReader("a.csv", "order", [parse_column(*one) for one in types.items()], Values())
     lines = [
         "price;day;status;note;tags\n",
         f'1.234,50;2030-01-31;paid;NA;"[""{ONE}""]"\n',

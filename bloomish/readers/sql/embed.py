@@ -11,9 +11,9 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.notation import scope
+from bloomish.notation.class_body_records import StatedFacts, StatedRule
 from bloomish.notation.collections import Collection
-from bloomish.notation.recorded import Given, Stated
-from bloomish.notation.source import fail, span_at, user_frame
+from bloomish.notation.source_locations import fail, span_at, user_frame
 
 
 def sql(text: Any, outputs: str | Iterable[str] = (), dialect: str = "") -> None:
@@ -23,7 +23,7 @@ def sql(text: Any, outputs: str | Iterable[str] = (), dialect: str = "") -> None
     use it like any other collection.
     """
     span = span_at(user_frame())
-    here = scope.required("`sql`")
+    here = scope.require_scope("`sql`")
     if not isinstance(text, str):
         fail("TYP14", "`sql` takes a text", 'write `sql("CREATE VIEW ...")`')
     from bloomish.readers.sql.reader import embedded
@@ -44,10 +44,10 @@ def sql(text: Any, outputs: str | Iterable[str] = (), dialect: str = "") -> None
             by_name[literal.collection] for literal in rule.body if isinstance(literal, ir.Atom)
         )
         uses = frozenset({by_name[rule.head], sql_value, *read})
-        stated = Stated(by_name[rule.head], rule.args, rule.op, rule.body, uses, rule.span)
+        stated = StatedRule(by_name[rule.head], rule.args, rule.op, rule.body, uses, rule.span)
         here.statements.rules.append(stated)
     for facts in added.facts:
-        given = Given(by_name[facts.collection], facts.rows, None, facts.span)
+        given = StatedFacts(by_name[facts.collection], facts.rows, None, facts.span)
         here.statements.facts.append(given)
 
 

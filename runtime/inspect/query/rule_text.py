@@ -24,13 +24,13 @@ from bloomish.ir.errors import BloomishError, ProgramError, pluralize
 from bloomish.ir.scalars import BY_NAME, NAMES
 from bloomish.ir.schema import Schema
 from bloomish.ir.walk import walk
-from bloomish.notation import aggregates, builtins, everyday, terms, zeros
+from bloomish.notation import aggregates, builtins, helper_functions, or_zero, terms
+from bloomish.notation.class_body_records import StatedRule
 from bloomish.notation.collections import Collection
-from bloomish.notation.fields import names_fields, with_places
+from bloomish.notation.field_access import has_named_fields, resolve_field_names
 from bloomish.notation.literals import Atom, Operand, as_body
-from bloomish.notation.patterns import without_patterns
-from bloomish.notation.recorded import Stated
 from bloomish.notation.scope import Scope
+from bloomish.notation.tuple_patterns import without_patterns
 from bloomish.readers.names import unique
 from bloomish.runtime.input.cells import typed_json
 from bloomish.runtime.input.json_values import shape
@@ -42,9 +42,9 @@ WORDS: Mapping[str, Any] = {"abs": abs, "round": round} | {
     for module, names in (
         (aggregates, "argmax argmin avg choose collect count index max_ min_ sum_"),
         (builtins, "div each field notin now size"),
-        (everyday, "formatted greatest joined least one_of"),
+        (helper_functions, "formatted greatest joined least one_of"),
         (terms, "either not_ when"),
-        (zeros, "or_zero"),
+        (or_zero, "or_zero"),
     )
     for name in names.split()
 }
@@ -119,10 +119,10 @@ def _with_rule(program: ir.Program, tree: ast.expr) -> ir.Program:
     given = given or [("holds", ir.Const(True))]
     rule = ir.Rule("query", ANSWER, tuple(arg for _, arg in given), "<=", literals)
     view, rule = _typed(program, [name or _name(arg) for name, arg in given], rule)
-    stated = Stated(Collection(view), rule.args, "<=", literals, body._uses, ir.Span())
+    stated = StatedRule(Collection(view), rule.args, "<=", literals, body._uses, ir.Span())
     views = [view]
     rules = [rule]
-    if (more := zeros.with_zeros(stated, reader.collections)) is not None:
+    if (more := or_zero.expand_or_zero(stated, reader.collections)) is not None:
         views.append(more[0])
         for number, stated_rule in enumerate(more[1:]):
             plain = ir.Rule(
@@ -139,7 +139,7 @@ def _with_rule(program: ir.Program, tree: ast.expr) -> ir.Program:
 def _head_arg(value: object) -> ir.HeadArg:
     if isinstance(value, terms.Aggregate):
         return value._aggregate
-    return terms.operand(value, "the head")._expr
+    return terms.require_value(value, "the head")._expr
 
 
 def _name(arg: ir.HeadArg) -> str:
@@ -152,7 +152,7 @@ def _plain(program: ir.Program, rule: ir.Rule) -> ir.Rule:
     rule = without_patterns(
         rule, {collection.name: collection for collection in program.collections}, {}
     )
-    return with_places(rule, program, {}) if names_fields(rule) else rule
+    return resolve_field_names(rule, program, {}) if has_named_fields(rule) else rule
 
 
 def _typed(program: ir.Program, names: list[str], rule: ir.Rule) -> tuple[ir.Collection, ir.Rule]:
@@ -206,7 +206,7 @@ class _Reader:
             case ast.UnaryOp(ast.USub(), ast.Constant(int() | float() as number)):
                 return -number
             case ast.UnaryOp(ast.USub(), operand):
-                return -terms.operand(self.value(operand), "`-`")
+                return -terms.require_value(self.value(operand), "`-`")
             case ast.Name("_"):
                 return builtins._
             case ast.Name("here"):
@@ -230,7 +230,7 @@ class _Reader:
                 inner = self.value(operand)
                 return builtins.notin(inner) if isinstance(inner, Atom) else terms.not_(inner)
             case ast.Compare(left, [ast.In()], [right]):
-                return everyday.one_of(self.value(left), self.value(right))
+                return helper_functions.one_of(self.value(left), self.value(right))
             case ast.Compare(_, [_, _, *_]):
                 raise BloomishError(
                     f"`{ast.unparse(node)}` is a chain of comparisons",
@@ -246,7 +246,7 @@ class _Reader:
             case ast.Attribute(ast.Name(enum), name) if (enum, name) in self._members:
                 return self._members[enum, name]
             case ast.Attribute(of, name):
-                return terms.MethodRef(terms.operand(self.value(of), f"`.{name}`"), name)
+                return terms.MethodRef(terms.require_value(self.value(of), f"`.{name}`"), name)
             case ast.Call():
                 return self._called(node)
         raise BloomishError(f"`{ast.unparse(node)}` cannot be part of a query", cure=_HELP)
@@ -292,5 +292,5 @@ class _Reader:
     def _function(self, name: str, *args: object) -> terms.Term:
         if len(args) != len(self.functions[name].params):
             raise TypeError(f"it takes {pluralize(len(self.functions[name].params), 'argument')}")
-        given = tuple(terms.operand(arg, f"`{name}()`")._expr for arg in args)
+        given = tuple(terms.require_value(arg, f"`{name}()`")._expr for arg in args)
         return terms.Expression(ir.Call(name, given))

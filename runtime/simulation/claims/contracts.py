@@ -17,7 +17,7 @@ from bloomish.lattices.composed_types import expand
 from bloomish.lattices.records import with_records
 from bloomish.lattices.values import Values
 from bloomish.notation.claims import CompiledClaims
-from bloomish.notation.guidance import Called
+from bloomish.notation.guidance import ContractedFunction
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
 
@@ -96,13 +96,13 @@ def _behind(program: ir.Program, names: Sequence[str]) -> list[str]:
     return found
 
 
-def _text(called: Called, row: Row) -> str:
+def _text(called: ContractedFunction, row: Row) -> str:
     texts = map(value_text, row)
     *arguments, result = (text if len(text) <= SHOWN else f"{text[:SHOWN]}..." for text in texts)
     return f"{called.declared.name}({', '.join(arguments)}) = {result}"
 
 
-def _pools(shown: Sequence[Called]) -> Pools:
+def _pools(shown: Sequence[ContractedFunction]) -> Pools:
     """Return the values to try for each plain type.
 
     These are small values, plus the constants that the functions mention.
@@ -121,7 +121,7 @@ def _pools(shown: Sequence[Called]) -> Pools:
     return {**PLAIN, "int": (*PLAIN["int"], *ints), "str": (*PLAIN["str"], *texts)}
 
 
-def _calls(called: Called, values: Values, pools: Pools, seed: int) -> list[Row]:
+def _calls(called: ContractedFunction, values: Values, pools: Pools, seed: int) -> list[Row]:
     """Return some calls that do not raise.
 
     Functions with the same parameters get the same arguments.

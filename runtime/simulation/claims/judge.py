@@ -11,7 +11,7 @@ from bloomish.analysis.induction.result import Tables
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.order import order_key
 from bloomish.lattices.values import Values
-from bloomish.notation.claims import CompiledClaims, Observed
+from bloomish.notation.claims import CompiledClaims, ObservedCollection
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema, Relation
@@ -103,7 +103,7 @@ class Judge:
             *((table, first_rows(self.claims.source, table)) for table in self._own),
         )
 
-    def _first_rows(self, observed: Observed, role: str) -> Rows:
+    def _first_rows(self, observed: ObservedCollection, role: str) -> Rows:
         if observed.view == "staged":
             return frozenset()
         return first_rows(self._programs[role], observed.sources[role])

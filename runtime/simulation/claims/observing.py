@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from bloomish.notation.claims import Observed
+from bloomish.notation.claims import ObservedCollection
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, Tick
 from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator, Staged
@@ -42,7 +42,7 @@ class ObservingEvaluator(ReferenceEvaluator):
     def __init__(
         self,
         source: Compiled,
-        observed: Sequence[Observed],
+        observed: Sequence[ObservedCollection],
         node: str,
         rosters: Mapping[str, Sequence[str]],
         seed: int = 0,
@@ -70,7 +70,7 @@ class ObservingEvaluator(ReferenceEvaluator):
         self._leaving = list(rows)
         return super()._send(self._leaving)
 
-    def _rows(self, observed: Observed, name: str) -> Iterable[Row]:
+    def _rows(self, observed: ObservedCollection, name: str) -> Iterable[Row]:
         if observed.view == "lost":
             return ()
         if observed.view == "staged":

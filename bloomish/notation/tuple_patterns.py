@@ -37,8 +37,10 @@ def without_patterns(
         return rule
     names = (ir.Var(f"item_{number}") for number in count(1))
     fresh = (name for name in names if name.name not in variables_of(rule))
-    rule = replace(rule, body=tuple(_named(literal, fresh, records) for literal in rule.body))
-    while (found := _pattern(rule, collections, records)) is not None:
+    rule = replace(
+        rule, body=tuple(_name_wildcards(literal, fresh, records) for literal in rule.body)
+    )
+    while (found := _first_binding_pattern(rule, collections, records)) is not None:
         pattern, type_ = found
         whole = next(fresh)
 
@@ -57,7 +59,7 @@ def without_patterns(
             args=tuple(transform.transform_head_arg(arg, change) for arg in rule.args),
             body=(
                 *(transform.transform_literal(literal, change) for literal in rule.body),
-                *_items(pattern, type_, whole, rule.span, records),
+                *_item_conditions(pattern, type_, whole, rule.span, records),
             ),
         )
     for part in walk(rule):
@@ -72,7 +74,7 @@ def without_patterns(
     return rule
 
 
-def _named(literal: ir.Literal, fresh: Iterator[ir.Var], records: Records) -> ir.Literal:
+def _name_wildcards(literal: ir.Literal, fresh: Iterator[ir.Var], records: Records) -> ir.Literal:
     """Return the literal with a variable for each `_` in its tuples."""
 
     def change(expr: ir.Expr) -> ir.Expr | None:
@@ -85,11 +87,11 @@ def _named(literal: ir.Literal, fresh: Iterator[ir.Var], records: Records) -> ir
         return None
 
     binds = is_positive(literal) or isinstance(literal, ir.Each)
-    binds |= any(expr in records for expr in _matched(literal))
+    binds |= any(expr in records for expr in _matched_expressions(literal))
     return transform.transform_literal(literal, change) if binds else literal
 
 
-def _matched(literal: ir.Literal) -> tuple[ir.Expr, ...]:
+def _matched_expressions(literal: ir.Literal) -> tuple[ir.Expr, ...]:
     """Return the expressions that a literal matches with values."""
     match literal:
         case ir.Atom(_, items, False) | ir.Each(items):
@@ -99,7 +101,7 @@ def _matched(literal: ir.Literal) -> tuple[ir.Expr, ...]:
     return ()
 
 
-def _pattern(
+def _first_binding_pattern(
     rule: ir.Rule, collections: Mapping[str, ir.Collection], records: Records
 ) -> tuple[ir.TupleExpr, ir.TupleOf] | None:
     """Return the first tuple that has to bind variables, with the type of its column."""
@@ -114,8 +116,8 @@ def _pattern(
         for arg, column in zip(atom.args, declared.columns, strict=True):
             if isinstance(arg, ir.TupleExpr) and not variables_of(arg) <= bound:
                 if arg in records:
-                    return arg, _type_in(column, records[arg], rule.span)
-                if _fits(arg, column.type, records):
+                    return arg, _record_type_in_column(column, records[arg], rule.span)
+                if _pattern_fits_type(arg, column.type, records):
                     assert isinstance(column.type, ir.TupleOf)
                     return arg, column.type
                 raise ProgramError(
@@ -126,14 +128,14 @@ def _pattern(
                     code="VAR08",
                 )
     for literal in waiting:
-        for arg in _matched(literal):
+        for arg in _matched_expressions(literal):
             if isinstance(arg, ir.TupleExpr) and arg in records:
                 own = variables_of(arg)
-                rest = [other for other in _matched(literal) if other != arg]
+                rest = [other for other in _matched_expressions(literal) if other != arg]
                 if isinstance(literal, ir.Each):
                     rest = [literal.source]
                 if not own <= bound and all(variables_of(other) <= bound for other in rest):
-                    return arg, _type_of(records[arg])
+                    return arg, _record_type(records[arg])
     for literal in waiting:
         match literal:
             case ir.Each((_, ir.TupleExpr() as pair), ir.Method(_, source)) if pair not in records:
@@ -149,7 +151,11 @@ def _type_of_pairs(
     for atom in filter(is_positive, rule.body):
         for arg, column in zip(atom.args, collections[atom.collection].columns, strict=True):
             item = getattr(column.type, "of", None)
-            if arg == source and isinstance(item, ir.TupleOf) and _fits(pair, item, {}):
+            if (
+                arg == source
+                and isinstance(item, ir.TupleOf)
+                and _pattern_fits_type(pair, item, {})
+            ):
                 return item
     raise ProgramError(
         rule.span,
@@ -160,15 +166,15 @@ def _type_of_pairs(
     )
 
 
-def _type_of(record: type) -> ir.TupleOf:
+def _record_type(record: type) -> ir.TupleOf:
     type_ = column_type(record)
     assert isinstance(type_, ir.TupleOf)
     return type_
 
 
-def _type_in(column: ir.Column, record: type, span: ir.Span) -> ir.TupleOf:
+def _record_type_in_column(column: ir.Column, record: type, span: ir.Span) -> ir.TupleOf:
     """Return the type of a record that is matched with a column."""
-    type_ = _type_of(record)
+    type_ = _record_type(record)
     if meet(type_, column.type) is None:
         raise ProgramError(
             span,
@@ -179,28 +185,28 @@ def _type_in(column: ir.Column, record: type, span: ir.Span) -> ir.TupleOf:
     return type_
 
 
-def _fits(pattern: ir.TupleExpr, type_: ir.Type, records: Records) -> bool:
+def _pattern_fits_type(pattern: ir.TupleExpr, type_: ir.Type, records: Records) -> bool:
     """Return whether every value of the type has the items that the pattern names."""
     return (
         isinstance(type_, ir.TupleOf)
         and len(type_.items) == len(pattern.items)
         and all(
-            item in records or _fits(item, part, records)
+            item in records or _pattern_fits_type(item, part, records)
             for item, part in zip(pattern.items, type_.items, strict=True)
             if isinstance(item, ir.TupleExpr)
         )
     )
 
 
-def _items(
+def _item_conditions(
     pattern: ir.TupleExpr, type_: ir.TupleOf, value: ir.Expr, span: ir.Span, records: Records
 ) -> Iterator[ir.Condition]:
     """Yield a condition for each item of the pattern: it equals that item of the value."""
     for place, (item, part) in enumerate(zip(pattern.items, type_.items, strict=True)):
         found = ir.Field(value, place, part)
         if isinstance(item, ir.TupleExpr) and item in records:
-            yield from _items(item, _type_of(records[item]), found, span, records)
+            yield from _item_conditions(item, _record_type(records[item]), found, span, records)
         elif isinstance(item, ir.TupleExpr) and isinstance(part, ir.TupleOf):
-            yield from _items(item, part, found, span, records)
+            yield from _item_conditions(item, part, found, span, records)
         else:
             yield ir.Condition(ir.Binary("==", item, found), span)

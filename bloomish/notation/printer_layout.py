@@ -28,7 +28,7 @@ Item = ir.Collection | Statement
 
 
 @dataclass
-class Part:
+class PrintedClass:
     """One class that has to be written."""
 
     name: str
@@ -49,14 +49,14 @@ class Part:
 
 
 @dataclass
-class Layout:
+class ClassLayout:
     """The classes to be written.  `parts` has them by source, with the program's own class last.
 
     `owners` maps each collection and `use` path to the class `Owner` through which rules refer to
     it, as in `Owner.name`.
     """
 
-    parts: dict[str, Part]
+    parts: dict[str, PrintedClass]
     owners: dict[str, str]
 
     def owner(self, name: str) -> str:
@@ -69,7 +69,7 @@ def python_module(source: str) -> str:
     return source.partition(":")[0]
 
 
-def find(source: str) -> ir.Program | None:
+def import_program(source: str) -> ir.Program | None:
     """Return the program of a class, or None where the class cannot be imported."""
     name, _, qualified = source.partition(":")
     if not source:
@@ -84,9 +84,9 @@ def find(source: str) -> ir.Program | None:
     return compiled(found).program if is_program else None
 
 
-def lay_out(program: ir.Program, own: frozenset[str]) -> Layout:
+def lay_out(program: ir.Program, own: frozenset[str]) -> ClassLayout:
     """Return the layout of a program; classes of the Python modules `own` are always written."""
-    known = _contents(program)
+    known = _program_items(program)
     rosters = {
         collection.name: collection.role
         for collection in program.collections
@@ -98,28 +98,31 @@ def lay_out(program: ir.Program, own: frozenset[str]) -> Layout:
         modules = tuple(
             _with_roles(module, rosters) for module in program.modules if module.path == path
         )
-        contents = _contents(_embedded(modules))
+        contents = _program_items(_embedded_program(modules))
         if contents and contents <= known:
             paths[path] = modules
             covered |= contents
-    inherited = _inherited(program, own, known)
+    inherited = _inherited_items(program, own, known)
     for contents in inherited.values():
         covered |= contents
     written = [cls for cls in program.classes[:-1] if cls.source not in inherited]
     main = program.classes[-1] if program.classes else ir.Class("")
-    parts = {cls.source: Part(_name(cls), cls.doc, cls.span, cls.bases) for cls in (*written, main)}
+    parts = {
+        cls.source: PrintedClass(_class_name(cls), cls.doc, cls.span, cls.bases)
+        for cls in (*written, main)
+    }
     parts[main.source].name = program.name
     parts[main.source].doc = program.doc
-    return _Placing(program, Layout(parts, {}), paths, inherited, covered).layout
+    return _ItemPlacer(program, ClassLayout(parts, {}), paths, inherited, covered).layout
 
 
-def _name(cls: ir.Class) -> str:
+def _class_name(cls: ir.Class) -> str:
     return cls.source.rpartition(":")[2].rpartition(".")[2]
 
 
 def _with_roles(module: ir.Module, rosters: Mapping[str, str]) -> ir.Module:
     """Return `module` with its roles updated from `rosters`, which maps rosters to roles."""
-    program = find(module.source) or ir.Program("", (), ())
+    program = import_program(module.source) or ir.Program("", (), ())
     names = {
         f"{module.path}.{collection.name}": collection.role
         for collection in program.collections
@@ -129,50 +132,52 @@ def _with_roles(module: ir.Module, rosters: Mapping[str, str]) -> ir.Module:
     return replace(module, roles=tuple(roles.items()))
 
 
-def _embedded(modules: Iterable[ir.Module]) -> ir.Program:
+def _embedded_program(modules: Iterable[ir.Module]) -> ir.Program:
     """Return what `use` puts under one path; an empty program if a module cannot be imported."""
     whole = nothing = ir.Program("", (), ())
     for module in modules:
-        program = find(module.source)
+        program = import_program(module.source)
         if program is None:
             return nothing
         whole = merge_programs(whole, embedded_program(program, module))
     return whole
 
 
-def _inherited(program: ir.Program, own: frozenset[str], known: set[Item]) -> dict[str, set[Item]]:
+def _inherited_items(
+    program: ir.Program, own: frozenset[str], known: set[Item]
+) -> dict[str, set[Item]]:
     """Map each base class that can be imported to the items that it provides, the nearest first."""
     found: dict[str, set[Item]] = {}
     for cls in reversed(program.classes[:-1]):
-        base = None if python_module(cls.source) in own else find(cls.source)
-        if base is not None and (contents := _contents(base)) <= known:
+        base = None if python_module(cls.source) in own else import_program(cls.source)
+        if base is not None and (contents := _program_items(base)) <= known:
             found[cls.source] = contents
     return found
 
 
-def _contents(program: ir.Program) -> set[Item]:
+def _program_items(program: ir.Program) -> set[Item]:
     return {
         *program.collections,
         *program.guards,
         *program.assumptions,
         *program.intents,
         *program.facts,
-        *(_plain(rule) for rule in program.rules),
+        *(_without_origin(rule) for rule in program.rules),
     }
 
 
-def _plain(item: Item) -> Item:
+def _without_origin(item: Item) -> Item:
     """Return an item without its origin, so that inserted rules compare equal to written ones."""
     return replace(item, origin="") if isinstance(item, ir.Rule) and item.origin else item
 
 
-class _Placing:
+class _ItemPlacer:
     """Places everything that has to be written in a class, in the order of the source text."""
 
     def __init__(
         self,
         program: ir.Program,
-        layout: Layout,
+        layout: ClassLayout,
         paths: dict[str, tuple[ir.Module, ...]],
         inherited: dict[str, set[Item]],
         covered: set[Item],
@@ -183,17 +188,17 @@ class _Placing:
         for source, contents in inherited.items():
             for item in contents:
                 if isinstance(item, ir.Collection):
-                    layout.owners.setdefault(path_of(item.name) or item.name, source)
+                    layout.owners.setdefault(outermost_use_path(item.name) or item.name, source)
         spans = {module.path: module.span for module in program.modules}
         for collection in program.collections:
-            path = path_of(collection.name)
+            path = outermost_use_path(collection.name)
             if path and path not in layout.owners:
-                home = layout.owners[path] = self._home(spans.get(path, ir.Span()))
+                home = layout.owners[path] = self._enclosing_class(spans.get(path, ir.Span()))
                 layout.parts[home].paths[path] = paths.get(path, ())
                 layout.parts[home].items.append(path)
             if collection in covered:
                 continue
-            home = layout.owners[path] if path else self._home(collection.span)
+            home = layout.owners[path] if path else self._enclosing_class(collection.span)
             # The path belongs to a class that is not printed, so declare the collection in the main
             # class.
             if home not in layout.parts:
@@ -204,14 +209,14 @@ class _Placing:
         promises = (program.guards, program.assumptions, program.intents)
         for statements in (*promises, program.facts, program.rules):
             for statement in statements:
-                if _plain(statement) not in covered:
-                    home = self._home(statement.span, names_in(statement))
+                if _without_origin(statement) not in covered:
+                    home = self._enclosing_class(statement.span, names_in(statement))
                     layout.parts[home].items.append(statement)
         promised = [guard for guard in program.guards if guard in covered and not guard.sealed]
         for part in layout.parts.values():
-            part.items = [*_in_order(part, spans), *_extended(promised, part)]
+            part.items = [*_in_declaration_order(part, spans), *_repeated_protocols(promised, part)]
 
-    def _home(self, span: ir.Span, names: Iterable[str] = ()) -> str:
+    def _enclosing_class(self, span: ir.Span, names: Iterable[str] = ()) -> str:
         """Return the class whose source text contains `span`.
 
         Return the main class instead if that class neither declares nor inherits one of the
@@ -232,7 +237,7 @@ class _Placing:
             yield from self._ancestors(base)
 
 
-def _extended(promised: Sequence[ir.Guard], part: Part) -> list[ir.Guard]:
+def _repeated_protocols(promised: Sequence[ir.Guard], part: PrintedClass) -> list[ir.Guard]:
     """Return the `protocol(...)` promises of embedded modules that a class must repeat.
 
     A class repeats a promise to extend it to its own rules under the module's path.
@@ -249,13 +254,13 @@ def _extended(promised: Sequence[ir.Guard], part: Part) -> list[ir.Guard]:
     return [found[scope] for scope in sorted(found)]
 
 
-def path_of(name: str) -> str:
+def outermost_use_path(name: str) -> str:
     """Return the first name of a `use` path, "" for a collection without one."""
     path, dot, _ = name.partition(".")
     return path if dot and can_name_path(name) else ""
 
 
-def _in_order(part: Part, paths: Mapping[str, ir.Span]) -> list[str | Item]:
+def _in_declaration_order(part: PrintedClass, paths: Mapping[str, ir.Span]) -> list[str | Item]:
     """Return the items in source order, but each after the declarations that it refers to.
 
     Inserted items may have no line. Inserted declarations then come first. Inserted rules that
@@ -273,7 +278,7 @@ def _in_order(part: Part, paths: Mapping[str, ir.Span]) -> list[str | Item]:
         declared = isinstance(item, (str, ir.Collection))
         kind = str if declared else type(item)
         names = () if isinstance(item, (str, ir.Collection)) else names_in(item)
-        after = (lines.get(name) or lines.get(path_of(name), 0) for name in names)
+        after = (lines.get(name) or lines.get(outermost_use_path(name), 0) for name in names)
         lines[item] = latest[kind] = max(line, latest.get(kind, 0), *after)
         if isinstance(item, ir.Collection):
             lines[item.name] = lines[item]

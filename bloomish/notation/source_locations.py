@@ -19,7 +19,7 @@ from bloomish.ir import Span
 from bloomish.ir.errors import ProgramError
 
 
-def _is_ours(module: object) -> bool:
+def _is_notation_module(module: object) -> bool:
     """Return whether a module belongs to the notation, and not to the user's program."""
     return isinstance(module, str) and (
         module.startswith("bloomish.notation.")
@@ -33,13 +33,13 @@ Position = tuple[int, int]  # line from 1, UTF-8 column from 0
 def user_frame() -> FrameType:
     """Return the innermost frame of the user's program."""
     frame: FrameType | None = sys._getframe(1)
-    while frame is not None and _is_ours(frame.f_globals.get("__name__")):
+    while frame is not None and _is_notation_module(frame.f_globals.get("__name__")):
         frame = frame.f_back
     assert frame is not None, "the language was called from nowhere"
     return frame
 
 
-class _Positions:
+class _InstructionPositions:
     """The positions of one code object's instructions.
 
     They are kept until another code object is asked for.  Reading them again for every
@@ -58,10 +58,10 @@ class _Positions:
         return (line or frame.f_lineno, column or 0)
 
 
-_positions = _Positions()
+_positions = _InstructionPositions()
 
 
-class _File:
+class _StatementIndex:
     """The statements of one file, innermost first for every line."""
 
     def __init__(self, lines: list[str]) -> None:
@@ -73,7 +73,7 @@ class _File:
         except SyntaxError:  # the file changed since it was compiled: only its lines are usable
             return
         self.body = tree.body
-        for node in _statements(tree):
+        for node in _nested_statements(tree):
             for line in range(node.lineno, (node.end_lineno or node.lineno) + 1):
                 self.by_line.setdefault(line, []).append(node)
 
@@ -86,7 +86,7 @@ class _File:
         return None
 
 
-def _statements(outer: ast.AST) -> Iterator[ast.stmt]:
+def _nested_statements(outer: ast.AST) -> Iterator[ast.stmt]:
     """Yield all statements inside a node, each before those that it contains.
 
     `ast.walk` would take ten times as long, because it looks at expressions too.
@@ -95,34 +95,34 @@ def _statements(outer: ast.AST) -> Iterator[ast.stmt]:
         for node in getattr(outer, block, ()):
             if isinstance(node, ast.stmt):
                 yield node
-            yield from _statements(node)
+            yield from _nested_statements(node)
 
 
-_files: dict[str, _File] = {}
+_files: dict[str, _StatementIndex] = {}
 
 
-def _file(frame: FrameType) -> _File:
+def _statement_index_for(frame: FrameType) -> _StatementIndex:
     name = frame.f_code.co_filename
     lines = linecache.getlines(name, frame.f_globals)
     known = _files.get(name)
     if known is None or known.lines is not lines:
-        known = _files[name] = _File(lines)
+        known = _files[name] = _StatementIndex(lines)
     return known
 
 
 def statement_at(frame: FrameType) -> ast.stmt | None:
     """Return the statement that a frame evaluates, or None without source text."""
-    return _file(frame).statement(_positions.at(frame))
+    return _statement_index_for(frame).statement(_positions.at(frame))
 
 
 def lines_at(frame: FrameType) -> list[str]:
     """Return the lines of the file that a frame runs."""
-    return _file(frame).lines
+    return _statement_index_for(frame).lines
 
 
 def blocks_around(frame: FrameType) -> list[list[ast.stmt]]:
     """Return the body of a frame's module, and those of the functions around its statement."""
-    file = _file(frame)
+    file = _statement_index_for(frame)
     around = file.by_line.get(frame.f_lineno, ())
     functions = (ast.FunctionDef, ast.AsyncFunctionDef)
     return [file.body, *(node.body for node in around if isinstance(node, functions))]
@@ -133,7 +133,7 @@ def is_annotated(frame: FrameType, name: str) -> bool:
 
     Since Python 3.14, a class has no `__annotations__` while its body runs.
     """
-    around = _file(frame).by_line.get(frame.f_lineno, ())
+    around = _statement_index_for(frame).by_line.get(frame.f_lineno, ())
     bodies = [node.body for node in around if isinstance(node, ast.ClassDef)]
     annotated = (
         node.target for node in itertools.chain(*bodies[-1:]) if isinstance(node, ast.AnnAssign)
@@ -141,7 +141,7 @@ def is_annotated(frame: FrameType, name: str) -> bool:
     return any(getattr(target, "id", "") == name for target in annotated)
 
 
-def place(frame: FrameType) -> Span:
+def expression_span(frame: FrameType) -> Span:
     """Return the place of the expression that a frame evaluates, without its text."""
     line, column = _positions.at(frame)
     return Span(frame.f_code.co_filename, line, column + 1)
@@ -149,7 +149,7 @@ def place(frame: FrameType) -> Span:
 
 def span_at(frame: FrameType) -> Span:
     """Return the place and text of the statement that a frame evaluates."""
-    file = _file(frame)
+    file = _statement_index_for(frame)
     at = _positions.at(frame)
     node = file.statement(at)
     if node is None:
@@ -178,7 +178,7 @@ def span_of(file: str, lines: list[str], node: ast.stmt) -> Span:
 
 def comment_at(frame: FrameType) -> str:
     """Return the comment at the end of the statement's last line, or ""."""
-    file = _file(frame)
+    file = _statement_index_for(frame)
     node = file.statement(_positions.at(frame))
     if node is None or node.end_lineno is None or node.end_col_offset is None:
         return ""
@@ -186,7 +186,7 @@ def comment_at(frame: FrameType) -> str:
     return rest.removeprefix("#").strip() if rest.startswith("#") else ""
 
 
-def definition(code: CodeType) -> Span:
+def definition_span(code: CodeType) -> Span:
     """Return the line of a function's `def`, below its decorators."""
     lines = linecache.getlines(code.co_filename)
     for number in range(code.co_firstlineno, len(lines) + 1):
@@ -201,7 +201,7 @@ def fail(code: str, what: str, fix: str = "") -> NoReturn:
     raise ProgramError(span_at(user_frame()), what, fix, code=code)
 
 
-def enclosing(
+def enclosing_node(
     frame: FrameType,
     kinds: tuple[type[ast.AST], ...],
     suits: Callable[[ast.AST], bool] = lambda node: True,
@@ -221,6 +221,6 @@ def enclosing(
     return innermost
 
 
-def refresh(file: str) -> None:
+def invalidate_if_changed(file: str) -> None:
     """Forget a file's text if it changed since it was read."""
     linecache.checkcache(file)

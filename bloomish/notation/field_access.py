@@ -20,23 +20,23 @@ from bloomish.ir.text import expr_text, type_text
 from bloomish.ir.walk import walk
 from bloomish.lattices.plain_methods import plain_methods
 from bloomish.notation.columns import column_type
-from bloomish.notation.patterns import Records
+from bloomish.notation.tuple_patterns import Records
 
 
-def names_fields(rule: ir.Rule) -> bool:
+def has_named_fields(rule: ir.Rule) -> bool:
     """Return whether a rule reads a field by its name."""
     return any(isinstance(part, ir.Method) and part.name[0] == "." for part in walk(rule))
 
 
-def with_places(rule: ir.Rule, declarations: ir.Program, records: Records) -> ir.Rule:
+def resolve_field_names(rule: ir.Rule, declarations: ir.Program, records: Records) -> ir.Rule:
     """Return the rule with each field name, as in `line.qty`, replaced by its index and type."""
     order_body(rule)  # only bound variables have types
-    checker = _Checker(Schema(declarations), records)
+    checker = _FieldNameChecker(Schema(declarations), records)
     types = checker.rule(rule)
 
     def change(expr: ir.Expr) -> ir.Expr | None:
         if isinstance(expr, ir.Method) and expr.name[0] == ".":
-            return transform.transform_expr(checker.named(expr, types), change)
+            return transform.transform_expr(checker.resolve_attribute(expr, types), change)
         return None
 
     try:
@@ -49,7 +49,7 @@ def with_places(rule: ir.Rule, declarations: ir.Program, records: Records) -> ir
         raise clash.at(rule.span) from None
 
 
-class _Checker(RuleChecker):
+class _FieldNameChecker(RuleChecker):
     """The types of a rule that still has names of fields."""
 
     def __init__(self, schema: Schema, records: Records) -> None:
@@ -58,13 +58,13 @@ class _Checker(RuleChecker):
 
     def type_of(self, expr: ir.Expr, variables: Mapping[str, ir.Type]) -> ir.Type:
         if isinstance(expr, ir.Method) and expr.name[0] == ".":
-            found = self.named(expr, variables)
+            found = self.resolve_attribute(expr, variables)
             return found.type if isinstance(found, ir.Field) else self.type_of(found, variables)
         if expr in self.records:
             return column_type(self.records[expr])
         return super().type_of(expr, variables)
 
-    def named(self, expr: ir.Method, variables: Mapping[str, ir.Type]) -> ir.Expr:
+    def resolve_attribute(self, expr: ir.Method, variables: Mapping[str, ir.Type]) -> ir.Expr:
         """Return what `x.name` means: a field, a part of a date, an Enum's value; raise Clash."""
         name = expr.name[1:]
         of = expr.receiver

@@ -16,9 +16,9 @@ from bloomish import ir
 from bloomish.checks.watermarks import is_time_type
 from bloomish.deprecated.notation import sealed_as_third
 from bloomish.notation import scope
+from bloomish.notation.class_body_records import StatedAnnotation
 from bloomish.notation.collections import Collection
-from bloomish.notation.recorded import Boundary
-from bloomish.notation.source import fail, span_at, user_frame
+from bloomish.notation.source_locations import fail, span_at, user_frame
 
 KINDS = ("fd", "sealed", "injective", "ends")
 OF_TABLES = ("copies", "varies", "decides")
@@ -42,7 +42,7 @@ def protocol(
     promise to the collections under a `use` name.  `extensible` names collections to which the
     rules of any program may add rows, without breaking the promise.
     """
-    inside = scope.required("`protocol`")
+    inside = scope.require_scope("`protocol`")
     regained, sealed = sealed_as_third(regained, sealed)
     guards = (by,) if isinstance(by, str) else tuple(by)
     if not guards or not all(isinstance(guard, str) and guard.strip() for guard in guards):
@@ -51,10 +51,10 @@ def protocol(
             "`protocol` does not say what guards the order",
             'write `protocol(by="ballot order")`, or several: `by=("ballot order", "quorum")`',
         )
-    logs = _collections("ordered", ordered, "the decided log")
-    others = _collections("regained", regained, "a collection")
-    open_ = _collections("extensible", extensible, "a collection")
-    pairs = _sealed(sealed)
+    logs = _as_collection_tuple("ordered", ordered, "the decided log")
+    others = _as_collection_tuple("regained", regained, "a collection")
+    open_ = _as_collection_tuple("extensible", extensible, "a collection")
+    pairs = _sealed_pairs(sealed)
     names = tuple((rows.name, complete.name) for rows, complete in pairs)
     span = span_at(user_frame())
     guard = ir.Guard(
@@ -69,10 +69,10 @@ def protocol(
     uses = frozenset(
         (*logs, *others, *open_, *(collection for pair in pairs for collection in pair))
     )
-    inside.statements.boundaries.append(Boundary(guard, uses, span))
+    inside.statements.boundaries.append(StatedAnnotation(guard, uses, span))
 
 
-def _collections(parameter: str, given: Any, wanted: str) -> tuple[Collection, ...]:
+def _as_collection_tuple(parameter: str, given: Any, wanted: str) -> tuple[Collection, ...]:
     """Return the argument `given`, which is one collection or several, as a tuple."""
     several = (given,) if isinstance(given, (Collection, str)) else tuple(given)
     for collection in several:
@@ -82,11 +82,11 @@ def _collections(parameter: str, given: Any, wanted: str) -> tuple[Collection, .
                 f"`{parameter}={collection!r}` is not a collection",
                 f"name {wanted}: `{parameter}=log`",
             )
-        collection._needs_name()
+        collection._require_name()
     return several
 
 
-def _sealed(sealed: Any) -> tuple[tuple[Collection, Collection], ...]:
+def _sealed_pairs(sealed: Any) -> tuple[tuple[Collection, Collection], ...]:
     """Return the pairs of `sealed={rows: complete}`; refuse columns that `rows` does not have."""
     if sealed is None:
         return ()
@@ -101,8 +101,8 @@ def _sealed(sealed: Any) -> tuple[tuple[Collection, Collection], ...]:
                 "name the rows, and the collection that says when they are complete: "
                 "`sealed={rows: complete}`",
             )
-        rows._needs_name()
-        complete._needs_name()
+        rows._require_name()
+        complete._require_name()
         known = {column.name for column in rows.columns}
         for column in complete.columns:
             if column.name not in known:
@@ -133,15 +133,15 @@ def assume(
     - `assume("ends", watermark, below="time")`: a row of this input says that the client has no
       more rows with a smaller `time`, in any input that has such a column.
     """
-    inside = scope.required("`assume`")
+    inside = scope.require_scope("`assume`")
     if kind in (*OF_TABLES, *OF_MESSAGES):
         named = [
             collection,
-            *(argument for argument in (key, value) if not _is_left_out(argument)),
+            *(argument for argument in (key, value) if not _is_omitted(argument)),
             *more,
         ]
-        intent = _intent(kind, named, below)
-        inside.statements.boundaries.append(Boundary(intent, frozenset(named), intent.span))
+        intent = _make_intent(kind, named, below)
+        inside.statements.boundaries.append(StatedAnnotation(intent, frozenset(named), intent.span))
         return
     if more:
         fail(
@@ -164,9 +164,9 @@ def assume(
             f"`{collection!r}` is not a collection",
             f'write `assume("{kind}", link, key="src", ...)`',
         )
-    collection._needs_name()
-    keys = _columns(collection, key)
-    values = _columns(collection, value)
+    collection._require_name()
+    keys = _parse_column_names(collection, key)
+    values = _parse_column_names(collection, value)
     if below:
         _check_watermark(kind, collection, below, bool(keys or values))
         kind = "watermark"
@@ -188,14 +188,14 @@ def assume(
         fail("PRO05", '`assume("sealed", ...)` takes a key but no value', "leave out `value`")
     span = span_at(user_frame())
     assumption = ir.Assume(kind, collection.name, keys, values, span)
-    inside.statements.boundaries.append(Boundary(assumption, frozenset({collection}), span))
+    inside.statements.boundaries.append(StatedAnnotation(assumption, frozenset({collection}), span))
 
 
-def _is_left_out(argument: Any) -> bool:
+def _is_omitted(argument: Any) -> bool:
     return isinstance(argument, tuple) and not argument
 
 
-def _intent(kind: Any, named: list[Any], below: str) -> ir.Intent:
+def _make_intent(kind: Any, named: list[Any], below: str) -> ir.Intent:
     is_of_tables = kind in OF_TABLES
     what, kinds = ("tables", ("table",)) if is_of_tables else ("channels", ("channel", "input"))
     example = f'write `assume("{kind}", {"owners" if is_of_tables else "debit, credit"})`'
@@ -204,7 +204,7 @@ def _intent(kind: Any, named: list[Any], below: str) -> ir.Intent:
     for column in named:
         if not isinstance(column, Collection):
             fail("PRO02", f"`{column!r}` is not a collection", example)
-        column._needs_name()
+        column._require_name()
         if column._data.kind not in kinds:
             text = f'`assume("{kind}", ...)` takes {what}, but `{column.name}` is no {kinds[0]}'
             fail("PRO05", text, example)
@@ -231,7 +231,7 @@ def _check_watermark(kind: str, collection: Collection, below: Any, has_more: bo
 
 def converged(*collections: Any) -> None:
     """State that all nodes of the role hold the same rows as soon as nothing changes any more."""
-    _state("converged", collections)
+    _record_assumption("converged", collections)
 
 
 def ghost(*collections: Any) -> None:
@@ -239,23 +239,25 @@ def ghost(*collections: Any) -> None:
 
     The simulator and real nodes run their rules.  Only other ghosts may read them.
     """
-    _state("ghost", collections)
+    _record_assumption("ghost", collections)
 
 
-def _state(kind: Literal["converged", "ghost"], collections: tuple[Any, ...]) -> None:
-    inside = scope.required(f"`{kind}`")
+def _record_assumption(kind: Literal["converged", "ghost"], collections: tuple[Any, ...]) -> None:
+    inside = scope.require_scope(f"`{kind}`")
     if not collections:
         fail("PRO02", f"`{kind}()` names no collection", f"write `{kind}(link)`")
     span = span_at(user_frame())
     for collection in collections:
         if not isinstance(collection, Collection):
             fail("PRO02", f"`{collection!r}` is not a collection", f"write `{kind}(link)`")
-        collection._needs_name()
+        collection._require_name()
         statement = ir.Assume(kind, collection.name, (), (), span)
-        inside.statements.boundaries.append(Boundary(statement, frozenset({collection}), span))
+        inside.statements.boundaries.append(
+            StatedAnnotation(statement, frozenset({collection}), span)
+        )
 
 
-def _columns(collection: Collection, written: Any) -> tuple[str, ...]:
+def _parse_column_names(collection: Collection, written: Any) -> tuple[str, ...]:
     """Return column names that are written `"a b"`, `"a, b"` or `("a", "b")`."""
     if isinstance(written, str):
         names: tuple[Any, ...] = tuple(written.replace(",", " ").split())
@@ -266,5 +268,5 @@ def _columns(collection: Collection, written: Any) -> tuple[str, ...]:
     known = [column.name for column in collection.columns]
     for name in names:
         if name not in known:
-            collection._no_column(name)
+            collection._reject_unknown_column(name)
     return names

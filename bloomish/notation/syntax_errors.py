@@ -10,33 +10,33 @@ import ast
 from types import FunctionType
 from typing import Any, NoReturn
 
-from bloomish.notation.recorded import Declared, with_columns
-from bloomish.notation.source import enclosing, fail, statement_at, user_frame
+from bloomish.notation.class_body_records import DeclaredCollection, signature_text
+from bloomish.notation.source_locations import enclosing_node, fail, statement_at, user_frame
 
 # --------------------------------------------------- things in the wrong place
 
 
-def collection_as_value(collection: Declared) -> NoReturn:
+def reject_collection_as_value(collection: DeclaredCollection) -> NoReturn:
     """Refuse a collection inside an expression."""
     if collection.kind == "roster":
         name = collection.name
         fix = f"the number of nodes is `size({name})`; for each of them write `{name}(x)` in the "
         fix += "body"
     else:
-        fix = f"bind a column to a variable in the body: `{with_columns(collection)}`"
+        fix = f"bind a column to a variable in the body: `{signature_text(collection)}`"
     fail("RUL11", f"`{collection.name}` is a collection, not a value", fix)
 
 
-def collection_without_columns(collection: Declared) -> NoReturn:
+def reject_bare_collection(collection: DeclaredCollection) -> NoReturn:
     """Refuse a bare collection in a body."""
     fail(
         "RUL10",
         f"the collection `{collection.name}` needs its columns in a body",
-        f"write `{with_columns(collection)}`",
+        f"write `{signature_text(collection)}`",
     )
 
 
-def aggregate_in_body(shown: str) -> NoReturn:
+def reject_aggregate_in_body(shown: str) -> NoReturn:
     """Refuse an aggregate in a body."""
     fail(
         "AGG01",
@@ -45,7 +45,7 @@ def aggregate_in_body(shown: str) -> NoReturn:
     )
 
 
-def misplaced_mark(mark: str, shown: str, condition: bool) -> NoReturn:
+def reject_misplaced_mark(mark: str, shown: str, condition: bool) -> NoReturn:
     """Refuse a mark such as `~` on something that is not a literal."""
     if condition:
         fix = f"put a literal first: `head <{mark} literal & ({shown})`"
@@ -56,7 +56,7 @@ def misplaced_mark(mark: str, shown: str, condition: bool) -> NoReturn:
     fail("TIM04", f"the mark `{mark}` is on `{shown}`, which is not a literal", fix)
 
 
-def not_a_value(value: Any) -> NoReturn:
+def reject_python_object(value: Any) -> NoReturn:
     """Refuse a Python object that the language has no value for."""
     if not callable(value):
         fail(
@@ -66,7 +66,7 @@ def not_a_value(value: Any) -> NoReturn:
         )
     name = getattr(value, "__name__", repr(value))
     if isinstance(value, FunctionType) and value.__module__.startswith("bloomish.notation."):
-        not_called(name, f"{name}()")
+        reject_uncalled_function(name, f"{name}()")
     if name == "<lambda>":
         fail(
             "PYT14",
@@ -83,7 +83,7 @@ def not_a_value(value: Any) -> NoReturn:
     )
 
 
-def not_called(name: str, call: str) -> NoReturn:
+def reject_uncalled_function(name: str, call: str) -> NoReturn:
     """Refuse a function or method that is named without being called."""
     fail("FUN01", f"`{name}` is not called", f"write `{call}`")
 
@@ -91,7 +91,7 @@ def not_called(name: str, call: str) -> NoReturn:
 # ------------------------------------------------------ slips that the text shows
 
 
-def missing_parentheses(what: str, otherwise: str = "") -> NoReturn:
+def reject_missing_parentheses(what: str, otherwise: str = "") -> NoReturn:
     """Refuse `body(x) & x < y`, which Python reads as `(body(x) & x) < y`."""
     node = statement_at(user_frame())
     fix = "put the condition in parentheses: `body(x) & (x < y)`"
@@ -100,7 +100,7 @@ def missing_parentheses(what: str, otherwise: str = "") -> NoReturn:
     if node is not None:
         for compare in ast.walk(node):
             if isinstance(compare, ast.Compare):
-                fix = _parenthesised(compare) or fix
+                fix = _parenthesised_fix(compare) or fix
     fail("RUL01", f"{what}: `&` binds tighter than a comparison", fix)
 
 
@@ -109,7 +109,7 @@ _COMPARISONS: dict[type[ast.cmpop], str] = {
 }  # fmt: skip
 
 
-def _parenthesised(compare: ast.Compare) -> str:
+def _parenthesised_fix(compare: ast.Compare) -> str:
     """Return the fix with the condition that `h(x) <= b(x) & x < y` means, or ""."""
     operands = [compare.left, *compare.comparators]
     for number in range(1, len(operands) - 1):
@@ -126,26 +126,26 @@ def _parenthesised(compare: ast.Compare) -> str:
     return ""
 
 
-def rule_in_expression() -> NoReturn:
+def reject_rule_in_expression() -> NoReturn:
     """Refuse a rule that is part of a larger expression."""
     fail("RUL06", "a rule is part of a larger expression", "write each rule on a line of its own")
 
 
-def no_truth_value(shown: str, is_rule: bool = False) -> NoReturn:
+def reject_truth_test(shown: str, is_rule: bool = False) -> NoReturn:
     """Refuse the question whether a term, literal or rule is true.
 
     Python asks it for `and`, `not`, `in`, chained comparisons and the like.  The message
     names the one that the user wrote.
     """
-    node = enclosing(user_frame(), _ASKING, _asks)
-    choice = enclosing(user_frame(), (ast.IfExp,))
+    node = enclosing_node(user_frame(), _ASKING, _needs_truth_value)
+    choice = enclosing_node(user_frame(), (ast.IfExp,))
     # Python may attribute the test of `a if x < y else b` to the comparison.
     if isinstance(choice, ast.IfExp) and (node is choice or ast.unparse(choice.test) == shown):
         parts = ", ".join(map(ast.unparse, (choice.test, choice.body, choice.orelse)))
         fix = f"write `when({parts})`"
         if isinstance(choice.body, ast.Compare) and isinstance(choice.body.left, ast.Call):
             fix = "put the condition into the body of a rule"
-        _python_if(shown, fix)
+        _reject_python_if(shown, fix)
     if isinstance(node, ast.BoolOp):
         word = "and" if isinstance(node.op, ast.And) else "or"
         fix = (
@@ -162,8 +162,8 @@ def no_truth_value(shown: str, is_rule: bool = False) -> NoReturn:
         )
     if isinstance(node, ast.Compare):
         if any(isinstance(op, (ast.In, ast.NotIn)) for op in node.ops):
-            python_in("values")
-        repaired = _parenthesised(node)
+            reject_python_in("values")
+        repaired = _parenthesised_fix(node)
         if repaired:
             fail(
                 "RUL01",
@@ -171,9 +171,13 @@ def no_truth_value(shown: str, is_rule: bool = False) -> NoReturn:
                 repaired,
             )
         if not is_rule:
-            fail("PYT06", "a chained comparison cannot be part of a rule", _unchained(node))
+            fail(
+                "PYT06",
+                "a chained comparison cannot be part of a rule",
+                _unchained_comparison_fix(node),
+            )
     if is_rule:
-        rule_in_expression()
+        reject_rule_in_expression()
     if isinstance(node, ast.Call):
         name = getattr(node.func, "id", "")
         fail(
@@ -184,7 +188,7 @@ def no_truth_value(shown: str, is_rule: bool = False) -> NoReturn:
             else "compute it in a Python function marked @function",
         )
     if isinstance(node, (ast.If, ast.While, ast.Assert)):
-        _python_if(shown, "put the condition into the body of a rule")
+        _reject_python_if(shown, "put the condition into the body of a rule")
     fail(
         "PYT08",
         f"`{shown}` is neither true nor false yet: its value is known only when the rule runs",
@@ -193,24 +197,24 @@ def no_truth_value(shown: str, is_rule: bool = False) -> NoReturn:
     )
 
 
-def _python_if(shown: str, fix: str) -> NoReturn:
+def _reject_python_if(shown: str, fix: str) -> NoReturn:
     what = f"Python cannot test `{shown}` here: its value is known only when the rule runs"
     fail("PYT05", what, fix)
 
 
-def python_in(values: str) -> NoReturn:
+def reject_python_in(values: str) -> NoReturn:
     """Refuse `x in values`."""
     fix = f"one_of(x, {values})"
-    match enclosing(user_frame(), (ast.Compare,)):
+    match enclosing_node(user_frame(), (ast.Compare,)):
         case ast.Compare(value, [ast.In() | ast.NotIn() as op], [among]):
             fix = f"one_of({ast.unparse(value)}, {ast.unparse(among)})"
             fix = f"not_({fix})" if isinstance(op, ast.NotIn) else fix
     fail("PYT03", "Python's `in` cannot be part of a rule", f"write `{fix}`")
 
 
-def python_join() -> None:
+def reject_python_join() -> None:
     """Refuse `", ".join(x)`, if that is why Python iterates over a term."""
-    match enclosing(user_frame(), (ast.Call,)):
+    match enclosing_node(user_frame(), (ast.Call,)):
         case ast.Call(ast.Attribute(separator, "join"), [texts]):
             fix = f"write `joined({ast.unparse(separator)}, {ast.unparse(texts)})`"
             fail("PYT10", "Python's `join` cannot be part of a rule", fix)
@@ -222,7 +226,7 @@ _ASKING = (
 )  # fmt: skip
 
 
-def _asks(node: ast.AST) -> bool:
+def _needs_truth_value(node: ast.AST) -> bool:
     """Return whether Python asks for truth values to evaluate this node."""
     if isinstance(node, ast.Compare):
         return len(node.ops) > 1 or isinstance(node.ops[0], (ast.In, ast.NotIn))
@@ -233,7 +237,7 @@ def _asks(node: ast.AST) -> bool:
     return True
 
 
-def _unchained(node: ast.Compare) -> str:
+def _unchained_comparison_fix(node: ast.Compare) -> str:
     operands = [node.left, *node.comparators]
     if all(type(op) in _COMPARISONS for op in node.ops):
         parts = [

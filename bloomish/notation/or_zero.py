@@ -19,10 +19,10 @@ from bloomish.checks.type_relations import plain_type
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.scalars import AMOUNTS, BY_NAME
 from bloomish.ir.walk import variables_of
+from bloomish.notation.class_body_records import Reference, StatedRule
 from bloomish.notation.collections import Collection
 from bloomish.notation.literals import Body, as_body
-from bloomish.notation.recorded import Reference, Stated
-from bloomish.notation.source import fail
+from bloomish.notation.source_locations import fail
 
 _OF_NO_ROWS: dict[str, object] = {"count": 0, "sum": 0, "collect": ()}
 
@@ -47,9 +47,9 @@ def or_zero(rows: Any) -> Body:
     return Body(body._parts, body._uses | {OrZero(body._literals())})
 
 
-def with_zeros(
-    stated: Stated, taken: Container[str]
-) -> tuple[ir.Collection, Stated, Stated] | None:
+def expand_or_zero(
+    stated: StatedRule, taken: Container[str]
+) -> tuple[ir.Collection, StatedRule, StatedRule] | None:
     """Return the scratch of the groups that have a match, its rule, and the rule of the zeros.
 
     Return None for a rule without `or_zero`.  The scratch gets a name that is not `taken`.
@@ -58,11 +58,13 @@ def with_zeros(
     if not marks:
         return None
     if len(marks) > 1:
-        raise _wrong(stated, "a rule has `or_zero` twice", "count each in a scratch of its own")
+        raise _or_zero_error(
+            stated, "a rule has `or_zero` twice", "count each in a scratch of its own"
+        )
     aggregates = [arg for arg in stated.args if isinstance(arg, ir.Aggregate)]
     if not aggregates or any(aggregate.name not in _OF_NO_ROWS for aggregate in aggregates):
         what = "`or_zero` needs a head whose aggregates are `count`, `sum_` or `collect`"
-        raise _wrong(stated, what, "for another default write a second rule, with `notin`")
+        raise _or_zero_error(stated, what, "for another default write a second rule, with `notin`")
     rest = list(stated.body)
     for literal in marks[0].literals:
         rest.remove(literal)
@@ -75,14 +77,16 @@ def with_zeros(
     for _, arg in group:
         for lost in sorted(variables_of(arg) - outside):
             what = f"`{lost}` names a group, but has a value only inside `or_zero`"
-            raise _wrong(stated, what, "list the groups outside: `event(e) & or_zero(free(e, _))`")
+            raise _or_zero_error(
+                stated, what, "list the groups outside: `event(e) & or_zero(free(e, _))`"
+            )
     name = f"{stated.head.name.replace('.', '_')}_matched"
     while name in taken:
         name += "_"
     scratch = ir.Collection(name, "scratch", tuple(column for column, _ in group), span=stated.span)
     args = tuple(arg for _, arg in group)
     zeros = tuple(
-        _zero(arg, column) if isinstance(arg, ir.Aggregate) else arg
+        _zero_constant(arg, column) if isinstance(arg, ir.Aggregate) else arg
         for column, arg in zip(stated.head.columns, stated.args, strict=True)
     )
     unmatched = (*rest, ir.Atom(name, args, negated=True, span=stated.span))
@@ -93,12 +97,12 @@ def with_zeros(
     )
 
 
-def _zero(aggregate: ir.Aggregate, column: ir.Column) -> ir.Const:
+def _zero_constant(aggregate: ir.Aggregate, column: ir.Column) -> ir.Const:
     type_ = plain_type(column.type)
     if aggregate.name == "sum" and isinstance(type_, ir.Plain) and type_.name in AMOUNTS:
         return ir.Const(BY_NAME[type_.name].example(0))
     return ir.Const(_OF_NO_ROWS[aggregate.name])
 
 
-def _wrong(stated: Stated, what: str, fix: str) -> ProgramError:
+def _or_zero_error(stated: StatedRule, what: str, fix: str) -> ProgramError:
     return ProgramError(stated.span, what, fix, code="AGG09")

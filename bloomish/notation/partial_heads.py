@@ -21,22 +21,22 @@ from bloomish.checks.range_restriction import order_body
 from bloomish.ir.column_updates import row_lookup_atom
 from bloomish.ir.errors import pluralize
 from bloomish.ir.walk import variables_of
-from bloomish.notation.recorded import Declared, with_columns
-from bloomish.notation.source import fail
+from bloomish.notation.class_body_records import DeclaredCollection, signature_text
+from bloomish.notation.source_locations import fail
 
 
-def key_size(collection: Declared) -> int:
+def key_size(collection: DeclaredCollection) -> int:
     """Return how many leading columns are the key.  Without a `Key`, all of them are."""
     return sum(column.key for column in collection.columns) or len(collection.columns)
 
 
-def may_end_after(collection: Declared, count: int) -> bool:
+def can_omit_columns_after(collection: DeclaredCollection, count: int) -> bool:
     """Return whether a head may give only its first `count` columns by position."""
     rest = collection.columns[count:]
     return count > 0 and (count == key_size(collection) or all(column.default for column in rest))
 
 
-def wrong_number(collection: Declared, count: int) -> NoReturn:
+def reject_column_count(collection: DeclaredCollection, count: int) -> NoReturn:
     """Refuse a literal or a head that gives the wrong number of columns by position."""
     name = collection.name
     columns = collection.columns
@@ -44,13 +44,13 @@ def wrong_number(collection: Declared, count: int) -> NoReturn:
         "COL01",
         f"`{name}` has {pluralize(len(columns), 'column')}, but {count} "
         f"{'is' if count == 1 else 'are'} given",
-        f"write `{with_columns(collection)}`; in a body you may also name only some columns: "
+        f"write `{signature_text(collection)}`; in a body you may also name only some columns: "
         f"`{name}({columns[0].name}=x)`",
     )
 
 
 def head_args(
-    head: Declared, args: tuple[ir.HeadArg, ...], omitted: Container[str], op: ir.Operator
+    head: DeclaredCollection, args: tuple[ir.HeadArg, ...], omitted: Container[str], op: ir.Operator
 ) -> tuple[ir.HeadArg, ...]:
     """Return the arguments of a head, with defaults for the omitted columns.
 
@@ -70,7 +70,7 @@ def head_args(
         fix = "give the whole key" if op == "<-" else "give every column a value"
         fail("COL04", f"the head `{head.name}` leaves out {left_out}", fix)
     if lacking:
-        call = with_columns(head)
+        call = signature_text(head)
         fail(
             "COL05",
             f"`_` in the head gives the column `{lacking[0]}` of `{head.name}` no value",
@@ -87,7 +87,9 @@ def head_args(
     return filled
 
 
-def check_set(table: Declared, key: tuple[ir.HeadArg, ...], values: dict[str, ir.HeadArg]) -> None:
+def check_set(
+    table: DeclaredCollection, key: tuple[ir.HeadArg, ...], values: dict[str, ir.HeadArg]
+) -> None:
     """Refuse a `set` unless it has exactly the key, and values for other columns."""
     size = key_size(table)
     names = [column.name for column in table.columns]
@@ -96,13 +98,13 @@ def check_set(table: Declared, key: tuple[ir.HeadArg, ...], values: dict[str, ir
         fail(
             "COL13",
             f"`set` changes a row of a table with a `Key` and other columns, unlike `{table.name}`",
-            f"derive whole rows: `{with_columns(table)}`",
+            f"derive whole rows: `{signature_text(table)}`",
         )
     if any(isinstance(column.type, ir.Lattice) for column in rest):
         fail(
             "COL13",
             f"`set` cannot change `{table.name}`, whose columns are lattices",
-            f"merge into them with `{with_columns(table)} <+ ...`, or replace the row with `<+-`",
+            f"merge into them with `{signature_text(table)} <+ ...`, or replace the row with `<+-`",
         )
     example = f"write `{table.name}({', '.join(names[:size])}).set({rest[-1].name}=...)`"
     has_key = not any(isinstance(arg, (ir.Wild, ir.Aggregate)) for arg in key[:size])
@@ -112,7 +114,7 @@ def check_set(table: Declared, key: tuple[ir.HeadArg, ...], values: dict[str, ir
         fail("COL13", "`set` takes new values for columns outside the key", example)
 
 
-def with_fetch(rule: ir.Rule, columns: tuple[ir.Column, ...]) -> ir.Rule:
+def with_row_lookup(rule: ir.Rule, columns: tuple[ir.Column, ...]) -> ir.Rule:
     """Return a deletion or a `set` rule, extended to read the omitted columns from the table."""
     if not rule.sets and ir.Wild() not in rule.args:
         return rule

@@ -11,7 +11,7 @@ from bloomish import ir
 from bloomish.ir.scalars import BY_NAME, module_of
 from bloomish.ir.text import TextWriter, plain_type_text, value_text
 from bloomish.ir.walk import walk
-from bloomish.notation.layout import Layout, can_name_collection
+from bloomish.notation.printer_layout import ClassLayout, can_name_collection
 
 WIDTH = 100
 """The length of a line in a printed program."""
@@ -23,10 +23,10 @@ _INTERNAL = {
 """Names that only printed programs need."""
 
 
-class Names(TextWriter):
+class NameAllocator(TextWriter):
     """Finds a free name for everything that one file uses."""
 
-    def __init__(self, layouts: Sequence[Layout], sources: Mapping[str, str]) -> None:
+    def __init__(self, layouts: Sequence[ClassLayout], sources: Mapping[str, str]) -> None:
         self.imports: dict[str, dict[str, str]] = {}
         """Maps each module to its imported names: from the name there to the name in this file."""
         self.attributes: dict[str, str] = {}
@@ -36,12 +36,14 @@ class Names(TextWriter):
         """Maps the name and text of a record or an Enum to the name of its class in this file."""
         self.sources = sources
         """Maps the name of each function or lattice to the place from which it is imported."""
-        self.taken = {name for layout in layouts for name in _names(layout)} | sources.keys()
-        rules = [rule for layout in layouts for rule in _rules(layout)]
-        words = _words(rules)
+        self.taken = {
+            name for layout in layouts for name in _reserved_names(layout)
+        } | sources.keys()
+        rules = [rule for layout in layouts for rule in _printed_rules(layout)]
+        words = _language_names_used(rules)
         self.variables: dict[str, str] = {}
-        for name in _variables(rules):
-            python = _identifier(name)
+        for name in _variable_names(rules):
+            python = _to_identifier(name)
             while python in self.taken | words or python == "_":
                 python += "_"
             self.taken.add(python)
@@ -79,7 +81,7 @@ class Names(TextWriter):
         if name not in self.attributes:
             known = name
             if not can_name_collection(name):
-                known = _identifier(name).strip("_") or "rows"
+                known = _to_identifier(name).strip("_") or "rows"
                 while known in self.taken or not can_name_collection(known):
                     known += "_"
                 self.taken.add(known)
@@ -89,9 +91,9 @@ class Names(TextWriter):
     def type(self, type_: ir.Type) -> str:
         """Return the text of a column's type; import what it names."""
         if isinstance(type_, ir.Plain):
-            return self._plain(type_)
+            return self._plain_type_text(type_)
         if isinstance(type_, ir.TupleOf) and type_.record:
-            return self._record(type_)
+            return self._record_class_name(type_)
         if isinstance(type_, ir.TupleOf):
             inside = ", ".join(map(self.type, type_.items))
             return f"({inside}{',' if len(type_.items) == 1 else ''})"
@@ -102,11 +104,11 @@ class Names(TextWriter):
         """Import `UTC` or a class of Python's library, and return its name in this file."""
         return self.imported(module_of(name), name)
 
-    def _plain(self, type_: ir.Plain) -> str:
+    def _plain_type_text(self, type_: ir.Plain) -> str:
         if type_.members:
             members = zip(type_.members, map(value_text, type_.choices), strict=True)
             body = "".join(f"\n    {name} = {value}" for name, value in members)
-            return self._declared(type_.python, self.imported("enum", "Enum"), body)
+            return self._declare_class(type_.python, self.imported("enum", "Enum"), body)
         text = plain_type_text(type_, self._annotation)
         if type_.choices:
             return self.imported("typing", "Literal") + text.removeprefix("Literal")
@@ -114,19 +116,19 @@ class Names(TextWriter):
             return self.python(text)
         return self.word(text) if text in ("Address", "Any") else text
 
-    def _record(self, type_: ir.TupleOf) -> str:
+    def _record_class_name(self, type_: ir.TupleOf) -> str:
         fields = zip(type_.fields, map(self._annotation, type_.items), strict=True)
         body = "".join(f"\n    {name}: {written}" for name, written in fields)
-        return self._declared(type_.record, self.imported("typing", "NamedTuple"), body)
+        return self._declare_class(type_.record, self.imported("typing", "NamedTuple"), body)
 
-    def _declared(self, name: str, base: str, body: str) -> str:
+    def _declare_class(self, name: str, base: str, body: str) -> str:
         """Return the class name for a record or an Enum.
 
         Write the class, unless the file has it.
         """
         key = (name, f"({base}):{body}")
         if key not in self.records:
-            known = _identifier(name)
+            known = _to_identifier(name)
             while known in self.taken:
                 known += "_"
             self.taken.add(known)
@@ -144,7 +146,9 @@ class Names(TextWriter):
 
     def declared_variables(self) -> list[str]:
         """Return the lines that declare the variables."""
-        names = [name for name in self.variables if name.isidentifier() and not _is_word(name)]
+        names = [
+            name for name in self.variables if name.isidentifier() and not _is_reserved_word(name)
+        ]
         lines = []
         while names:
             some = [names.pop(0)]
@@ -153,17 +157,17 @@ class Names(TextWriter):
             left = ", ".join(self.variables[name] for name in some)
             lines.append(f'{left} = {self.word("variables")}("{" ".join(some)}")')
         for name, python in self.variables.items():
-            if not name.isidentifier() or _is_word(name):
+            if not name.isidentifier() or _is_reserved_word(name):
                 lines.append(f"{python} = {self.word('Var')}({value_text(name)})")
         return lines
 
 
-def _rules(layout: Layout) -> Iterator[ir.Rule]:
+def _printed_rules(layout: ClassLayout) -> Iterator[ir.Rule]:
     for part in layout.parts.values():
         yield from (item for item in part.items if isinstance(item, ir.Rule))
 
 
-def _names(layout: Layout) -> Iterator[str]:
+def _reserved_names(layout: ClassLayout) -> Iterator[str]:
     """Yield the names that variables must not hide."""
     for part in layout.parts.values():
         yield part.name
@@ -172,12 +176,12 @@ def _names(layout: Layout) -> Iterator[str]:
                 yield from (item if isinstance(item, str) else item.name).split(".")
 
 
-def _variables(rules: Iterable[ir.Rule]) -> list[str]:
+def _variable_names(rules: Iterable[ir.Rule]) -> list[str]:
     parts = (part for rule in rules for part in walk(rule))
     return sorted({part.name for part in parts if isinstance(part, ir.Var)})
 
 
-def _words(rules: Iterable[ir.Rule]) -> set[str]:
+def _language_names_used(rules: Iterable[ir.Rule]) -> set[str]:
     """Return the names of the language, such as `field` or `count`, that these rules use."""
     words: set[str] = set()
     for rule in rules:
@@ -186,7 +190,7 @@ def _words(rules: Iterable[ir.Rule]) -> set[str]:
                 case ir.Aggregate(name):
                     words.add(name)
                 case ir.Field(_, _, type_):
-                    words |= {"field", *_type_words(type_)}
+                    words |= {"field", *_names_in_type(type_)}
                 case _:
                     words |= _WORDS.get(type(part), set())
     return words
@@ -202,21 +206,21 @@ _WORDS: dict[type, set[str]] = {
 }
 
 
-def _type_words(type_: ir.Type) -> set[str]:
+def _names_in_type(type_: ir.Type) -> set[str]:
     match type_:
         case ir.Plain(name, of):
-            return {name} if of is None else {"list", "tuple", *_type_words(of)}
+            return {name} if of is None else {"list", "tuple", *_names_in_type(of)}
         case ir.TupleOf(items):
-            return set().union(*map(_type_words, items))
+            return set().union(*map(_names_in_type, items))
         case ir.Lattice(name, args):
-            return {name}.union(*map(_type_words, args))
+            return {name}.union(*map(_names_in_type, args))
 
 
-def _is_word(name: str) -> bool:
+def _is_reserved_word(name: str) -> bool:
     return keyword.iskeyword(name) or name == "_"
 
 
-def _identifier(name: str) -> str:
+def _to_identifier(name: str) -> str:
     """Return a valid Python identifier that is as close as possible to `name`."""
     plain = re.sub(r"\W", "_", name)
     if not plain or plain[0].isdigit():

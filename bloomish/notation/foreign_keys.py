@@ -19,10 +19,10 @@ from bloomish.checks.type_relations import plain_type
 from bloomish.ir.errors import pluralize
 from bloomish.ir.text import type_text
 from bloomish.lattices.composed_types import is_optional
+from bloomish.notation.class_body_records import StatedRule
 from bloomish.notation.collections import Collection
-from bloomish.notation.heads import key_size
-from bloomish.notation.recorded import Stated
-from bloomish.notation.source import comment_at, fail, span_at, user_frame
+from bloomish.notation.partial_heads import key_size
+from bloomish.notation.source_locations import comment_at, fail, span_at, user_frame
 
 _EXAMPLE = 'write `of_issue = reference(comments, "issue", to=issues)`'
 
@@ -45,7 +45,7 @@ class ForeignKey(Collection):
         self._target = target
         self._cascades = cascades
 
-    def _rule(self) -> Stated:
+    def _dangling_reference_rule(self) -> StatedRule:
         """Return the rule that finds the references to a missing row."""
         source = self._source
         target = self._target
@@ -64,7 +64,7 @@ class ForeignKey(Collection):
             *given,
             ir.Atom(target.name, named, negated=True, span=span),
         )
-        return Stated(self, key, "<=", body, frozenset({self, source, target}), span)
+        return StatedRule(self, key, "<=", body, frozenset({self, source, target}), span)
 
     def _cascade(self) -> Cascade:
         return Cascade(self._source.name, self._places, self._target.name, self._data.span)
@@ -81,7 +81,7 @@ def reference(
     for end in (source, to):
         if not isinstance(end, Collection) or end.kind not in ("table", "const"):
             fail("KEY07", "a reference leads from a table or a const to another one", _EXAMPLE)
-        end._needs_name()
+        end._require_name()
     if not isinstance(names, (tuple, list)) or not all(isinstance(name, str) for name in names):
         fail("KEY07", "`reference` takes the name of a column, or a tuple of names", _EXAMPLE)
     if type(cascade) is not bool or (cascade and source.kind != "table"):
@@ -89,7 +89,7 @@ def reference(
     known = [column.name for column in source.columns]
     for name in names:
         if name not in known:
-            source._no_column(name)
+            source._reject_unknown_column(name)
     places = tuple(map(known.index, names))
     _check_key(source, places, to)
     return ForeignKey(source, places, to, cascade)

@@ -17,7 +17,7 @@ class Reference:
     __slots__ = ()
 
 
-class Declared(Reference):
+class DeclaredCollection(Reference):
     """What rules need to know about a declared collection."""
 
     __slots__ = ()
@@ -44,16 +44,16 @@ class Declared(Reference):
         raise NotImplementedError
 
 
-def with_columns(collection: Declared) -> str:
+def signature_text(collection: DeclaredCollection) -> str:
     """Return the collection as a rule would write it: `link(src, dst)`."""
     return f"{collection.name}({', '.join(column.name for column in collection.columns)})"
 
 
 @dataclass(slots=True)
-class Stated:
+class StatedRule:
     """A rule, with everything that it refers to.  A `_` in the head stands for the stored value."""
 
-    head: Declared
+    head: DeclaredCollection
     args: tuple[ir.HeadArg, ...]
     op: ir.Operator
     body: tuple[ir.Literal, ...]
@@ -65,17 +65,17 @@ class Stated:
 
 
 @dataclass(slots=True)
-class Given:
+class StatedFacts:
     """Facts: rows that a collection has from the start, or at one tick."""
 
-    collection: Declared
+    collection: DeclaredCollection
     rows: tuple[object, ...]
     at: int | None
     span: ir.Span
 
 
 @dataclass(slots=True)
-class Boundary:
+class StatedAnnotation:
     """A `protocol(...)`, `assume(...)` or `converged(...)`, with the collections that it names."""
 
     value: ir.Guard | ir.Assume | ir.Intent
@@ -88,9 +88,9 @@ class Statements:
     """Everything that a class body declares and states, in order."""
 
     declared: list[Any] = field(default_factory=list)  # collections and embedded programs
-    rules: list[Stated] = field(default_factory=list)
-    facts: list[Given] = field(default_factory=list)
-    boundaries: list[Boundary] = field(default_factory=list)
+    rules: list[StatedRule] = field(default_factory=list)
+    facts: list[StatedFacts] = field(default_factory=list)
+    boundaries: list[StatedAnnotation] = field(default_factory=list)
     hints: list[Any] = field(default_factory=list)  # of claims: see `guidance.py`
     # Literals that no rule has taken yet, by identity, and where each was written.
     loose: dict[int, tuple[object, ir.Span]] = field(default_factory=dict)
